@@ -2,7 +2,7 @@
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { Histogram } from '../../src/common/metrics/histogram.js'
 import { ok } from '../../src/common/result.js'
-import type { Answers } from '../../src/dashboard/api.js'
+import type { ApiResponses } from '../../src/dashboard/api.js'
 import { Dashboard } from '../../src/dashboard/dashboard.js'
 import type { StoreChannel } from '../../src/dashboard/store-probe.js'
 import type { PdModel } from '../../src/sim/pd-model/model.js'
@@ -47,10 +47,10 @@ export class ModelBoard {
   }
 
   async bytes(path: string, query = ''): Promise<Uint8Array> {
-    return (await this.dashboard.answer(path, new URLSearchParams(query)))!
+    return (await this.dashboard.respond(path, new URLSearchParams(query)))!
   }
-  async ask<P extends keyof Answers>(path: P, query = ''): Promise<Answers[P]> {
-    return JSON.parse(fromUtf8(await this.bytes(path, query))) as Answers[P]
+  async ask<P extends keyof ApiResponses>(path: P, query = ''): Promise<ApiResponses[P]> {
+    return JSON.parse(fromUtf8(await this.bytes(path, query))) as ApiResponses[P]
   }
 
   /** @param each  before each second */

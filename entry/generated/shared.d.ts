@@ -84,7 +84,7 @@ declare class Identity {
     readonly role: Role;
     constructor(commonName: string, role: Role, onDenied: (denial: Denial) => void);
     /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
-    denial(asked: string): string | undefined;
+    denial(requested: string): string | undefined;
     barrierDenial(ttlMs: number): string | undefined;
     /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
     barrierOwner(owner: string): string;

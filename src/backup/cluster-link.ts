@@ -62,7 +62,7 @@ export interface Leader {
 }
 
 type Done<N extends RpcName> = Outcome<N> & { kind: 'done' }
-type AskedRange = Omit<ExportRange, 'context' | 'ts' | 'resolvedLocks'>
+type RequestedRange = Omit<ExportRange, 'context' | 'ts' | 'resolvedLocks'>
 type ReadAt = Requests['KvGet']['at']
 interface ReadResult {
   readonly value: Pick<Responses['KvGet'], 'errors'>
@@ -178,7 +178,7 @@ export class ClusterLink {
    * Returns a function that has the leader write the next files of a range, and resolves the locks that it meets. Without a target the
    * leader only computes their digests.
    */
-  exporter(ts: ReadTs): (target: ExportTarget | undefined, range: AskedRange) => Promise<Done<'Export'>> {
+  exporter(ts: ReadTs): (target: ExportTarget | undefined, range: RequestedRange) => Promise<Done<'Export'>> {
     const read = this.#reader(ts, true)
     // Allow a longer silence, because the request includes an upload.
     const silentMs = Math.max(attemptMs, Math.ceil(this.timeoutMs / 2))

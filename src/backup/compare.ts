@@ -96,10 +96,10 @@ async function digestsOf(
 ): Promise<Digests | undefined> {
   if (file?.rowSum === undefined) return undefined
   const send = link.exporter('latest')
-  const asked = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs }
+  const spec = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs }
   let [keys, rows] = [emptyDigest(), emptyDigest()]
   for (let from = start; compareBytes(from, end) < 0; ) {
-    const sent = await send(undefined, { ...asked, start: from }).catch((error: unknown) => {
+    const sent = await send(undefined, { ...spec, start: from }).catch((error: unknown) => {
       if (error instanceof KarstError && error.code === 'Unsupported') return undefined
       throw error
     })

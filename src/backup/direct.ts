@@ -69,11 +69,11 @@ export async function exportDirectly(
   const parts: Part[] = []
   let from = range.start
   while (access.stores > 0 && compareBytes(from, end) < 0) {
-    const asked = { isRaw: kind === 'raw', start: from, end, sinceTs, fileBytes: sstFileBytes, commitTs: tsZero }
+    const spec = { isRaw: kind === 'raw', start: from, end, sinceTs, fileBytes: sstFileBytes, commitTs: tsZero }
     const {
       value: { failure, files, digests, resume },
       route: { region },
-    } = await send((await access.target(folder))!, asked)
+    } = await send((await access.target(folder))!, spec)
     if (failure !== '') {
       access.obstacle ??= `the leader of region ${region.regionId} failed: ${failure}`
       break

@@ -63,7 +63,7 @@ export class StoreAccess {
     const { storage } = folder
     const { tokenPath, token } = this.#token
     // This comes first, so that no credentials go to a cluster that has no use for them.
-    const able = await this.#ask(
+    const able = await this.#probe(
       (await this.#link.pd.getStores()).filter(({ state }) => state !== 'tombstone'),
       undefined,
     )
@@ -78,7 +78,7 @@ export class StoreAccess {
         return `it cannot write a token for the stores: ${error.message}`
       throw error
     }
-    const checked = await this.#ask(able, target)
+    const checked = await this.#probe(able, target)
     if (typeof checked === 'string' || this.#use === 'StageBackup') return checked
     for (const { storeId } of checked) {
       const written = await storage.read(`${tokenPath}-${storeId}.token`).catch(() => emptyBytes)
@@ -88,7 +88,7 @@ export class StoreAccess {
   }
 
   /** @returns the stores that responded, or the first failure */
-  async #ask(stores: readonly StoreMeta[], target: ExportTarget | undefined): Promise<readonly StoreMeta[] | string> {
+  async #probe(stores: readonly StoreMeta[], target: ExportTarget | undefined): Promise<readonly StoreMeta[] | string> {
     const results = await Promise.all(
       stores.map(store => this.#link.callStore(store.address, this.#use, { target, range: undefined })),
     )

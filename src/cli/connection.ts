@@ -112,12 +112,12 @@ export function withinTimeLimit(channel: RpcChannel): RpcChannel {
 
 /** @returns the first of `addresses` at which a store responds */
 async function findStore(connection: Connection, addresses: readonly string[]): Promise<string | undefined> {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     addresses.map(address =>
       connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(probeMsMax)),
     ),
   )
-  return addresses[answers.findIndex(answer => answer.answered && answer.result.ok)]
+  return addresses[responses.findIndex(response => response.answered && response.result.ok)]
 }
 
 const notPd = (address: string): CommandError =>

@@ -138,12 +138,12 @@ export class Identity {
   }
 
   /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
-  denial(asked: string): string | undefined {
+  denial(requested: string): string | undefined {
     if (this.role === 'admin') return undefined
     const { commonName, role } = this
-    const needs = listedRole(asked) ?? 'admin'
+    const needs = listedRole(requested) ?? 'admin'
     if (includesRole(role, needs)) return undefined
-    const route = asked.substring(0, loggedRouteLengthMax)
+    const route = requested.substring(0, loggedRouteLengthMax)
     this.#onDenied({ commonName, role, route, needs })
     return (
       `permission denied: ${route} needs the role ${needs}, and the certificate "${commonName}" has ${role}. ` +

@@ -295,7 +295,7 @@ export interface Playground {
 }
 
 /** Response types by path. */
-export interface Answers {
+export interface ApiResponses {
   overview: Overview
   series: Series
   heat: HeatMap

@@ -15,7 +15,7 @@ import { explanationOf, heatMapOf, periodOf, regionMapOf } from './views.js'
 const refreshMsMin = 1_500
 const refreshMsPerStore = 15
 /** Maximum number of cached responses. */
-const answersMax = 16
+const cachedMax = 16
 /** How long a response about one node or region is shared. */
 const liveMs = 500
 
@@ -23,7 +23,7 @@ const liveMs = 500
 export class Dashboard {
   readonly #port: DashboardPort
   readonly #readings = new Readings()
-  readonly #answers = new Map<string, { readonly json: Promise<Uint8Array>; untilMs: number }>()
+  readonly #cache = new Map<string, { readonly json: Promise<Uint8Array>; untilMs: number }>()
   #survey: Survey | undefined
   /** The most recent polling round. Rounds are chained, so that they never overlap. */
   #round = Promise.resolve()
@@ -43,56 +43,56 @@ export class Dashboard {
   }
 
   /** @returns JSON in the types of api.ts, or undefined if this member is not the leader. Rejects with ApiError. */
-  async answer(path: string, query: URLSearchParams): Promise<Uint8Array | undefined> {
+  async respond(path: string, query: URLSearchParams): Promise<Uint8Array | undefined> {
     const survey = this.#currentSurvey()
     if (survey === undefined) return undefined
     const { leadership } = survey
-    const question = `${path}?${String(query)}`
+    const cacheKey = `${path}?${String(query)}`
     switch (path) {
       case 'overview':
         return await this.#shared(path, () => this.#overview(survey))
       case 'series':
-        return await this.#shared(question, () => {
+        return await this.#shared(cacheKey, () => {
           const { fromMs, toMs } = periodOf(query, leadership.heat.nowMs)
           return this.#readings.series(fromMs, toMs)
         })
       case 'heat':
         return await this.#shared(
-          `${question}@${leadership.heat.history.untilMs}`,
+          `${cacheKey}@${leadership.heat.history.untilMs}`,
           () => heatMapOf(leadership, query),
           stepMs,
         )
       case 'regions':
-        return await this.#shared(question, () => regionMapOf(leadership, survey.silentStores(), query))
+        return await this.#shared(cacheKey, () => regionMapOf(leadership, survey.silentStores(), query))
       case 'explain':
-        return await this.#shared(question, () => explanationOf(leadership, query))
+        return await this.#shared(cacheKey, () => explanationOf(leadership, query))
       case 'node':
-        return await this.#shared(question, () => nodeViewOf(this.#port, leadership, query), liveMs)
+        return await this.#shared(cacheKey, () => nodeViewOf(this.#port, leadership, query), liveMs)
       case 'locate':
-        return await this.#shared(question, () => locate(this.#port, leadership, query), liveMs)
+        return await this.#shared(cacheKey, () => locate(this.#port, leadership, query), liveMs)
       default:
         throw notFound('unknown path; there are overview, series, heat, regions, explain, node, locate and playground')
     }
   }
 
-  #shared(question: string, make: () => unknown, forMs?: number): Promise<Uint8Array> {
+  #shared(cacheKey: string, make: () => unknown, forMs?: number): Promise<Uint8Array> {
     this.#expire()
-    const known = this.#answers.get(question)
+    const known = this.#cache.get(cacheKey)
     if (known !== undefined) return known.json
     const json = Promise.resolve(make())
       .then(value => utf8(JSON.stringify(value)))
       .finally(() => {
-        answer.untilMs = this.#nowMs + (forMs ?? this.#refreshMs)
+        entry.untilMs = this.#nowMs + (forMs ?? this.#refreshMs)
       })
-    const answer = { json, untilMs: Infinity }
+    const entry = { json, untilMs: Infinity }
     // Always cache the overview, because that is what limits how often stores are polled.
-    if (this.#answers.size < answersMax || question === 'overview') this.#answers.set(question, answer)
+    if (this.#cache.size < cachedMax || cacheKey === 'overview') this.#cache.set(cacheKey, entry)
     return json
   }
 
   #expire(): void {
     const nowMs = this.#nowMs
-    for (const [question, { untilMs }] of this.#answers) if (untilMs <= nowMs) this.#answers.delete(question)
+    for (const [cacheKey, { untilMs }] of this.#cache) if (untilMs <= nowMs) this.#cache.delete(cacheKey)
   }
 
   async #overview(survey: Survey): Promise<Overview> {
@@ -121,7 +121,7 @@ export class Dashboard {
     const { leadership } = this.#port.pd
     if (this.#survey?.leadership === leadership) return this.#survey
     this.#survey?.close()
-    this.#answers.clear()
+    this.#cache.clear()
     return (this.#survey = leadership && new Survey(this.#port, leadership, this.#readings))
   }
 

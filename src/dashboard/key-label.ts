@@ -50,9 +50,9 @@ function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: spell(key) }
   const rest = key.subarray(wirePrefixBytes)
   // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/keys/v1-keys.ts).
-  const isBare = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
-  const ofTxn = isBare ? (decodeBytes(rest)?.plain ?? clippedTableKey(rest)) : mode === txnMode ? rest : undefined
-  const keyspace = isBare ? 0 : (high << 16) | (middle << 8) | low
+  const isApiV1 = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
+  const ofTxn = isApiV1 ? (decodeBytes(rest)?.plain ?? clippedTableKey(rest)) : mode === txnMode ? rest : undefined
+  const keyspace = isApiV1 ? 0 : (high << 16) | (middle << 8) | low
   const ofTable = ofTxn && (tableText(ofTxn, spell) ?? metaText(ofTxn, spell))
   const kind = ofTable !== undefined ? 'TiDB' : ofTxn === undefined ? 'raw' : 'txn'
   return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? spell(ofTxn ?? rest) }

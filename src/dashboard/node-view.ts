@@ -8,7 +8,7 @@ import { coprocessorRates, outcomesSince, perSecond, quantile } from './activity
 import type { Sample } from './activity.js'
 import type { Disk, NodeStats, NodeView } from './api.js'
 import { rounded } from './format.js'
-import { answerMsMax } from './store-probe.js'
+import { responseMsMax } from './store-probe.js'
 import type { DashboardPort } from './survey.js'
 
 const windowMs = 1_000
@@ -32,8 +32,8 @@ async function storeView(port: DashboardPort, { liveness }: Leadership, id: numb
   const { address, version, labels } = store
   const channel = port.openChannel(address)
   const samples = await twice(port, async () => {
-    const answer = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, attemptOf(answerMsMax))
-    return answer.answered && answer.result.ok ? answer.result.value : undefined
+    const response = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, attemptOf(responseMsMax))
+    return response.answered && response.result.ok ? response.result.value : undefined
   }).finally(() => {
     channel.close()
   })

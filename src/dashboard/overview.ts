@@ -96,7 +96,7 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
 
 function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowSpace, stats }: StoreHealth): string {
   if (liveness === 'down' || liveness === 'disconnected') return liveness
-  if (probes.get(storeId)?.answers === false) return 'no answer'
+  if (probes.get(storeId)?.isResponsive === false) return 'no answer'
   if (stats.isDiskFull) return 'disk full'
   if (leadership.health.isSlow({ storeId, liveness })) return 'slow'
   return isLowSpace ? 'low space' : liveness

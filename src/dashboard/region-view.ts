@@ -13,7 +13,7 @@ import { keyKinds } from './api.js'
 import type { Located, ReplicaRow } from './api.js'
 import { borderLabel, rangeLabel } from './key-label.js'
 import { engineKeyOfQuery } from './key-search.js'
-import { answerMsMax } from './store-probe.js'
+import { responseMsMax } from './store-probe.js'
 import type { DashboardPort } from './survey.js'
 
 /** Rejects with ApiError. */
@@ -49,10 +49,10 @@ async function reportOf(
   const store = pd.state.stores.get(storeId)
   if (store === undefined || store.state === 'tombstone') return 'missing'
   const channel = openChannel(store.address)
-  const answer = await channel.call('ListPeers', { regionId }, attemptOf(answerMsMax)).finally(() => {
+  const response = await channel.call('ListPeers', { regionId }, attemptOf(responseMsMax)).finally(() => {
     channel.close()
   })
-  return answer.answered && answer.result.ok ? (answer.result.value.peers[0] ?? 'missing') : 'no answer'
+  return response.answered && response.result.ok ? (response.result.value.peers[0] ?? 'missing') : 'no answer'
 }
 
 function replicaRow(region: RegionRecord, { storeId, peerId, role }: PeerRef, report: Report): ReplicaRow {

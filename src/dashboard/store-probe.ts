@@ -18,7 +18,7 @@ export type StoreChannel = Pick<RpcChannel, 'call' | 'close'>
 /** Maximum number of rows in each list on the page. */
 export const rowsMax = 8
 /** How long to wait for a store's response, as in `karst ctl status`. */
-export const answerMsMax = 1_500
+export const responseMsMax = 1_500
 export const slowWithinMs = 300_000
 
 /**
@@ -49,8 +49,8 @@ export class StoreProbe {
   #last: { readonly sample: Sample; readonly atMs: number; idleAtMs: number } | undefined
   #slowest: { readonly rows: readonly SlowRow[]; readonly atMs: number } = { rows: [], atMs: 0 }
   /** When the store was last polled, on the timestamp clock. It orders the polling rotation. */
-  askedAtMs = -Infinity
-  answers = true
+  polledAtMs = -Infinity
+  isResponsive = true
   /** The store's request rates between its last two responses. Undefined if unknown, or if the store was idle. */
   rates: Rates | undefined
 
@@ -72,7 +72,7 @@ export class StoreProbe {
 
   /** @returns what the store has served since its last response, or undefined if that is unknown */
   async pollLatencies(): Promise<Pair<Outcomes> | undefined> {
-    const sample = await this.#ask('StoreVitals', { slowMax: rowsMax, slowWithinMs })
+    const sample = await this.#call('StoreVitals', { slowMax: rowsMax, slowWithinMs })
     const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
     this.rates = undefined
     // Restart from this sample. After a gap, the difference would be an average over the gap and not a current rate.
@@ -107,20 +107,20 @@ export class StoreProbe {
     if (this.#last !== undefined) this.#last.idleAtMs = this.#clock.monotonicMs()
   }
 
-  async askLockWaits(leadership: Leadership): Promise<LockWaitRow[]> {
-    const { queues = [] } = (await this.#ask('ListLockWaits', { queuesMax: rowsMax, waitersMax: rowsMax })) ?? {}
+  async pollLockWaits(leadership: Leadership): Promise<LockWaitRow[]> {
+    const { queues = [] } = (await this.#call('ListLockWaits', { queuesMax: rowsMax, waitersMax: rowsMax })) ?? {}
     return await Promise.all(
       queues.slice(0, rowsMax).map(async ({ key, waiting, waiters }) => ({
         storeId: this.store.storeId,
         key: keyLabel(key),
         waiting,
         waitedMs: Math.round(waiters.reduce((most, { waitedMs }) => Math.max(most, waitedMs), 0)),
-        holder: await this.#askHolder(leadership, key),
+        holder: await this.#fetchHolder(leadership, key),
       })),
     )
   }
 
-  async #askHolder(leadership: Leadership, key: Uint8Array): Promise<TxnAge | null> {
+  async #fetchHolder(leadership: Leadership, key: Uint8Array): Promise<TxnAge | null> {
     const [start, end] = [encodeBytes(key), encodeBytes(afterKey(key))]
     const region = leadership.tree.byKey(start)
     const maxTs = await new Promise<Ts | undefined>(resolve => {
@@ -133,21 +133,21 @@ export class StoreProbe {
       regionId: region.regionId,
       epoch: region.region().epoch,
       peerId: region.leaderId,
-      timeoutMs: answerMsMax,
+      timeoutMs: responseMsMax,
     }
-    const lock = (await this.#ask('KvScanLock', { context, start, end, maxTs, locksMax: 1 }))?.locks[0]
+    const lock = (await this.#call('KvScanLock', { context, start, end, maxTs, locksMax: 1 }))?.locks[0]
     return lock === undefined ? null : ageOf(lock.lockVersion, physicalOf(maxTs))
   }
 
   /** An error response, as from a store of an older version, also shows that the store is alive. */
-  async #ask<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N] | undefined> {
-    const answer = await (this.#channel ??= this.#open()).call(name, request, attemptOf(answerMsMax))
-    this.answers = answer.answered
-    return answer.answered && answer.result.ok ? answer.result.value : undefined
+  async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N] | undefined> {
+    const response = await (this.#channel ??= this.#open()).call(name, request, attemptOf(responseMsMax))
+    this.isResponsive = response.answered
+    return response.answered && response.result.ok ? response.result.value : undefined
   }
 
   /** Closes the connection. The next poll opens a new one. */
-  hangUp(): void {
+  disconnect(): void {
     this.#channel?.close()
     this.#channel = undefined
   }

@@ -53,13 +53,13 @@ export class Survey {
   /** Runs one round. Calls must not overlap. @param purpose  `history` skips idle stores and does not ask for lock waits */
   async round(purpose: 'viewer' | 'history'): Promise<void> {
     const { leadership } = this
-    const asked = this.#choose(purpose)
+    const polled = this.#choose(purpose)
     const [served, waits] = await Promise.all([
-      Promise.all(asked.map(probe => probe.pollLatencies())),
-      Promise.all(purpose === 'viewer' ? asked.map(probe => probe.askLockWaits(leadership)) : []),
+      Promise.all(polled.map(probe => probe.pollLatencies())),
+      Promise.all(purpose === 'viewer' ? polled.map(probe => probe.pollLockWaits(leadership)) : []),
     ])
     this.lockWaits = waits.flat()
-    this.storesAsked = asked.length
+    this.storesAsked = polled.length
     this.zoneTraffic.update(this.#zonedStores())
     const known = served.filter(one => one !== undefined)
     const latency = (of: 'reads' | 'writes', which: 'all' | 'ok', share: number): number | null =>
@@ -67,7 +67,7 @@ export class Survey {
     const tsoBefore = this.#tsoBuckets
     const tso = bucketsSince((this.#tsoBuckets = this.#port.tsoBuckets()), tsoBefore)
     const rate = (of: keyof Rates): number | null =>
-      asked.length > 0 && known.length === 0
+      polled.length > 0 && known.length === 0
         ? null
         : rounded(sum([...this.probes.values()].map(({ rates }) => rates?.[of] ?? 0)))
     this.#readings.add(leadership.heat.nowMs, {
@@ -97,7 +97,7 @@ export class Survey {
   /** The stores that missed their heartbeats or did not respond to the last poll. */
   silentStores(): ReadonlySet<StoreId> {
     return new Set(
-      [...this.probes].filter(([id, probe]) => !probe.answers || this.#hasMissedHeartbeats(id)).map(([id]) => id),
+      [...this.probes].filter(([id, probe]) => !probe.isResponsive || this.#hasMissedHeartbeats(id)).map(([id]) => id),
     )
   }
 
@@ -127,21 +127,21 @@ export class Survey {
       heat,
       heat: { nowMs },
     } = this.leadership
-    const asked: StoreProbe[] = []
+    const polled: StoreProbe[] = []
     // Refused requests are not in the heartbeats, so in an outage no store counts as idle.
-    const isCalm = purpose === 'history' && health.counts.withoutLeader === 0
-    for (const probe of [...this.probes.values()].sort((left, right) => left.askedAtMs - right.askedAtMs || 0)) {
-      const isIdle = isCalm && !probe.isFailing && heat.busyAtMs(probe.store.storeId) <= probe.askedAtMs
+    const skipsIdle = purpose === 'history' && health.counts.withoutLeader === 0
+    for (const probe of [...this.probes.values()].sort((left, right) => left.polledAtMs - right.polledAtMs || 0)) {
+      const isIdle = skipsIdle && !probe.isFailing && heat.busyAtMs(probe.store.storeId) <= probe.polledAtMs
       if (isIdle) probe.noteIdle()
       else if (this.#hasMissedHeartbeats(probe.store.storeId)) probe.rates = undefined
       // The next poll of this store may be minutes away, so take a heartbeat since the last poll as proof that it is back.
-      if (liveness.silentMs(probe.store.storeId, this.#port.env.clock.monotonicMs()) < nowMs - probe.askedAtMs)
-        probe.answers = true
-      if (isIdle || asked.length === roundStoresMax) probe.hangUp()
-      else asked.push(probe)
+      if (liveness.silentMs(probe.store.storeId, this.#port.env.clock.monotonicMs()) < nowMs - probe.polledAtMs)
+        probe.isResponsive = true
+      if (isIdle || polled.length === roundStoresMax) probe.disconnect()
+      else polled.push(probe)
     }
-    for (const probe of asked) probe.askedAtMs = nowMs
-    return asked
+    for (const probe of polled) probe.polledAtMs = nowMs
+    return polled
   }
 
   #followStores(): void {
@@ -155,7 +155,7 @@ export class Survey {
     for (const [id, probe] of this.probes) {
       const store = stores.get(id)
       if (store?.address === probe.store.address && store.state !== 'tombstone') continue
-      probe.hangUp()
+      probe.disconnect()
       this.probes.delete(id)
     }
     for (const [id, store] of stores) {
@@ -165,6 +165,6 @@ export class Survey {
   }
 
   close(): void {
-    for (const probe of this.probes.values()) probe.hangUp()
+    for (const probe of this.probes.values()) probe.disconnect()
   }
 }

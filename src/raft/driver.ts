@@ -32,7 +32,7 @@ export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | keyo
 }
 
 /** For this many ticks after a connection broke, messages that were sent before the break may still arrive. */
-const lastWordsTicks = 2
+const lateMessageTicks = 2
 /** Timeouts grow by this many round trips, which covers a packet that is lost twice, and by at most `slackTicksMax`. */
 const slackRoundTrips = 4
 const slackTicksMax = 30
@@ -55,12 +55,12 @@ export class Driver {
   readonly #locality: Locality
   #roundStartedAtMs = -Infinity
   /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
-  #hurryTicks: number | undefined
-  #hurryTries = 0
-  #hurrySince = 0
+  #earlyTicksLeft: number | undefined
+  #earlyTriesLeft = 0
+  #earlyTicksElapsed = 0
   /** The term in which the early campaign was scheduled, and the number of elections seen since. */
-  #hurryTerm = 0
-  #hurryElections = 0
+  #earlyTerm = 0
+  #earlyElections = 0
 
   constructor(clock: Clock, config: DriverConfig) {
     this.#clock = clock
@@ -111,37 +111,37 @@ export class Driver {
    * Schedules an early campaign. A message from a leader cancels it.
    * @param ticks  random delay of the first attempt, counted from the end of the vote guard
    */
-  hurry(ticks: number, tries = 10): void {
+  campaignEarly(ticks: number, tries = 10): void {
     if (this.isLeader) return
-    this.#hurryTicks = ticks + (this.#locality.yields() ? headStartTicks + this.slackTicks : 0)
-    this.#hurryTries = tries
-    this.#hurrySince = this.#hurryElections = 0
-    this.#hurryTerm = this.node.term
+    this.#earlyTicksLeft = ticks + (this.#locality.yields() ? headStartTicks + this.slackTicks : 0)
+    this.#earlyTriesLeft = tries
+    this.#earlyTicksElapsed = this.#earlyElections = 0
+    this.#earlyTerm = this.node.term
   }
 
   /** Like RawNode.dueTick, but 0 while an early campaign is scheduled. */
   get dueTick(): number {
-    return this.#hurryTicks === undefined || this.isLeader ? this.node.dueTick : 0
+    return this.#earlyTicksLeft === undefined || this.isLeader ? this.node.dueTick : 0
   }
 
   /**
-   * @param isPatient  cancels an early campaign: a replica with damaged data should lead only if no other does
+   * @param mustWait  cancels an early campaign: a replica with damaged data should lead only if no other does
    * @returns whether an early campaign started
    */
-  tick(isPatient = false): boolean {
+  tick(mustWait = false): boolean {
     this.node.tick()
-    if (this.#hurryTicks === undefined || this.isLeader) return false
+    if (this.#earlyTicksLeft === undefined || this.isLeader) return false
     // Messages from a dead leader can arrive for a short time. A later one proves that the leader is alive, even if it is slow.
-    const isSettled = isPatient || (++this.#hurrySince > lastWordsTicks && this.node.hasRecentLeaderContact)
-    if (isSettled || this.#hurryTries === 0 || !this.node.promotable) {
-      this.#hurryTicks = undefined
+    const isSettled = mustWait || (++this.#earlyTicksElapsed > lateMessageTicks && this.node.hasRecentLeaderContact)
+    if (isSettled || this.#earlyTriesLeft === 0 || !this.node.promotable) {
+      this.#earlyTicksLeft = undefined
       return false
     }
     if (this.node.guardTicksLeft > 0) return false
-    this.#hurryTicks = this.#ticksForElection() ?? this.#hurryTicks
-    if (this.#hurryTicks-- > 0) return false
-    this.#hurryTries--
-    this.#hurryTicks = 1 + this.#random.below(3)
+    this.#earlyTicksLeft = this.#ticksForElection() ?? this.#earlyTicksLeft
+    if (this.#earlyTicksLeft-- > 0) return false
+    this.#earlyTriesLeft--
+    this.#earlyTicksLeft = 1 + this.#random.below(3)
     this.node.campaign()
     return true
   }
@@ -152,9 +152,9 @@ export class Driver {
    */
   #ticksForElection(): number | undefined {
     const { term, id } = this.node
-    if (term - this.#hurryTerm === this.#hurryElections) return undefined
-    this.#hurryElections = term - this.#hurryTerm
-    return Math.min(3, this.#hurryElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1 + this.slackTicks
+    if (term - this.#earlyTerm === this.#earlyElections) return undefined
+    this.#earlyElections = term - this.#earlyTerm
+    return Math.min(3, this.#earlyElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1 + this.slackTicks
   }
 
   // Reads
@@ -170,7 +170,7 @@ export class Driver {
   }
 
   /** Starts a ReadIndex round for the queued reads. Without any, the round only renews the lease. */
-  askQuorum(): void {
+  startReadRound(): void {
     this.#roundStartedAtMs = this.now()
     this.node.readIndex(this.rounds.begin(this.node.term, this.#roundStartedAtMs))
   }
@@ -184,14 +184,14 @@ export class Driver {
     const isFar = this.slackTicks > 0
     const marginMs = this.#timing.tickMs * (2 + lagTicks + (isFar ? this.#roundTripTicks : 0))
     const isRenewing = isFar ? this.now() - this.#roundStartedAtMs < this.leaseMs - marginMs : !this.rounds.isEmpty
-    if (!isRenewing && !this.hasLease(marginMs)) this.askQuorum()
+    if (!isRenewing && !this.hasLease(marginMs)) this.startReadRound()
   }
 
   /** Marks the rounds that a Ready's read states confirm, and renews the lease. */
   confirm(states: readonly ReadState[]): void {
     for (const one of states) {
       const round = this.rounds.confirmed(one)
-      if (round?.term === this.node.term) this.#lease.renew(round.term, round.askedAtMs)
+      if (round?.term === this.node.term) this.#lease.renew(round.term, round.startedAtMs)
     }
   }
 

@@ -155,14 +155,14 @@ function onSnapshotStatus(_raft: Raft, response: Message, from: Progress): void 
   from.flowPaused = true
 }
 
-function onUnreachable(raft: Raft, _answer: Message, from: Progress): void {
+function onUnreachable(raft: Raft, _response: Message, from: Progress): void {
   // The appends in flight are probably lost.
   if (from.state === 'replicate') from.becomeProbe()
   sendWithheld(raft)
 }
 
 /** Starts a leader transfer (Ongaro §3.10). The message's `from` is the transfer target. */
-function onTransferLeader(raft: Raft, _asked: Message, to: Progress): void {
+function onTransferLeader(raft: Raft, _message: Message, to: Progress): void {
   if (to.isLearner || to.id === raft.leadTransferee) return
   raft.leadTransferee = noNode
   if (to.id === raft.id) return

@@ -10,7 +10,7 @@ export interface WaitingRead {
 interface Round {
   readonly token: number
   readonly term: Term
-  readonly askedAtMs: number
+  readonly startedAtMs: number
   index: LogIndex | undefined
   readonly reads: WaitingRead[]
 }
@@ -44,13 +44,13 @@ export class ReadRounds {
   /** Starts a round for the queued reads, or only to renew the lease. @returns the context for RawNode.readIndex */
   begin(term: Term, nowMs: number): Uint8Array {
     const token = this.#next++
-    this.#rounds.push({ token, term, askedAtMs: nowMs, index: undefined, reads: this.#queued })
+    this.#rounds.push({ token, term, startedAtMs: nowMs, index: undefined, reads: this.#queued })
     this.#queued = []
     return tokenBytes(token)
   }
 
   /** Marks a round as confirmed. @returns its term and start time, from which the lease counts; undefined for an unknown context */
-  confirmed(state: ReadState): { readonly term: Term; readonly askedAtMs: number } | undefined {
+  confirmed(state: ReadState): { readonly term: Term; readonly startedAtMs: number } | undefined {
     if (state.context.length !== 8) return undefined
     const token = new DataView(state.context.buffer, state.context.byteOffset, 8).getFloat64(0)
     const round = this.#rounds.find(one => one.token === token)
@@ -73,7 +73,7 @@ export class ReadRounds {
   drop(startedBeforeMs = Infinity): WaitingRead[] {
     const dropped: WaitingRead[] = []
     this.#rounds = this.#rounds.filter(round => {
-      if (round.askedAtMs >= startedBeforeMs) return true
+      if (round.startedAtMs >= startedBeforeMs) return true
       dropped.push(...round.reads)
       return false
     })

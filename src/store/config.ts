@@ -191,7 +191,7 @@ export const storeLimits = {
   /** Region heartbeats built per turn. */
   heartbeatsPerTurn: 128,
   /** The interval of periodic checks that have no timer of their own: disk space, request timeouts, stale peers. */
-  patrolMs: 1_000,
+  pollMs: 1_000,
   /** Expired rows are swept when they are 1/n of a region's bytes. That bounds both the wasted space and the wasted reads. */
   expiredShare: 8,
   /** Fewer expired bytes than this do not justify a compaction. */

@@ -51,8 +51,8 @@ class Store implements StoreApi {
     this.unsafeRecovery = parts.unsafeRecovery
     const { sender, receiver, handlers } = parts.snapshots
     this.snapshots = handlers
-    const patrolled = [sender, receiver, parts.ingests, parts.checks, parts.lifecycle]
-    this.#timers = new StoreTimers(parts, patrolled, () => this.stats())
+    const polled = [sender, receiver, parts.ingests, parts.checks, parts.lifecycle]
+    this.#timers = new StoreTimers(parts, polled, () => this.stats())
   }
 
   // --- start and stop -----------------------------------------------------------------------------------------------
@@ -83,7 +83,7 @@ class Store implements StoreApi {
       if (peer.region !== undefined) table.set(peer.region)
       // A sole voter has granted no lease, so it can campaign at once.
       if (peer.isSoleVoter) peer.node.campaign()
-      else peer.driver.hurry(env.random.below(5))
+      else peer.driver.campaignEarly(env.random.below(5))
       this.#shared.adopt(peer)
       this.#parts.merges.track(peer)
       if (peer.hasWork) this.#parts.turn.markDirty(peer)

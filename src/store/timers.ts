@@ -5,7 +5,7 @@ import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { LogGc } from './gc/log-gc.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { ApplyWatch } from './health/apply-watch.js'
-import { DiskPatrol } from './health/disk-patrol.js'
+import { DiskMonitor } from './health/disk-monitor.js'
 import type { DiskWatch } from './health/disk-watch.js'
 import { sampleLatency } from './heartbeat/load-report.js'
 import type { HandOver } from './peer/hand-over.js'
@@ -30,28 +30,28 @@ export interface TimerPorts extends TickPorts {
   readonly versions: VersionCollector | undefined
 }
 
-/** A component that only needs a call every `patrolMs`. */
-interface Patrolled {
-  patrol(nowMs: number): void
+/** A component that only needs a call every `pollMs`. */
+interface Polled {
+  poll(nowMs: number): void
 }
 
 /** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
 export class StoreTimers {
   readonly #ports: TimerPorts
-  readonly #patrolled: readonly Patrolled[]
+  readonly #polled: readonly Polled[]
   readonly #stats: () => StoreStats
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
-  readonly #diskPatrol: DiskPatrol
+  readonly #diskMonitor: DiskMonitor
 
-  /** @param patrolled  they are called in this order */
-  constructor(ports: TimerPorts, patrolled: readonly Patrolled[], stats: () => StoreStats) {
+  /** @param polled  they are called in this order */
+  constructor(ports: TimerPorts, polled: readonly Polled[], stats: () => StoreStats) {
     this.#ports = ports
-    this.#patrolled = patrolled
+    this.#polled = polled
     this.#stats = stats
     this.#ticks = new PeerTicks(ports)
     this.#logGc = new LogGc(ports.shared)
-    this.#diskPatrol = new DiskPatrol(ports)
+    this.#diskMonitor = new DiskMonitor(ports)
   }
 
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
@@ -70,8 +70,8 @@ export class StoreTimers {
     this.#every('gcCheckMs', () => {
       versions?.run()
     })
-    this.#every(storeLimits.patrolMs, () => {
-      this.#patrol()
+    this.#every(storeLimits.pollMs, () => {
+      this.#poll()
     })
     this.#every('splitCheckMs', () => {
       splitChecker.run()
@@ -126,21 +126,21 @@ export class StoreTimers {
     return pressure.refusal !== undefined
   }
 
-  #patrol(): void {
+  #poll(): void {
     const { shared, turn, applyWatch, quarantine } = this.#ports
     const { env, engine } = shared
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
     shared.backlog.update(stats)
     shared.foreground.sample(now)
-    const isLoadNews = sampleLatency(shared)
-    const isShort = this.#diskPatrol.run(stats)
-    const isNews = shared.neighbours.patrol()
-    const isStallNews = applyWatch.patrol(now)
-    if (isLoadNews || isShort || isNews || isStallNews) this.#sendStoreHeartbeat()
-    shared.pins.patrol(now)
-    quarantine.patrol()
-    for (const part of this.#patrolled) part.patrol(now)
+    const hasLoadChanged = sampleLatency(shared)
+    const isShort = this.#diskMonitor.run(stats)
+    const hasLinkChanged = shared.neighbours.poll()
+    const hasStallChanged = applyWatch.poll(now)
+    if (hasLoadChanged || isShort || hasLinkChanged || hasStallChanged) this.#sendStoreHeartbeat()
+    shared.pins.poll(now)
+    quarantine.poll()
+    for (const part of this.#polled) part.poll(now)
     turn.schedule()
   }
 }

@@ -267,7 +267,7 @@ export class Turn {
   }
 
   #startReads(peer: Peer): void {
-    if (peer.isLeader) peer.driver.askQuorum()
+    if (peer.isLeader) peer.driver.startReadRound()
     else this.refuseReads(peer)
   }
 

@@ -35,10 +35,10 @@ export async function peersOn(
   node: NodeProcess,
   regionId: RegionId | 0,
 ): Promise<readonly PeerInfo[]> {
-  const answer = await connection
+  const response = await connection
     .channel(node.address)
     .call('ListPeers', { regionId: regionId as RegionId }, { timeoutMs: 3_000 })
-  return answer.answered && answer.result.ok ? answer.result.value.peers : []
+  return response.answered && response.result.ok ? response.result.value.peers : []
 }
 
 /** The process that leads the region of `key`. It asks the stores, because PD learns of a new leader later. */

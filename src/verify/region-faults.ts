@@ -101,7 +101,7 @@ export class RegionFaults {
   async #until(
     key: Uint8Array,
     isDone: (region: Region) => boolean,
-    ask: (region: Region) => Promise<void>,
+    request: (region: Region) => Promise<void>,
   ): Promise<void> {
     await waitFor(
       'another border',
@@ -109,7 +109,7 @@ export class RegionFaults {
       async () => {
         const region = await this.#regionOf(key)
         if (isDone(region)) return true
-        await ask(region)
+        await request(region)
         return undefined
       },
       50,

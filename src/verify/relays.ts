@@ -138,11 +138,11 @@ const write = (socket: Socket, bytes: Buffer): Promise<void> =>
 
 /** Reads the caller's id from its first WebSocket message, a Hello. karst masks with zeroes (transport/sockets/ws-message.ts). */
 function readHello(caller: Socket, onNode: (nodeId: number) => void): void {
-  let heard = Buffer.alloc(0)
+  let received = Buffer.alloc(0)
   const onData = (bytes: Buffer): void => {
-    heard = Buffer.concat([heard, bytes])
-    if (heard.length > greetingBytesMax) caller.off('data', onData)
-    const message = heard.subarray(heard.indexOf('\r\n\r\n') + 4)
+    received = Buffer.concat([received, bytes])
+    if (received.length > greetingBytesMax) caller.off('data', onData)
+    const message = received.subarray(received.indexOf('\r\n\r\n') + 4)
     const frame = new FrameReader()
     frame.reset(message.subarray(((message[1] ?? 0) & 0x7f) < 126 ? 6 : 8))
     if (frame.next() !== 'frame') return

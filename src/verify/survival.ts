@@ -88,7 +88,7 @@ export class Survival {
   async #read(
     client: SurvivalClient,
     list: readonly Written[],
-    look: (written: Written, found: string | undefined) => void,
+    check: (written: Written, found: string | undefined) => void,
   ): Promise<void> {
     for (let at = 0; at < list.length; at += keysPerRead) {
       const part = list.slice(at, at + keysPerRead)
@@ -98,7 +98,7 @@ export class Survival {
       )
       part.forEach((written, i) => {
         const value = values[i]
-        look(written, value === undefined ? undefined : new TextDecoder().decode(value))
+        check(written, value === undefined ? undefined : new TextDecoder().decode(value))
       })
     }
   }

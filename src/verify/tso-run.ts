@@ -49,10 +49,10 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
   const history = new RecordedHistory(recorder)
   const nemesis = new TsoNemesis(cluster, connections[0]!.pd, seededRandom(seed))
   const state = { isOver: false }
-  const call = async (ask: () => Promise<Ts>): Promise<void> => {
+  const call = async (request: () => Promise<Ts>): Promise<void> => {
     while (!state.isOver) {
       const end = history.invoke('tso', null)
-      await ask().then(
+      await request().then(
         ts => {
           end('ok', String(ts))
         },
@@ -67,7 +67,7 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
   const broken: string[] = []
   const calling = [
     ...connections.map(({ pd }) => call(() => pd.tso(1))),
-    ...addresses.map(at => call(() => askMember(connections[0]!.channel(at)))),
+    ...addresses.map(at => call(() => requestFromMember(connections[0]!.channel(at)))),
   ]
   try {
     for (let round = 0; round <= rounds; round++) {
@@ -103,10 +103,10 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
  * Bypasses the client, which follows the leader and rejects timestamps that go back, and would so hide the bug. The short
  * timeout keeps fresh requests queued at a paused member.
  */
-async function askMember(channel: RpcChannel): Promise<Ts> {
-  const answer = await channel.call('Tso', { count: 1 }, { timeoutMs: 150 })
-  if (!answer.answered || !answer.result.ok) throw new Error('no timestamp')
-  return composeTs(answer.result.value.physicalMs, answer.result.value.logical)
+async function requestFromMember(channel: RpcChannel): Promise<Ts> {
+  const response = await channel.call('Tso', { count: 1 }, { timeoutMs: 150 })
+  if (!response.answered || !response.result.ok) throw new Error('no timestamp')
+  return composeTs(response.result.value.physicalMs, response.result.value.logical)
 }
 
 const timesBack = (faults: readonly TsoFault[]): TsoRun['back'] =>

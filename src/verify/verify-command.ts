@@ -382,7 +382,7 @@ async function registerCommand(flags: RegisterFlags): Promise<number> {
 
 async function killsCommand(flags: KillFlags): Promise<number> {
   const seed = flags.seed ?? freshSeed()
-  const say = progress(flags).onProgress
+  const report = progress(flags).onProgress
   const run = await withCluster(
     flags,
     true,
@@ -395,7 +395,7 @@ async function killsCommand(flags: KillFlags): Promise<number> {
         seed,
         historyPath: flags.history,
         onProgress: (done, text) => {
-          if (done % 10 === 0 || done === flags.rounds) say?.(`${done}/${flags.rounds} ${text}`)
+          if (done % 10 === 0 || done === flags.rounds) report?.(`${done}/${flags.rounds} ${text}`)
         },
       }).run(),
   )

@@ -9,14 +9,14 @@ export const sleep = (ms: number): Promise<void> => new Promise(resolve => setTi
 export async function waitFor<T>(
   what: string,
   timeoutMs: number,
-  look: () => Promise<T | undefined> | T | undefined,
+  poll: () => Promise<T | undefined> | T | undefined,
   everyMs = 20,
 ): Promise<T> {
   const endMs = performance.now() + timeoutMs
   let last: unknown
   for (;;) {
     try {
-      const found = await look()
+      const found = await poll()
       last = undefined
       if (found !== undefined) return found
     } catch (error) {

@@ -22,7 +22,7 @@ async function stateAt({ client }: Connection, prefix: string, ts: bigint): Prom
 class Collected {
   readonly changes: Change[] = []
   /** When each commit timestamp was first delivered, by process.hrtime. */
-  readonly heardAtNs = new Map<bigint, bigint>()
+  readonly receivedAtNs = new Map<bigint, bigint>()
   readonly #stop = new AbortController()
   readonly #watch: Watch
   readonly #end: Promise<string | undefined>
@@ -33,7 +33,7 @@ class Collected {
       try {
         for await (const change of watch) {
           this.changes.push(change)
-          if (!this.heardAtNs.has(change.commitTs)) this.heardAtNs.set(change.commitTs, process.hrtime.bigint())
+          if (!this.receivedAtNs.has(change.commitTs)) this.receivedAtNs.set(change.commitTs, process.hrtime.bigint())
         }
       } catch (error) {
         if (!this.#stop.signal.aborted) return `a watch failed: ${(error as Error).stack}`
@@ -92,9 +92,9 @@ export class WatchCheck {
   delays(lines: readonly HistoryLine[]): { readonly p50Ms: number; readonly p99Ms: number } {
     const delays = lines
       .flatMap(({ type, commit_ts: commitTs, time_ns: answeredAtNs }) => {
-        const heardAtNs =
-          type === 'ok' && commitTs !== undefined ? this.#live.heardAtNs.get(BigInt(commitTs)) : undefined
-        return heardAtNs === undefined ? [] : [Math.max(0, Number(heardAtNs - BigInt(answeredAtNs)) / 1e6)]
+        const receivedAtNs =
+          type === 'ok' && commitTs !== undefined ? this.#live.receivedAtNs.get(BigInt(commitTs)) : undefined
+        return receivedAtNs === undefined ? [] : [Math.max(0, Number(receivedAtNs - BigInt(answeredAtNs)) / 1e6)]
       })
       .sort((left, right) => left - right)
     const at = (part: number): number => Math.round(delays[Math.floor(delays.length * part)] ?? 0)

@@ -167,9 +167,9 @@ export class FrameWriter {
 
   string(slot: number, value: string): void {
     const at = this.beginBytes(slot)
-    const room = this.reserve(value.length * 3)
-    const written = this.#encoder.encodeInto(value, this.#bytes.subarray(room, this.#at)).written
-    this.#at = room + written
+    const space = this.reserve(value.length * 3)
+    const written = this.#encoder.encodeInto(value, this.#bytes.subarray(space, this.#at)).written
+    this.#at = space + written
     this.endBytes(at)
     this.#appendZero()
   }

@@ -17,17 +17,17 @@ t.test('a follower notices that another follower is back, although it sends it n
     deps: { storeId: 1, links: { redial }, topology: { zoneOf: () => '', pathTo: () => path } },
     peers: new Map([[1, { region: { peers: [{ storeId: 1 }, { storeId: 2 }] } }]]),
   } as unknown as NeighboursHolder)
-  const patrolUntil = (ms: number): void => {
+  const pollUntil = (ms: number): void => {
     for (; nowMs < ms; nowMs += 1_000) {
       path.receivedBytes += path.connections
-      neighbours.patrol()
+      neighbours.poll()
     }
   }
   for (const id of [2, 3]) neighbours.onLinkUp(storeId(id))
   path.connections = 0
-  patrolUntil(100_000)
+  pollUntil(100_000)
   t.same(neighbours.unstable, [2])
-  patrolUntil(130_000)
+  pollUntil(130_000)
   t.same(neighbours.unstable, [])
   t.same([...new Set(redialled)], [2], 'a store without a common region is left alone')
 })

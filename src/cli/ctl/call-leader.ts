@@ -32,13 +32,13 @@ export async function callLeader<
     if (address === undefined) continue
     const { region } = route
     const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(leader.peerId), timeoutMs }
-    const answer = await connection.channel(address).call(name, request(context), { timeoutMs })
-    if (!answer.answered) reason = `${address}: ${answer.failure.reason}`
-    else if (answer.result.ok) return answer.result.value as Responses[N]
-    else if (!transient.has(answer.result.error.kind)) {
-      const { error } = answer.result
+    const response = await connection.channel(address).call(name, request(context), { timeoutMs })
+    if (!response.answered) reason = `${address}: ${response.failure.reason}`
+    else if (response.result.ok) return response.result.value as Responses[N]
+    else if (!transient.has(response.result.error.kind)) {
+      const { error } = response.result
       throw new CommandError(error.kind, `store ${leader.storeId} rejected the request: ${errorText(error)}`)
-    } else reason = 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
+    } else reason = 'reason' in response.result.error ? response.result.error.reason : response.result.error.kind
   }
   throw new CommandError('Timeout', `gave up: ${reason}`)
 }

@@ -42,7 +42,7 @@ Examples:
 Stores are compacted one after another and keep serving. Old versions of transactional keys go only once they are below the GC safe point.
 A compaction that has started continues if this command is interrupted.`
 
-const askMsMax = 10_000
+const requestMsMax = 10_000
 const pollMs = 200
 
 export function addCompact(ctl: Command): void {
@@ -110,18 +110,18 @@ const sizesText = ({ bytesBefore, bytesAfter }: Sizes): string =>
     : `compacted; its files had ${bytesText(bytesBefore)} and now have ${bytesText(bytesAfter)}`
 
 async function compact(channel: RpcChannel, range: Range, shouldWait: boolean): Promise<Sizes> {
-  const ask = async (isPoll: boolean): Promise<Responses['CompactRange']> => {
-    const answer = await channel.call('CompactRange', { ...range, isPoll }, { timeoutMs: askMsMax })
-    if (!answer.answered)
-      throw new CommandError('Unavailable', `no response from ${channel.address} (${answer.failure.reason})`)
-    if (!answer.result.ok) throw new CommandError(answer.result.error.kind, errorText(answer.result.error))
-    return answer.result.value
+  const send = async (isPoll: boolean): Promise<Responses['CompactRange']> => {
+    const response = await channel.call('CompactRange', { ...range, isPoll }, { timeoutMs: requestMsMax })
+    if (!response.answered)
+      throw new CommandError('Unavailable', `no response from ${channel.address} (${response.failure.reason})`)
+    if (!response.result.ok) throw new CommandError(response.result.error.kind, errorText(response.result.error))
+    return response.result.value
   }
-  const first = await ask(false)
+  const first = await send(false)
   if (!shouldWait) return { bytesBefore: first.diskBytes, bytesAfter: null }
   for (;;) {
     await pause(pollMs, 'a compaction is still running')
-    const { pending, failed, diskBytes } = await ask(true)
+    const { pending, failed, diskBytes } = await send(true)
     if (failed > first.failed)
       throw new CommandError('Failed', 'a compaction was given up: files are damaged or busy, or the disk is full')
     if (pending === 0) return { bytesBefore: first.diskBytes, bytesAfter: diskBytes }

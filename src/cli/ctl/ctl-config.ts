@@ -134,7 +134,7 @@ async function configure(
   changes: string,
   timeoutMs: number,
 ): Promise<Settings | { readonly error: string }> {
-  const answer = await channel.call('Configure', { changes }, { timeoutMs })
-  if (!answer.answered) return { error: `no response from ${channel.address} (${answer.failure.reason})` }
-  return answer.result.ok ? settingsOf(answer.result.value) : { error: errorText(answer.result.error) }
+  const response = await channel.call('Configure', { changes }, { timeoutMs })
+  if (!response.answered) return { error: `no response from ${channel.address} (${response.failure.reason})` }
+  return response.result.ok ? settingsOf(response.result.value) : { error: errorText(response.result.error) }
 }

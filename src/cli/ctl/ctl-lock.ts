@@ -23,7 +23,7 @@ interface Wait extends LockQueue {
   readonly holder: LockInfo | undefined
 }
 
-const askMsMax = 5_000
+const requestMsMax = 5_000
 const shownWaiters = 5
 
 export function addLock(ctl: Command): void {
@@ -118,9 +118,9 @@ async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wa
   const queues = await Promise.all(
     stores.map(async ({ storeId, address }) => {
       const request = { queuesMax: given.limit, waitersMax: shownWaiters }
-      const answer = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: askMsMax })
-      if (answer.answered && answer.result.ok) return answer.result.value.queues
-      const reason = !answer.answered ? answer.failure.reason : answer.result.ok ? '' : answer.result.error.kind
+      const response = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: requestMsMax })
+      if (response.answered && response.result.ok) return response.result.value.queues
+      const reason = !response.answered ? response.failure.reason : response.result.ok ? '' : response.result.error.kind
       process.stderr.write(`could not get lock waits from store ${storeId}: ${reason}\n`)
       return []
     }),

@@ -10,7 +10,7 @@ import type { Member } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { CommandError, printJson, printLine, printTable } from '../output.js'
 
-const askMsMax = 1_000
+const requestMsMax = 1_000
 
 const replaceHelp = `
 Use this when a member has lost its data directory or its machine. The remaining members must have a leader.
@@ -30,7 +30,7 @@ export function addMembers(ctl: Command): void {
     .description('list PD members and whether they respond')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
-        printMembers(await look(connection, options.pd), options.json === true)
+        printMembers(await pollMembers(connection, options.pd), options.json === true)
       })
     })
   addChanges(member)
@@ -119,32 +119,32 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
 }
 
 /** Gets the member list from every reachable member. Works without a PD leader. @throws PdUnavailableError if none responds */
-async function look(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
-  const asked = new Map<string, readonly Member[] | undefined>()
+async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
+  const polled = new Map<string, readonly Member[] | undefined>()
   const failures: string[] = []
   for (let left = addresses.map(addressOf); left.length > 0; ) {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       left.map(async address => {
-        const answer = await connection.channel(address).call('GetMembers', {}, attemptOf(askMsMax))
-        if (!answer.answered) failures.push(answer.failure.reason)
-        return answer.answered && answer.result.ok ? answer.result.value.members : undefined
+        const response = await connection.channel(address).call('GetMembers', {}, attemptOf(requestMsMax))
+        if (!response.answered) failures.push(response.failure.reason)
+        return response.answered && response.result.ok ? response.result.value.members : undefined
       }),
     )
-    left.forEach((address, at) => asked.set(address, answers[at]))
-    const named = answers.flatMap(members => members ?? []).flatMap(member => member.clientUrls.map(addressOf))
-    left = [...new Set(named)].filter(address => !asked.has(address))
+    left.forEach((address, at) => polled.set(address, responses[at]))
+    const named = responses.flatMap(members => members ?? []).flatMap(member => member.clientUrls.map(addressOf))
+    left = [...new Set(named)].filter(address => !polled.has(address))
   }
-  const views = [...asked.values()].filter(members => members !== undefined)
+  const views = [...polled.values()].filter(members => members !== undefined)
   if (views.length === 0)
     throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}${tlsCause(failures)}`)
   // Prefer the leader's own list, then the list of a member that knows a leader.
-  const ofLeader = [...asked].find(([at, members]) =>
+  const ofLeader = [...polled].find(([at, members]) =>
     members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)),
   )
   const best = ofLeader?.[1] ?? views.find(members => members.some(member => member.isLeader)) ?? views[0]!
   return best.map(member => ({
     member,
-    answers: member.clientUrls.some(url => asked.get(addressOf(url)) !== undefined),
+    answers: member.clientUrls.some(url => polled.get(addressOf(url)) !== undefined),
   }))
 }
 

@@ -39,7 +39,7 @@ export function addOperators(ctl: Command): void {
       const kind = Object.hasOwn(kinds, word) ? kinds[word] : undefined
       if (kind === undefined)
         throw usageError(`unknown operator "${word}"; choose from ${Object.keys(kinds).join(', ')}`)
-      await ask(command, kind, word)
+      await addOperator(command, kind, word)
     },
   )
 }
@@ -49,14 +49,14 @@ export function addReplicaCommands(region: Command): void {
   withPlace(
     region.command('add-peer').description('add a replica on a store, first as a learner and then as a voter'),
   ).action(async (_given: unknown, command: Command) => {
-    await ask(command, 'addLearner', 'add-peer')
+    await addOperator(command, 'addLearner', 'add-peer')
   })
   withPlace(
     region
       .command('remove-peer')
       .description('remove the replica on a store; PD adds a replacement elsewhere if it can'),
   ).action(async (_given: unknown, command: Command) => {
-    await ask(command, 'removePeer', 'remove-peer')
+    await addOperator(command, 'removePeer', 'remove-peer')
   })
   withPlace(region.command('move-peer').description('move a replica to another store'))
     .requiredOption('--to <id>', 'id of the destination store', idOption)
@@ -127,7 +127,7 @@ async function newPeerId(pd: PdClient, { region, store }: OperatorOptions): Prom
   return null
 }
 
-async function ask(command: Command, kind: Kind, word: string): Promise<void> {
+async function addOperator(command: Command, kind: Kind, word: string): Promise<void> {
   const given = command.optsWithGlobals<OperatorOptions>()
   await onCluster(command, async ({ pd }, options) => {
     const { region, existing } = await find(pd, given.region, given.store)

@@ -71,7 +71,9 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
     '../../server/pd/pd-rebuild.js'
   )
   const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
-  const look = async (generation: number): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
+  const surveyCluster = async (
+    generation: number,
+  ): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
     const found = await surveyStores(options.stores, open, generation)
     const refusal = rebuildRefusal(found)
     if (refusal !== undefined) throw new CommandError('Refused', refusal)
@@ -80,7 +82,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
   try {
     refuseUsedFolder(settings)
     refuseUnclearName(settings, options)
-    const { found, rebuild } = await look(0)
+    const { found, rebuild } = await surveyCluster(0)
     const isDone = options.yes === true || options.force === true
     if (!isDone) return print(settings, found, rebuild, options)
     mustBeSure(rebuild, options)
@@ -88,7 +90,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
     const setOwner = inheritOwner(settings.dataDir)
     const storage = await openLogOnDisk('pd', settings.dataDir, {})
     try {
-      await write(storage, await look(rebuild.parts.generation))
+      await write(storage, await surveyCluster(rebuild.parts.generation))
     } finally {
       await storage.close()
       setOwner()
@@ -97,7 +99,10 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
     close()
   }
 
-  async function write(storage: LogStorage, { found, rebuild }: Awaited<ReturnType<typeof look>>): Promise<void> {
+  async function write(
+    storage: LogStorage,
+    { found, rebuild }: Awaited<ReturnType<typeof surveyCluster>>,
+  ): Promise<void> {
     // Check the second survey too. It is the authoritative one, because the stores reject any other PD from then on.
     mustBeSure(rebuild, options)
     await writeRebuiltPd(storage, env, settings.name, membersOf(settings), rebuild)

@@ -106,11 +106,11 @@ interface Replica {
 
 async function replicaOf(connection: Connection, { region }: RegionRoute, peer: PeerRef): Promise<Replica> {
   const address = (await connection.pd.getStores()).find(store => store.storeId === peer.storeId)?.address
-  const answer =
+  const response =
     address === undefined
       ? undefined
       : await connection.channel(address).call('ListPeers', { regionId: region.regionId }, attemptOf(1_000))
-  const raft = answer?.answered === true && answer.result.ok ? (answer.result.value.peers[0] ?? null) : null
+  const raft = response?.answered === true && response.result.ok ? (response.result.value.peers[0] ?? null) : null
   return { store: peer.storeId, peer: peer.peerId, role: peer.role, raft }
 }
 

@@ -29,7 +29,7 @@ interface Failure {
 
 /** Maximum number of regions in one request. */
 const regionsMax = 1_024
-const lookMs = 250
+const pollMs = 250
 
 export function addScatter(region: Command): void {
   withKeyOptions(region.command('scatter'), boundaryModes)
@@ -100,7 +100,7 @@ async function scatter(
   }))
   const open = new Set(ids.filter(id => !failed.some(one => one.region === id)))
   while (open.size > 0) {
-    await pause(lookMs, `${open.size} regions are still being scattered`)
+    await pause(pollMs, `${open.size} regions are still being scattered`)
     const records = (await pd.getOperators([...open])).filter(one => one.by === scatterName)
     for (const region of open) {
       const { status = 'not known', detail = 'another member leads PD now' } =

@@ -15,7 +15,7 @@ import { msText, waterfallSummary } from '../waterfall.js'
 
 type Found = SlowRequest & { readonly storeId: number }
 
-const askMsMax = 5_000
+const requestMsMax = 5_000
 
 export function addSlow(ctl: Command): void {
   ctl
@@ -28,12 +28,14 @@ export function addSlow(ctl: Command): void {
         throw usageError('--since must be from 1ms to 1h: stores keep slow requests for one hour')
       await onCluster(command, async (connection, options) => {
         const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
-        const answers = await Promise.all(
-          stores.map(store => ask(connection, store, { slowMax: limit, slowWithinMs: Math.ceil(since) })),
+        const responses = await Promise.all(
+          stores.map(store => fetchSlow(connection, store, { slowMax: limit, slowWithinMs: Math.ceil(since) })),
         )
-        const storesWithoutAnswer = stores.filter((_store, at) => answers[at] === undefined).map(store => store.storeId)
+        const storesWithoutAnswer = stores
+          .filter((_store, at) => responses[at] === undefined)
+          .map(store => store.storeId)
         const worst = worstOf(
-          answers.flatMap(answer => answer ?? []),
+          responses.flatMap(response => response ?? []),
           limit,
         )
         if (options.json) printJson({ requests: worst.map(jsonOf), storesWithoutAnswer })
@@ -45,14 +47,14 @@ export function addSlow(ctl: Command): void {
     })
 }
 
-async function ask(
+async function fetchSlow(
   connection: Connection,
   store: StoreMeta,
   request: Requests['StoreVitals'],
 ): Promise<Found[] | undefined> {
   const { storeId, address } = store
-  const answer = await connection.channel(address).call('StoreVitals', request, { timeoutMs: askMsMax })
-  const result = answer.answered ? answer.result : { ok: false as const, error: answer.failure }
+  const response = await connection.channel(address).call('StoreVitals', request, { timeoutMs: requestMsMax })
+  const result = response.answered ? response.result : { ok: false as const, error: response.failure }
   if (result.ok) return result.value.slow.map(one => ({ storeId, ...one }))
   process.stderr.write(`could not get slow requests from store ${storeId}: ${result.error.kind}\n`)
   return undefined

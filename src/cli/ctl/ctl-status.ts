@@ -12,7 +12,7 @@ import { isSecretMismatch } from '../../transport/auth/handshake.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 
-const askMsMax = 1_500
+const requestMsMax = 1_500
 
 /** One problem in the status report. `text` is for people and `kind` is for programs. */
 interface Problem {
@@ -33,7 +33,7 @@ export function addStatus(ctl: Command): void {
     .description('check the health of PD, stores and regions; lists problems and exits with 1 if there are any')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
-        const members = await askMembers(connection, options.pd)
+        const members = await pollMembers(connection, options.pd)
         const known = await fromPd(connection)
         const stores = known === undefined ? [] : known.stores.filter(store => store.state !== 'tombstone')
         const failures = new Map<number, string>()
@@ -78,23 +78,23 @@ export function addStatus(ctl: Command): void {
  * Asks each member directly, because a responsive leader does not show that the others are up.
  * @throws PdUnavailableError if none responds
  */
-async function askMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
-  const asked = new Map<string, Promise<readonly Member[] | undefined>>()
+async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
+  const polled = new Map<string, Promise<readonly Member[] | undefined>>()
   const failures: string[] = []
-  const ask = (address: string): Promise<readonly Member[] | undefined> => {
+  const poll = (address: string): Promise<readonly Member[] | undefined> => {
     const known =
-      asked.get(address) ??
+      polled.get(address) ??
       connection
         .channel(address)
-        .call('GetMembers', {}, attemptOf(askMsMax))
-        .then(answer => {
-          if (!answer.answered) failures.push(answer.failure.reason)
-          return answer.answered && answer.result.ok ? answer.result.value.members : undefined
+        .call('GetMembers', {}, attemptOf(requestMsMax))
+        .then(response => {
+          if (!response.answered) failures.push(response.failure.reason)
+          return response.answered && response.result.ok ? response.result.value.members : undefined
         })
-    asked.set(address, known)
+    polled.set(address, known)
     return known
   }
-  const lists = (await Promise.all(addresses.map(ask))).filter(list => list !== undefined)
+  const lists = (await Promise.all(addresses.map(poll))).filter(list => list !== undefined)
   // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
   if (members === undefined)
@@ -104,11 +104,11 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
       // A single member may not know its own address, so use the addresses that were given.
       const urls =
         member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
-      const answers = (await Promise.all(urls.map(ask))).filter(list => list !== undefined)
+      const responses = (await Promise.all(urls.map(poll))).filter(list => list !== undefined)
       return {
         ...member,
-        answers: answers.length > 0,
-        knowsLeader: answers.some(list => list.some(one => one.isLeader)),
+        answers: responses.length > 0,
+        knowsLeader: responses.some(list => list.some(one => one.isLeader)),
       }
     }),
   )
@@ -152,13 +152,13 @@ export async function silentStores(
   stores: readonly StoreMeta[],
   failures?: Map<number, string>,
 ): Promise<readonly StoreMeta[]> {
-  const asked = stores.filter(store => store.state !== 'tombstone')
-  const answers = await Promise.all(
-    asked.map(store => connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(askMsMax))),
+  const polled = stores.filter(store => store.state !== 'tombstone')
+  const responses = await Promise.all(
+    polled.map(store => connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(requestMsMax))),
   )
-  for (const [at, answer] of answers.entries())
-    if (!answer.answered) failures?.set(asked[at]!.storeId, answer.failure.reason)
-  return asked.filter((_store, at) => answers[at]?.answered !== true)
+  for (const [at, response] of responses.entries())
+    if (!response.answered) failures?.set(polled[at]!.storeId, response.failure.reason)
+  return polled.filter((_store, at) => responses[at]?.answered !== true)
 }
 
 function memberProblems(members: readonly MemberView[], hasLeader: boolean): readonly Problem[] {

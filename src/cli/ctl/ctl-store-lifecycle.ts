@@ -9,11 +9,11 @@ import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { CommandError, exitCodes, printJson, printLine, printTable } from '../output.js'
 import { pause } from '../time-limit.js'
 
-const lookMs = 1_000
+const pollMs = 1_000
 /** `remove --wait` gives up after this many consecutive polls that find an obstacle and no progress. */
-const stuckLooksMax = 30
+const stuckPollsMax = 30
 /** Polls to wait for a new PD leader to learn all regions, which takes two reports from each store. */
-const unknownLooksMax = 30
+const unknownPollsMax = 30
 
 function progressText({ state, progress }: StoreStatus): string {
   if (progress === undefined) return state === 'removing' ? 'not known yet' : ''
@@ -150,25 +150,25 @@ async function remove(id: number, { wait }: { readonly wait?: true }, command: C
 
 /** Waits until PD knows all regions. Until then, an empty list of obstacles proves nothing. */
 export async function untilKnown(pd: PdClient): Promise<void> {
-  for (let looks = 0; ; looks++) {
+  for (let polls = 0; ; polls++) {
     const { unknown } = await pd.getScheduling()
     if (unknown === '') return
-    if (looks === unknownLooksMax)
+    if (polls === unknownPollsMax)
       throw new CommandError('Timeout', `PD does not know the store's regions yet: ${unknown}`)
-    await pause(lookMs, unknown)
+    await pause(pollMs, unknown)
   }
 }
 
-export async function untilRemoved(pd: PdClient, id: number, tell: (line: string) => void): Promise<void> {
-  for (let [stuckLooks, before] = [0, -1]; ; await pause(lookMs, `store ${id} is still being emptied`)) {
+export async function untilRemoved(pd: PdClient, id: number, report: (line: string) => void): Promise<void> {
+  for (let [stuckPolls, before] = [0, -1]; ; await pause(pollMs, `store ${id} is still being emptied`)) {
     const status = await statusOf(pd, id)
     if (status.state === 'removed') return
     if (status.state !== 'removing')
       throw new CommandError('Cancelled', `the removal was cancelled: store ${id} was returned to service`)
-    if (status.regions !== before) tell(`${status.regions} regions left: ${progressText(status)}`)
+    if (status.regions !== before) report(`${status.regions} regions left: ${progressText(status)}`)
     const obstacles = status.regions === before ? await obstaclesOf(pd, id) : []
-    stuckLooks = obstacles.length === 0 ? 0 : stuckLooks + 1
-    if (stuckLooks === stuckLooksMax) throw infeasible(id, obstacles, 'It stays offline, and is not safe to stop')
+    stuckPolls = obstacles.length === 0 ? 0 : stuckPolls + 1
+    if (stuckPolls === stuckPollsMax) throw infeasible(id, obstacles, 'It stays offline, and is not safe to stop')
     before = status.regions
   }
 }

@@ -96,7 +96,7 @@ function lossText({ startKey, endKey, source, isBehind, regionId }: RecoveredLos
   return `[${boundText(startKey, '-∞')}, ${boundText(endKey, '∞')})  ${regionId === undefined ? 'to do' : `region ${regionId}`}  ${fate}`
 }
 
-const lastWords: Readonly<Record<RecoveryReport['outcome'], string>> = {
+const outcomeTexts: Readonly<Record<RecoveryReport['outcome'], string>> = {
   planned: 'Nothing was changed. --yes tombstones these stores permanently and recovers the regions.',
   finished: 'Finished: every key is served. PD adds replicas to the new regions where there are stores for them.',
   aborted: 'Aborted, NOT finished. Run the same command again to continue.',
@@ -129,5 +129,5 @@ function print({ outcome, losses, obstacles }: RecoveryReport, isJson: boolean):
   printLine(
     `Ranges that lost their majority: ${losses.length}; all replicas: ${losses.filter(loss => loss.source === undefined).length}.`,
   )
-  printLine(lastWords[outcome])
+  printLine(outcomeTexts[outcome])
 }

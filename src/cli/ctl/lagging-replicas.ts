@@ -19,8 +19,8 @@ export interface Lag {
   readonly needs: number
 }
 
-const askMsMax = 3_000
-const [looksMax, lookMs] = [6, 500]
+const requestMsMax = 3_000
+const [pollsMax, pollMs] = [6, 500]
 
 const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number =>
   sample.get(storeId)?.get(regionId)?.lastIndex ?? 0
@@ -47,16 +47,16 @@ export function stuck(before: readonly Lag[], sample: Sample): Lag[] {
 }
 
 async function sampleOf(connection: Connection, stores: readonly StoreMeta[]): Promise<Sample> {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     stores.map(async ({ storeId, address }) => {
-      const answer = await connection
+      const response = await connection
         .channel(address)
-        .call('ListPeers', { regionId: 0 as RegionId }, attemptOf(askMsMax))
-      if (!answer.answered || !answer.result.ok) return []
-      return [[storeId, new Map(answer.result.value.peers.map(peer => [peer.region.regionId, peer]))] as const]
+        .call('ListPeers', { regionId: 0 as RegionId }, attemptOf(requestMsMax))
+      if (!response.answered || !response.result.ok) return []
+      return [[storeId, new Map(response.result.value.peers.map(peer => [peer.region.regionId, peer]))] as const]
     }),
   )
-  return new Map(answers.flat())
+  return new Map(responses.flat())
 }
 
 /** Finds the replicas that are stuck behind their leader, and reports one problem per store. */
@@ -65,8 +65,8 @@ export async function laggingReplicas(
   stores: readonly StoreMeta[],
 ): Promise<{ readonly kind: string; readonly subject: number; readonly text: string }[]> {
   let lags = lagsOf(await sampleOf(connection, stores))
-  for (let look = 0; look < looksMax && lags.length > 0 && timeLeftMs() > 2 * lookMs; look++) {
-    await sleep(lookMs)
+  for (let poll = 0; poll < pollsMax && lags.length > 0 && timeLeftMs() > 2 * pollMs; poll++) {
+    await sleep(pollMs)
     lags = stuck(lags, await sampleOf(connection, stores))
   }
   return stores.flatMap(({ storeId }) => {

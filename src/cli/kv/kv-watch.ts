@@ -27,14 +27,14 @@ export function addWatch(kv: Command): void {
     .option('--state', 'print the current values first')
     .option('--limit <changes>', 'exit after this many changes', integerOption(1, Number.MAX_SAFE_INTEGER))
     .action(async (key: string | undefined, options: WatchCommandOptions) => {
-      const asked = askedFor(key, options)
+      const watchOptions = watchOptionsOf(key, options)
       const [hex, { back }] = [isHex(options), txnTranslation(options)]
       // Scripts written for earlier releases expect binary data on a pipe as bare hex digits.
       const text = (show: typeof rowKey, bytes: Uint8Array): string =>
         show(bytes, hex || (!process.stdout.isTTY && !isUtf8(bytes)))
       await onCluster(options, async client => {
         let left = options.limit ?? Infinity
-        for await (const { key: stored, value, commitTs } of client.watch(asked)) {
+        for await (const { key: stored, value, commitTs } of client.watch(watchOptions)) {
           const changed = back(stored)
           const line = options.json
             ? jsonText({
@@ -51,7 +51,7 @@ export function addWatch(kv: Command): void {
     })
 }
 
-function askedFor(key: string | undefined, options: WatchCommandOptions): WatchOptions {
+function watchOptionsOf(key: string | undefined, options: WatchCommandOptions): WatchOptions {
   const [{ prefix, start, end, from, state }, translation] = [options, txnTranslation(options)]
   const given = [key, prefix, start ?? end].filter(one => one !== undefined)
   if (given.length > 1) throw usageError('give a key, --prefix, or --start and --end')

@@ -76,7 +76,7 @@ export async function runDemo(
   signal: AbortSignal,
 ): Promise<void> {
   const load = new DemoLoad(connection.client)
-  const say = (text: string): void => {
+  const announce = (text: string): void => {
     process.stderr.write(`demo: ${(playground.scene = text)}\n`)
   }
   let stress: Stress = 'none'
@@ -93,11 +93,11 @@ export async function runDemo(
       }, tickMs)
       await playScenes(playground, async scene => {
         stress = scene.stress ?? 'none'
-        say(scene.text)
+        announce(scene.text)
         await sleep(1_000 * scene.seconds, undefined, { signal })
       })
     } catch (error) {
-      if (!signal.aborted) say(`Restarting the demo after an error: ${(error as Error).message}`)
+      if (!signal.aborted) announce(`Restarting the demo after an error: ${(error as Error).message}`)
       await sleep(againMs, undefined, { signal }).catch((end: unknown) => {
         ignore(end, 'the loop ends')
       })

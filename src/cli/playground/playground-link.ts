@@ -7,20 +7,20 @@ import type { InnerFault } from '../../server/store/store-faults.js'
 import { usageError } from '../output.js'
 
 /** A request from PD. Without an action, it only asks for the state. */
-interface Question {
+interface LinkRequest {
   readonly id: number
   readonly action?: Action | undefined
 }
-type Answer = { readonly id: number } & ({ readonly state: PlaygroundState } | { readonly refusal: string })
+type LinkResponse = { readonly id: number } & ({ readonly state: PlaygroundState } | { readonly refusal: string })
 
-export function sendToChild(child: ChildProcess, message: Answer | InnerFault): void {
+export function sendToChild(child: ChildProcess, message: LinkResponse | InnerFault): void {
   child.send(message, error => {
     ignore(error, 'a node that is gone needs no message')
   })
 }
 
-export function answerQuestions(child: ChildProcess, playground: Playground): void {
-  child.on('message', async ({ id, action }: Question) => {
+export function serveRequests(child: ChildProcess, playground: Playground): void {
+  child.on('message', async ({ id, action }: LinkRequest) => {
     try {
       if (action !== undefined) await playground.act(action)
       sendToChild(child, { id, state: await playground.state() })
@@ -49,25 +49,25 @@ export function faultsOfParent(): StoreFaults {
 
 /** Runs in a PD member: forwards the dashboard's requests to the parent process. */
 export function playgroundOfParent(): Playground {
-  const waiting = new Map<number, (answer: Answer) => void>()
-  const settle = (answer: Answer): void => {
-    waiting.get(answer.id)?.(answer)
-    waiting.delete(answer.id)
+  const waiting = new Map<number, (response: LinkResponse) => void>()
+  const settle = (response: LinkResponse): void => {
+    waiting.get(response.id)?.(response)
+    waiting.delete(response.id)
   }
   let lastId = 0
-  const ask = (action?: Action): Promise<PlaygroundState> =>
+  const request = (action?: Action): Promise<PlaygroundState> =>
     new Promise((resolve, reject) => {
       const id = ++lastId
-      waiting.set(id, answer => ('state' in answer ? resolve(answer.state) : reject(new Error(answer.refusal))))
-      process.send!({ id, action } satisfies Question, (error: Error | null) => {
+      waiting.set(id, response => ('state' in response ? resolve(response.state) : reject(new Error(response.refusal))))
+      process.send!({ id, action } satisfies LinkRequest, (error: Error | null) => {
         if (error) settle({ id, refusal: 'the playground has ended' })
       })
     })
   listenToParent(settle)
   return {
-    state: ask,
+    state: request,
     act: async action => {
-      await ask(action)
+      await request(action)
     },
   }
 }

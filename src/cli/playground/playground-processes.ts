@@ -12,7 +12,7 @@ import { threeZones } from '../../verify/zones/three-zones.js'
 import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { CommandError } from '../output.js'
 import type { FaultyStore } from './playground-control.js'
-import { answerQuestions, sendToChild } from './playground-link.js'
+import { serveRequests, sendToChild } from './playground-link.js'
 
 /** Whether a `key=value` setting belongs to PD rather than to the stores. */
 export const isOfPd = (text: string): boolean => /^(schedule\.|replication\.|gc\.life-time=)/.test(text)
@@ -100,9 +100,9 @@ export class Child {
     })
     this.ready = new Promise((resolve, reject) => {
       createInterface({ input: this.#process.stdout! }).on('line', line => {
-        const said = parseLine(line)
-        if (said.ready === true) resolve((this.line = said as unknown as ReadyLine))
-        else if (said.error !== undefined) this.#errors.push(said.error.message)
+        const logged = parseLine(line)
+        if (logged.ready === true) resolve((this.line = logged as unknown as ReadyLine))
+        else if (logged.error !== undefined) this.#errors.push(logged.error.message)
       })
       void this.gone.then(end => {
         const why = this.#errors.join('\n') || `see ${join(logDir, plan.name)}.log`
@@ -136,7 +136,7 @@ export class Child {
 
   /** Answers the playground requests of a PD member. */
   serve(playground: Playground): void {
-    answerQuestions(this.#process, playground)
+    serveRequests(this.#process, playground)
   }
 
   /** Injects a fault into a store, or heals it. */

@@ -30,7 +30,7 @@ Examples:
 
 It shows the dashboard's overview and uses the dashboard's address. When stdout is not a terminal, it prints one screen and exits.`
 
-const answerMsMax = 10_000
+const responseMsMax = 10_000
 /** Switches to the alternate screen and hides the cursor. Wrapping is off, because wide characters can make a line overflow. */
 const terminal = { enter: '\x1b[?1049h\x1b[?25l\x1b[?7l', leave: '\x1b[?7h\x1b[?25h\x1b[?1049l', home: '\x1b[H\x1b[J' }
 
@@ -71,7 +71,7 @@ async function fetchOverview(
   const [failures, tls] = [[] as string[], commandTls()]
   for (const address of addresses) {
     try {
-      const request = httpGet(address, `${apiPrefix}overview`, tls, { headers, signal, timeout: answerMsMax })
+      const request = httpGet(address, `${apiPrefix}overview`, tls, { headers, signal, timeout: responseMsMax })
       request
         .on('timeout', () => request.destroy(new Error('no ' + 'response')))
         .on('error', error => {

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 import type uPlot from 'uplot'
 import type { Series, SeriesName } from '../api.js'
 import { countText, durationText } from '../format.js'
-import { useAnswer } from './data.js'
+import { useApi } from './data.js'
 import { clockText, Panel, Swatch, usePage } from './parts.js'
 import { axisOf, inkOf, timeAxisOf, usePlot } from './plot.js'
 
@@ -105,7 +105,7 @@ function Chart({ title, series, lines, unit: { format, scale, axis } }: ChartPro
 
 export function Charts() {
   const { overview, seconds } = usePage()
-  const { value: series } = useAnswer('series', { seconds }, Math.floor(overview.atMs / (4 * seconds)))
+  const { value: series } = useApi('series', { seconds }, Math.floor(overview.atMs / (4 * seconds)))
   return (
     <Panel id="latency" title="Requests and latency" help={help}>
       {series && (

@@ -1,6 +1,6 @@
 /** Fetches the page's data from PD. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Answers } from '../api.js'
+import type { ApiResponses } from '../api.js'
 
 type Parameters = Readonly<Record<string, string | number>>
 
@@ -8,9 +8,9 @@ type Parameters = Readonly<Record<string, string | number>>
 export const urlOf = (path: string): string => new URL(path, import.meta.url).href
 
 export const tokenItem = 'karst-token'
-const answerMsMax = { GET: 10_000, POST: 60_000 }
+const responseMsMax = { GET: 10_000, POST: 60_000 }
 
-export interface Asked<T> {
+export interface Fetched<T> {
   readonly value?: T
   /** When `value` arrived, by the browser's clock. */
   readonly receivedAtMs?: number
@@ -19,25 +19,25 @@ export interface Asked<T> {
 }
 
 /** Requests data from PD. Never rejects. */
-export async function ask<P extends keyof Answers>(
+export async function fetchApi<P extends keyof ApiResponses>(
   path: P,
   parameters: Parameters,
-  method: keyof typeof answerMsMax = 'GET',
-): Promise<Asked<Answers[P]>> {
+  method: keyof typeof responseMsMax = 'GET',
+): Promise<Fetched<ApiResponses[P]>> {
   const token = sessionStorage.getItem(tokenItem)
   const query = new URLSearchParams(Object.entries(parameters).map(([name, value]) => [name, String(value)]))
   try {
     const response = await fetch(urlOf(`api/${path}?${String(query)}`), {
       method,
       headers: token === null ? {} : { authorization: `Bearer ${token}` },
-      signal: AbortSignal.timeout(answerMsMax[method]),
+      signal: AbortSignal.timeout(responseMsMax[method]),
     })
     // A reverse proxy reports a PD that is down in its own format.
     if (response.headers.get('content-type')?.includes('json') !== true)
       throw new Error(`HTTP status ${response.status}`)
     const body: unknown = await response.json()
     return response.ok
-      ? { value: body as Answers[P], receivedAtMs: Date.now() }
+      ? { value: body as ApiResponses[P], receivedAtMs: Date.now() }
       : { failure: { code: response.status, text: (body as { error: string }).error } }
   } catch (error) {
     return { failure: { code: 0, text: `PD is not responding (${(error as Error).message})` } }
@@ -48,26 +48,26 @@ export async function ask<P extends keyof Answers>(
  * A hook that returns the last response, and keeps it after a failure. It fetches again when the parameters or `version` change, one
  * request at a time.
  */
-export function useAnswer<P extends keyof Answers>(
+export function useApi<P extends keyof ApiResponses>(
   path: P,
   parameters: Parameters,
   version: unknown,
-): Asked<Answers[P]> {
-  const question = JSON.stringify([parameters, version])
-  const [last, setLast] = useState<Asked<Answers[P]> & { readonly question?: string }>({})
-  const isAsking = useRef(false)
+): Fetched<ApiResponses[P]> {
+  const requestKey = JSON.stringify([parameters, version])
+  const [last, setLast] = useState<Fetched<ApiResponses[P]> & { readonly requestKey?: string }>({})
+  const isFetching = useRef(false)
   useEffect(() => {
-    if (isAsking.current || last.question === question) return
-    isAsking.current = true
-    void ask(path, parameters).then(asked => {
-      isAsking.current = false
+    if (isFetching.current || last.requestKey === requestKey) return
+    isFetching.current = true
+    void fetchApi(path, parameters).then(fetched => {
+      isFetching.current = false
       setLast(({ value, receivedAtMs = 0 }) => ({
         ...(value !== undefined && { value, receivedAtMs }),
-        ...asked,
-        question,
+        ...fetched,
+        requestKey,
       }))
     })
-  }, [question, last])
+  }, [requestKey, last])
   return last
 }
 

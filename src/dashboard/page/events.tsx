@@ -30,9 +30,9 @@ export function Events() {
   const before = useRef(overview)
   const [seen, setSeen] = useState<readonly Note[]>([])
   useEffect(() => {
-    const news = changesOf(before.current, overview).map(text => ({ atMs: overview.atMs, text }))
+    const changes = changesOf(before.current, overview).map(text => ({ atMs: overview.atMs, text }))
     before.current = overview
-    if (news.length > 0) setSeen(all => [...all, ...news].slice(-notesMax))
+    if (changes.length > 0) setSeen(all => [...all, ...changes].slice(-notesMax))
   }, [overview])
   const done = playground?.notes ?? []
   const notes = [...done, ...seen].sort((left, right) => left.atMs - right.atMs).reverse()

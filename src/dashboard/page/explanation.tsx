@@ -1,6 +1,6 @@
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { agoText, printable } from '../format.js'
-import { useAnswer } from './data.js'
+import { useApi } from './data.js'
 import { Keys, usePage } from './parts.js'
 import type { Subject } from './parts.js'
 import { RegionState } from './search.js'
@@ -17,7 +17,7 @@ const List = ({ texts }: { readonly texts: readonly string[] }) => (
 /** Shows the output of `karst ctl explain`, as of the moment at which the panel was opened. */
 export function Explanation({ subject, name }: Subject) {
   const { explain, playground } = usePage()
-  const { value, failure } = useAnswer('explain', { subject, name }, 0)
+  const { value, failure } = useApi('explain', { subject, name }, 0)
   const dialog = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
     dialog.current!.showModal()

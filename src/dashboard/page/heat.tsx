@@ -2,7 +2,7 @@ import { useMemo, useRef, useState } from 'preact/hooks'
 import { measures } from '../../common/cluster/traffic.js'
 import type { HeatMap } from '../api.js'
 import { bytesText, countText } from '../format.js'
-import { useAnswer } from './data.js'
+import { useApi } from './data.js'
 import { heatOptions, hottestCell, rateAt, shadeOf, timeAt, within } from './heat-plot.js'
 import type { Cell } from './heat-plot.js'
 import { Bar, Choice, clockText, colourOf, Keys, Link, Panel, usePage } from './parts.js'
@@ -52,7 +52,7 @@ export function Heat() {
   // The stack of zooms, outermost first.
   const zooms = route.query.get('zoom')?.split('~') ?? []
   const zoom = Object.fromEntries(new URLSearchParams(zooms.at(-1)))
-  const { value, failure } = useAnswer('heat', { measure, seconds, ...zoom }, overview.heatUntilMs)
+  const { value, failure } = useApi('heat', { measure, seconds, ...zoom }, overview.heatUntilMs)
   const map = useMemo(() => value && withoutPrehistory(value), [value])
   const latest = useRef({ zooms, zoom })
   latest.current = { zooms, zoom }

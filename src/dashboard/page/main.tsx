@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import type { Action, Overview } from '../api.js'
 import { staleAfterMs, verdictOf, withNewerFields } from '../format.js'
 import { Charts } from './charts.js'
-import { ask, tokenItem, urlOf, useAnswer, useTicks } from './data.js'
+import { fetchApi, tokenItem, urlOf, useApi, useTicks } from './data.js'
 import { Events } from './events.js'
 import { Explanation } from './explanation.js'
 import { Heat, Hottest } from './heat.js'
@@ -101,12 +101,12 @@ function Panels({
   }, [path, isStale])
   const [acted, setActed] = useState({ count: 0, refusal: '' })
   const [isPlayground, setPlayground] = useState(true)
-  const { value: playground } = useAnswer('playground', {}, isPlayground && [shown.overview.atMs, acted.count])
+  const { value: playground } = useApi('playground', {}, isPlayground && [shown.overview.atMs, acted.count])
   useEffect(() => {
     setPlayground(playground !== null)
   }, [playground])
   const act = async (action: Action): Promise<void> => {
-    const { failure } = await ask('playground', { ...action }, 'POST')
+    const { failure } = await fetchApi('playground', { ...action }, 'POST')
     setActed(({ count }) => ({ count: count + 1, refusal: failure?.text ?? '' }))
   }
   return (
@@ -169,7 +169,7 @@ function App() {
   const route = useRoute()
   const [seconds] = periods.find(([one]) => one === Number(route.query.get('seconds'))) ?? periods[0]
   const [refreshMs, setRefreshMs] = useState(slackMs)
-  const { value, failure, receivedAtMs = 0 } = useAnswer('overview', {}, useTicks(refreshMs + slackMs))
+  const { value, failure, receivedAtMs = 0 } = useApi('overview', {}, useTicks(refreshMs + slackMs))
   const overview = useMemo(() => value && withNewerFields(value), [value])
   const isOverdue = overview !== undefined && !document.hidden && Date.now() - receivedAtMs > staleAfterMs(overview)
   const staleReason = failure?.text ?? (isOverdue ? 'Waiting for PD to respond' : undefined)

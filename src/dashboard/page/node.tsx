@@ -1,7 +1,7 @@
 /** The page of one store or PD member. */
 import type { NodeStats, NodeView } from '../api.js'
 import { bytesText, countText, durationText, isSilent, plural, printable, uptimeText } from '../format.js'
-import { useAnswer } from './data.js'
+import { useApi } from './data.js'
 import { Badge, Figure, Link, Panel, Table, usePage } from './parts.js'
 import { Slowest } from './tables.js'
 
@@ -9,7 +9,7 @@ const percentText = (share: number): string => `${Math.round(100 * share)} %`
 
 export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
   const { overview, route } = usePage()
-  const { value, failure } = useAnswer('node', { role, name }, overview.atMs)
+  const { value, failure } = useApi('node', { role, name }, overview.atMs)
   const store = role === 'store' ? overview.stores.find(one => String(one.storeId) === name) : undefined
   const member = role === 'pd' ? overview.members.find(one => one.name === name) : undefined
   const condition = store?.condition ?? (member && (member.answers ? member.role : 'no answer'))

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { RangeLabel, RegionTile } from '../api.js'
 import { plural } from '../format.js'
-import { useAnswer } from './data.js'
+import { useApi } from './data.js'
 import { colourOf, Keys, Link, Panel, usePage } from './parts.js'
 
 const help =
@@ -30,7 +30,7 @@ export function Regions() {
   const [zooms, setZooms] = useState<readonly { readonly start: string; readonly end: string }[]>([])
   const [pointed, setPointed] = useState(0)
   const version = [Math.floor(overview.atMs / staleMsMax), stores.map(one => [one.leaders, one.regions, one.condition])]
-  const { value: map } = useAnswer('regions', { ...zooms.at(-1) }, version)
+  const { value: map } = useApi('regions', { ...zooms.at(-1) }, version)
   const tiles = map?.tiles ?? []
   const current = Math.min(pointed, tiles.length - 1)
   const moving = new Set<number>(operators.filter(one => one.status === 'running').map(one => one.regionId))

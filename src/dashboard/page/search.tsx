@@ -1,7 +1,7 @@
 /** The search panel, which finds a key's region and replicas. */
 import type { KeyKind, Located } from '../api.js'
 import { bytesText, countText } from '../format.js'
-import { useAnswer } from './data.js'
+import { useApi } from './data.js'
 import { Badge, Keys, Link, Panel, Table, usePage } from './parts.js'
 
 const help =
@@ -71,7 +71,7 @@ const selectedIf =
   }
 
 export function RegionState({ search }: { readonly search: Readonly<Record<string, string | number>> }) {
-  const { value, failure } = useAnswer('locate', search, usePage().overview.atMs)
+  const { value, failure } = useApi('locate', search, usePage().overview.atMs)
   if (failure !== undefined)
     return (
       <p class="empty" role="status">

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { Overview, PlaygroundZone } from '../api.js'
 import { bytesText, durationText, isSilent, leadersOf, plural, printable } from '../format.js'
-import { ask, useAnswer, useTicks } from './data.js'
+import { fetchApi, useApi, useTicks } from './data.js'
 import { Badge, Panel, Table, toneOf, usePage } from './parts.js'
 import { ActionButton } from './topology.js'
 
@@ -85,9 +85,9 @@ function ZoneCard({ zone }: { readonly zone: string }) {
 /** Shown when PD has no data. The member that serves this page may be in the zone that the playground has cut off. */
 export function CutZones() {
   const [presses, setPresses] = useState(0)
-  const zones = useAnswer('playground', {}, [useTicks(playgroundRefreshMs), presses]).value?.zones ?? []
+  const zones = useApi('playground', {}, [useTicks(playgroundRefreshMs), presses]).value?.zones ?? []
   const reconnect = ({ id }: PlaygroundZone): void => {
-    void ask('playground', { action: 'heal-zone', id }, 'POST').then(() => {
+    void fetchApi('playground', { action: 'heal-zone', id }, 'POST').then(() => {
       setPresses(count => count + 1)
     })
   }

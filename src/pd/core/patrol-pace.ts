@@ -13,7 +13,7 @@ export class PatrolPace {
   #sampledAtMs = -Infinity
   #begunAtMs = -Infinity
   #seen = ''
-  #hasNews = false
+  #hasChanged = false
   #isUrgent = false
 
   constructor(readonly regionsPerStep: number) {}
@@ -27,18 +27,18 @@ export class PatrolPace {
     const isSampling = nowMs - this.#sampledAtMs >= roundMsMin
     if (isSampling) {
       const seen = circumstances()
-      this.#hasNews ||= seen !== this.#seen
+      this.#hasChanged ||= seen !== this.#seen
       this.#seen = seen
       this.#sampledAtMs = nowMs
     }
     if (!isUnderWay) {
-      const isDue = this.#hasNews || nowMs - this.#begunAtMs >= Math.min(restMsMax, restMsPerRegion * regions)
+      const isDue = this.#hasChanged || nowMs - this.#begunAtMs >= Math.min(restMsMax, restMsPerRegion * regions)
       if (!isSampling || !isDue) return 0
       this.#begunAtMs = nowMs
-      this.#isUrgent = this.#hasNews
-      this.#hasNews = false
+      this.#isUrgent = this.#hasChanged
+      this.#hasChanged = false
     }
-    if (this.#isUrgent || this.#hasNews || regions <= this.regionsPerStep) return this.regionsPerStep
+    if (this.#isUrgent || this.#hasChanged || regions <= this.regionsPerStep) return this.regionsPerStep
     return isSampling ? restRegionsPerStep : 0
   }
 }

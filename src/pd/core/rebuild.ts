@@ -141,7 +141,7 @@ function storesOf(surveys: readonly StoreSurvey[], regions: Iterable<Region>, do
     if (before === undefined || known.startedAtWallMs >= before.startedAtWallMs)
       found.set(known.storeId, { ...known, state })
   }
-  const answering = new Set(surveys.map(survey => survey.store.storeId))
+  const responsive = new Set(surveys.map(survey => survey.store.storeId))
   for (const { store } of surveys)
     found.set(store.storeId, { ...store, state: found.get(store.storeId)?.state ?? 'up' })
   for (const peer of [...regions].flatMap(region => region.peers)) {
@@ -149,7 +149,7 @@ function storesOf(surveys: readonly StoreSurvey[], regions: Iterable<Region>, do
   }
   for (const { storeId: id, address } of found.values()) {
     const name = `store ${id}${address === '' ? '' : ` at ${address}`}`
-    if (!answering.has(id)) doubts.push(`${name} does not respond: regions that only it knows are missing`)
+    if (!responsive.has(id)) doubts.push(`${name} does not respond: regions that only it knows are missing`)
   }
   return [...found.values()].sort((left, right) => left.storeId - right.storeId)
 }

@@ -32,7 +32,7 @@ export class RegionFeed {
   }
 
   note(record: RegionRecord, before: RegionRecord | undefined): void {
-    if (before === undefined || isNews(record, before))
+    if (before === undefined || hasChanged(record, before))
       this.#changed[this.#sequence++ % this.#limits.changesMax] = record.regionId
   }
 
@@ -66,7 +66,7 @@ export class RegionFeed {
 /** Sizes are compared in steps of about a fifth, so that most heartbeats of a busy region do not count as changes. */
 const sizeStep = ({ approximateBytes }: RegionRecord): number => Math.floor(4 * Math.log2(1 + approximateBytes))
 
-const isNews = (now: RegionRecord, before: RegionRecord): boolean =>
+const hasChanged = (now: RegionRecord, before: RegionRecord): boolean =>
   !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
 
 /** Skips a region whose leader was never known. Load is omitted, because it would be stale by the time it was used. */

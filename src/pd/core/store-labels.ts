@@ -86,11 +86,11 @@ export class StoreLabels {
     const own = this.#own.get(store.storeId)
     if (own === undefined || known === undefined) return store
     const names = [...Object.keys(own), ...Object.keys(store.labels)]
-    const news = names
+    const changes = names
       .filter(name => labelOf(own, name) !== labelOf(store.labels, name))
       .map(name => [name, labelOf(store.labels, name)])
     this.#own.set(store.storeId, store.labels)
-    return this.changed({ ...store, labels: known }, Object.fromEntries(news) as Labels)
+    return this.changed({ ...store, labels: known }, Object.fromEntries(changes) as Labels)
   }
 
   forget(id: StoreId): void {

@@ -313,7 +313,7 @@ export class RaftGroup {
 
   /** Campaigns one tick after the vote guard expires, plus fewer than `jitterTicks` random ticks, unless a leader is heard from first. */
   #campaignSoon(jitterTicks: number): void {
-    this.#driver.hurry((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(jitterTicks), 1)
+    this.#driver.campaignEarly((this.#node.guardTicksLeft > 0 ? 1 : 0) + this.#env.random.below(jitterTicks), 1)
   }
 
   /** Retries a pre-vote early. It may have arrived one tick before the others' vote guards expired, and a retry disrupts nothing. */
@@ -359,7 +359,7 @@ export class RaftGroup {
   #confirmLease(): void {
     if (this.#isSole) return
     this.#driver.rounds.drop(Math.max(this.#confirmed.sinceMs, this.#driver.now() - roundTripMsMax))
-    this.#driver.askQuorum()
+    this.#driver.startReadRound()
   }
 
   /** @returns false if the proposal was certainly dropped */
@@ -471,7 +471,7 @@ export class RaftGroup {
     const round = this.#driver.rounds.confirmed(states.at(-1)!)
     if (!this.isLeader || round?.term !== this.term) return
     this.#contactAtMs = this.#driver.now()
-    this.#confirmed = { term: round.term, sinceMs: round.askedAtMs, atMs: this.#contactAtMs }
+    this.#confirmed = { term: round.term, sinceMs: round.startedAtMs, atMs: this.#contactAtMs }
     this.#unconfirmedMs = 0
   }
 

@@ -83,7 +83,7 @@ export class Coordinator {
   #knowsAll = false
   #roundAtMs = -Infinity
   #isBusy = false
-  #isJudging = false
+  #isEvaluating = false
   #rules: PdConfig['rules']
 
   constructor(port: CoordinatorPort) {
@@ -246,7 +246,7 @@ export class Coordinator {
       conditions: { slow },
       settings,
     } = this.cluster
-    if (this.#isJudging || !this.isPossible || !settings().isOn('evict-slow-store')) return
+    if (this.#isEvaluating || !this.isPossible || !settings().isOn('evict-slow-store')) return
     const change = slow.next(
       settings().slowStore,
       store => liveness.silentMs(store, this.nowMs) >= config.storeDisconnectMs,
@@ -255,9 +255,9 @@ export class Coordinator {
     if (change.kind === 'recovered') slow.recovered(change.storeId, this.nowMs)
     else slow.evicted(change.storeId, this.nowMs)
     env.log(change.kind === 'slow' ? 'warn' : 'info', `pd.store-${change.kind}`, { store: change.storeId })
-    this.#isJudging = true
+    this.#isEvaluating = true
     this.change(change, () => {
-      this.#isJudging = false
+      this.#isEvaluating = false
     })
   }
 

@@ -9,7 +9,7 @@ import { actions, apiPrefix } from '../../dashboard/api.js'
 import type { Playground } from '../../dashboard/api.js'
 import { Dashboard } from '../../dashboard/dashboard.js'
 import type { MemberSample } from '../../dashboard/activity.js'
-import { answerMsMax } from '../../dashboard/store-probe.js'
+import { responseMsMax } from '../../dashboard/store-probe.js'
 import type { DashboardPort } from '../../dashboard/survey.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcChannel } from '../../transport/api.js'
@@ -63,7 +63,7 @@ export class MemberDashboard extends Dashboard {
 
 async function sampleFrom(channel: RpcChannel | undefined): Promise<MemberSample | undefined> {
   const request = { method: 'GET', path: samplePath, search: '', body: '', trust: 'token', cursor: '' }
-  const response = await channel?.call('ForwardHttp', request, { timeoutMs: answerMsMax })
+  const response = await channel?.call('ForwardHttp', request, { timeoutMs: responseMsMax })
   const page = response?.answered === true && response.result.ok ? response.result.value : undefined
   return page?.code === 200 ? (JSON.parse(fromUtf8(page.body)) as MemberSample) : undefined
 }
@@ -159,6 +159,6 @@ async function data(
   }
   if (path === 'playground') return { kind: 'json', body: (await playground?.state()) ?? null }
   if (request.path === samplePath) return { kind: 'json', body: dashboard.sample() }
-  const body = await dashboard.answer(path, query)
+  const body = await dashboard.respond(path, query)
   return body === undefined ? forwardToLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }
 }

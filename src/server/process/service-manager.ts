@@ -111,10 +111,10 @@ export class ServiceManager {
     return this.#phase === 'serving'
   }
 
-  #report(...news: readonly string[]): void {
+  #report(...notifications: readonly string[]): void {
     const waitsMs = this.#native.logWaitsMs()
     const isStuck = waitsMs >= this.#reportMs
-    if (news.length > 0) this.#owed = news
+    if (notifications.length > 0) this.#owed = notifications
     const lines: string[] = []
     const stuck = isStuck ? `the disk of the raft log has not responded for ${Math.round(waitsMs / 1_000)} s; ` : ''
     const status = oneLine(`${stuck}${this.#node?.statusLine ?? ''}`)

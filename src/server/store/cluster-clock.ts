@@ -29,7 +29,7 @@ export class ClusterClock implements TtlClock {
   #sorted: number[] = []
   #timer: Timer | undefined
   #isReading = false
-  #isHurried = false
+  #isRefreshDue = false
   #isClosed = false
   #roundAtMs = -Infinity
   #wasComplete = false
@@ -65,8 +65,8 @@ export class ClusterClock implements TtlClock {
 
   /** Reads the other clocks as soon as the last round is a second old. The first call starts the periodic rounds. */
   refresh(): void {
-    if (this.#isHurried) return
-    this.#isHurried = true
+    if (this.#isRefreshDue) return
+    this.#isRefreshDue = true
     if (!this.#isReading) this.#plan()
   }
 
@@ -96,7 +96,7 @@ export class ClusterClock implements TtlClock {
   #plan(): void {
     this.#timer?.cancel()
     if (this.#isClosed) return
-    const pause = this.#isHurried || !this.isConfirmed ? 'least' : this.#wasComplete ? 'usual' : 'incomplete'
+    const pause = this.#isRefreshDue || !this.isConfirmed ? 'least' : this.#wasComplete ? 'usual' : 'incomplete'
     const dueMs = this.#roundAtMs + pauseMs[pause]
     this.#timer = this.#env.setTimer(
       Math.max(0, dueMs - this.#env.clock.monotonicMs()),
@@ -114,7 +114,7 @@ export class ClusterClock implements TtlClock {
     const responded = new Set<string>()
     let waiting = sources.length
     this.#isReading = true
-    this.#isHurried = false
+    this.#isRefreshDue = false
     for (const source of sources) {
       source.read(roundTripMsMax, wallMs => {
         const receivedMs = clock.monotonicMs()

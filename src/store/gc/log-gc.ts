@@ -80,8 +80,8 @@ export class LogGc {
     else this.#largeSinceMs ??= now
     if (this.#largeSinceMs === undefined) return 'no'
     if (bytes > storeLimits.logGcPatience * limit) return 'for all'
-    const isPatient = bytes <= 2 * limit && now - this.#largeSinceMs < storeLimits.peerDownMs
-    return isPatient ? 'for followers' : 'for the living'
+    const waitsForFollowers = bytes <= 2 * limit && now - this.#largeSinceMs < storeLimits.peerDownMs
+    return waitsForFollowers ? 'for followers' : 'for the living'
   }
 
   #slice(): void {

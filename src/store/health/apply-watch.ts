@@ -38,7 +38,7 @@ export class ApplyWatch {
   }
 
   /** @returns whether a stall has begun or ended */
-  patrol(nowMs: number): boolean {
+  poll(nowMs: number): boolean {
     let hasChanged = false
     for (const [peer, waiting] of this.#waiting) {
       const isWaiting = isWaitingAt(peer, waiting.index)

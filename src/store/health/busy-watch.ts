@@ -6,7 +6,7 @@ const windowSeconds = 5
 /** A store that has become busy reports every second for this long, so that it gets PD's operators without delay. */
 const eagerSeconds = 15
 /** A store starts another period of frequent reports only after its load has fallen below this percentage. */
-const calmPercent = 50
+const idlePercent = 50
 
 /** How busy the event loop has been in the last seconds. */
 export class BusyWatch {
@@ -33,7 +33,7 @@ export class BusyWatch {
           100 * (mark.busyMs - this.#marks[at]!.busyMs) >= busyPercentMin * (mark.atMs - this.#marks[at]!.atMs),
       )
     this.wasBusy = busySeconds.length > 1
-    if (this.percent < calmPercent) this.#busySeconds = 0
+    if (this.percent < idlePercent) this.#busySeconds = 0
     return this.percent >= busyPercentMin && ++this.#busySeconds <= eagerSeconds
   }
 }

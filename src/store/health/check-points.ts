@@ -46,8 +46,8 @@ export class CheckPoints implements StoreChecks {
     this.schedule = new CheckSchedule(shared)
   }
 
-  patrol(nowMs: number): void {
-    this.schedule.patrol(nowMs)
+  poll(nowMs: number): void {
+    this.schedule.poll(nowMs)
     if (this.schedule.hasPending && !this.#shared.isStopping) this.#onPending()
   }
 

@@ -120,7 +120,7 @@ export class CheckSchedule {
   }
 
   /** Call it about once a second. */
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     this.#noteTurns()
     const { peers } = this.#shared
     for (const id of this.#pending.keys()) {

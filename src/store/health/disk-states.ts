@@ -28,7 +28,7 @@ export const diskStateText = ['is healthy', 'is slow, or its links are', 'is ful
  */
 export class DiskStates {
   readonly #storeId: StoreId
-  /** The last report of each store, and its age in patrols. */
+  /** The last report of each store, and its age in polls. */
   readonly #reports = new Map<StoreId, { state: DiskState; age: number }>()
   #listedFull: ReadonlySet<StoreId> = new Set()
   own: DiskState = DiskState.Healthy
@@ -61,7 +61,7 @@ export class DiskStates {
     return state === DiskState.Full || state === DiskState.Exhausted || this.#listedFull.has(storeId)
   }
 
-  /** The number of patrols since the store's last report; Infinity if that has expired. */
+  /** The number of polls since the store's last report; Infinity if that has expired. */
   ageOf(storeId: StoreId): number {
     return this.#reports.get(storeId)?.age ?? Infinity
   }
@@ -91,7 +91,7 @@ export class DiskStates {
     this.#update()
   }
 
-  /** Call it once per patrol. Reports expire, because hibernating regions bring no new ones. */
+  /** Call it once per poll. Reports expire, because hibernating regions bring no new ones. */
   expire(ageMax: number): void {
     for (const [storeId, report] of this.#reports) if (++report.age > ageMax) this.#reports.delete(storeId)
     this.#update()

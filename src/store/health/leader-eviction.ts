@@ -14,7 +14,7 @@ type Shared = Pick<StoreShared, 'activeLeaders' | 'disks' | 'later' | 'peers' | 
  */
 const roundPeersMax = 64
 const roundMs = 25
-/** A store whose last report is this many patrols old is asked for a new one. */
+/** A store whose last report is this many polls old is asked for a new one. */
 const probeAge = 2
 
 /**
@@ -35,8 +35,8 @@ export class LeaderEviction {
     this.#handOver = handOver
   }
 
-  /** Call it once per patrol. @param state  leaders move to stores whose disks are better than this */
-  patrol(state: DiskState): void {
+  /** Call it once per poll. @param state  leaders move to stores whose disks are better than this */
+  poll(state: DiskState): void {
     const { disks, activeLeaders, peers } = this.#shared
     this.#state = state
     if (disks.own !== DiskState.Healthy || disks.isAnyReportedDegraded) this.#probe()
@@ -79,7 +79,7 @@ export class LeaderEviction {
       })
   }
 
-  /** After 'done', the next patrol queues the peer again if it still leads. */
+  /** After 'done', the next poll queues the peer again if it still leads. */
   #evict(peer: Peer): 'done' | 'retry' {
     const { disks } = this.#shared
     if (!peer.isLeader || !peer.runsRaft || peer.isPreparingTransfer || peer.node.leadTransferee !== 0) return 'done'

@@ -87,7 +87,7 @@ export class Quarantine {
     return { kind: 'OtherFailure', reason: `a stored record in region ${regionId} is invalid (${reason}): ${advice}` }
   }
 
-  patrol(): void {
+  poll(): void {
     for (const damage of this.#shared.engine.damages()) this.#found(damage)
     this.#forgetHealed()
     for (const peer of this.#damaged) this.evictLeader(peer)
@@ -173,7 +173,7 @@ export class Quarantine {
     try {
       engine.dropFiles(file.cf, file.smallest, file.largest)
     } catch (error) {
-      // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next patrol tries again.
+      // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next poll tries again.
       if (!(error instanceof StorageError)) throw error
       if (!this.#undropped.has(file))
         env.log('warn', 'store.file-not-dropped', { file: file.file, reason: error.message })

@@ -75,8 +75,8 @@ export class Ingests implements StoreIngests {
     this.#files.load()
   }
 
-  patrol(nowMs: number): void {
-    for (const part of [this.#uploads, this.#files, this.snapshots]) part.patrol(nowMs)
+  poll(nowMs: number): void {
+    for (const part of [this.#uploads, this.#files, this.snapshots]) part.poll(nowMs)
   }
 
   open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError> {

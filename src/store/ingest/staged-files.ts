@@ -155,7 +155,7 @@ export class StagedFiles {
     return bytes
   }
 
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     for (const held of this.#byName.values()) {
       if (held.removal === undefined && !held.isInUse && this.#isOrphan(held, nowMs)) this.#release(held)
     }

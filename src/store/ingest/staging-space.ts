@@ -109,8 +109,8 @@ export class StagingSpace {
     const bytes = Math.min(wantedBytes, claim.bytes + spareBytes)
     if (bytes < leastBytes) return this.#makeSpace(first, ranked, leastBytes - bytes, isLate)
     // An upload that has not begun loses nothing by waiting for all that it wants.
-    const isPatient = claim.bytes === 0 && !isLate && others.some(other => !this.#requests.has(other))
-    if (bytes < wantedBytes && isPatient) return false
+    const canWait = claim.bytes === 0 && !isLate && others.some(other => !this.#requests.has(other))
+    if (bytes < wantedBytes && canWait) return false
     this.#requests.delete(first)
     claim.set(bytes, claim.writtenBytes)
     onGranted()

@@ -65,7 +65,7 @@ export class Uploads {
       : undefined
   }
 
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     const { shared, space } = this.#ports
     for (const upload of this.#open) if (nowMs - upload.touchedAtMs >= shared.config.ingestIdleMs) upload.discard()
     space.serve()

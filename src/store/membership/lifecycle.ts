@@ -248,7 +248,7 @@ export class Lifecycle {
   }
 
   /** Drops old buffered vote requests. Their senders have retried or given up. */
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     for (const [id, parked] of this.#parked) {
       const left = parked.filter(one => nowMs - one.atMs < storeLimits.parkedMsMax)
       this.#parkedCount -= parked.length - left.length

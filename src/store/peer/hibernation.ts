@@ -45,7 +45,7 @@ export class Hibernation {
         if (peer.hasWork) onWork(peer)
       } else if (peer.leaderRef?.storeId === storeId) {
         peer.wake()
-        peer.driver.hurry(env.random.below(3))
+        peer.driver.campaignEarly(env.random.below(3))
         timetable.plan(peer)
       }
     }

@@ -5,12 +5,12 @@ import { Stability } from '../../common/cluster/stability.js'
 import type { StoreDependencies } from '../api.js'
 import { storeLimits } from '../config.js'
 
-/** A connection is pinged once a second. After this many patrols without any input it has been interrupted. */
-const silentPatrolsMax = 2
-/** A store that has been disconnected for this many patrols is forgotten, unless it shares a region with this one. */
-const forgottenPatrols = 60
+/** A connection is pinged once a second. After this many polls without any input it has been interrupted. */
+const silentPollsMax = 2
+/** A store that has been disconnected for this many polls is forgotten, unless it shares a region with this one. */
+const forgottenPolls = 60
 /** Followers send each other nothing, so only a redial at this interval shows that a store with a common region is back. */
-const redialPatrols = 20
+const redialPolls = 20
 /** A leader that is this far from its quorum needs several seconds for each transaction. */
 const remoteMs = 1_000
 const sampledRegionsMax = 16
@@ -25,14 +25,14 @@ interface Neighbour {
   readonly stability: Stability
   rttMs: number
   receivedBytes: number
-  silentPatrols: number
+  silentPolls: number
 }
 
 /** What this store has observed of the stores that it sends Raft messages to: their distance, and whether the connection is stable. */
 export class Neighbours {
   readonly #shared: NeighboursHolder
   readonly #known = new Map<StoreId, Neighbour>()
-  /** The stores whose connection was interrupted recently, as of the last patrol. */
+  /** The stores whose connection was interrupted recently, as of the last poll. */
   unstable: readonly StoreId[] = []
   /** The longest round-trip time to any neighbouring store. */
   farthestMs = 0
@@ -80,7 +80,7 @@ export class Neighbours {
     let one = this.#known.get(id)
     if (one === undefined) {
       const stability = new Stability(this.#shared.config.stableMs ?? storeLimits.stableMs)
-      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPatrols: 0 }))
+      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPolls: 0 }))
     }
     this.#measure(id, one)
     this.farthestMs = Math.max(this.farthestMs, one.rttMs)
@@ -95,15 +95,14 @@ export class Neighbours {
    * Checks the connections, once a second. Silence is counted in calls, so that a pause of this process does not make other stores look
    * unstable. @returns whether `unstable` has changed
    */
-  patrol(): boolean {
+  poll(): boolean {
     this.farthestMs = 0
     for (const [id, one] of this.#known) {
       this.#measure(id, one)
-      if (one.silentPatrols === silentPatrolsMax) this.onLinkDown(id)
-      if (one.silentPatrols % redialPatrols === redialPatrols - 1 && this.#sharesRegion(id))
+      if (one.silentPolls === silentPollsMax) this.onLinkDown(id)
+      if (one.silentPolls % redialPolls === redialPolls - 1 && this.#sharesRegion(id))
         this.#shared.deps.links.redial?.(id)
-      if (one.silentPatrols % forgottenPatrols === forgottenPatrols - 1 && !this.#sharesRegion(id))
-        this.#known.delete(id)
+      if (one.silentPolls % forgottenPolls === forgottenPolls - 1 && !this.#sharesRegion(id)) this.#known.delete(id)
       else this.farthestMs = Math.max(this.farthestMs, one.rttMs)
     }
     const before = this.unstable.join()
@@ -116,7 +115,7 @@ export class Neighbours {
     const isResponsive = connections > 0 && receivedBytes !== one.receivedBytes
     one.rttMs = rttMs
     one.receivedBytes = receivedBytes
-    one.silentPatrols = isResponsive ? 0 : one.silentPatrols + 1
+    one.silentPolls = isResponsive ? 0 : one.silentPolls + 1
     if (isResponsive) one.stability.responded(this.#nowMs)
   }
 

@@ -50,12 +50,12 @@ export class PeerTicks {
     if (peer.isStuck) quarantine.evictLeader(peer)
     // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
     if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) heartbeats.changed(peer)
-    if (peer.takePatrol(now)) this.#patrolPeer(peer, now)
+    if (peer.takePoll(now)) this.#pollPeer(peer, now)
     if (peer.hasWork) turn.markDirty(peer)
   }
 
   /** Times out waiting requests. A peer that has had no leader for a long time checks with PD whether it is still a member. */
-  #patrolPeer(peer: Peer, now: number): void {
+  #pollPeer(peer: Peer, now: number): void {
     const { shared, turn, lifecycle } = this.#ports
     const isUnderWay = peer.isLeader && !peer.pending.isEmpty && shared.deps.links.isReplicating?.() === true
     if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.callbacks, now - storeLimits.requestTimeoutMs)

@@ -117,7 +117,7 @@ export class Peer extends PeerStatus implements Locality {
   #absorbed: readonly DestroyedPeer[] = noPeers
   #leaderContactTick: number
   #lastReadMs = -Infinity
-  #lastPatrolMs = -Infinity
+  #lastPollMs = -Infinity
   /** Bytes proposed here since the last size check. */
   #writtenBytes = 0
   #damagedMembers: Set<PeerId> | undefined
@@ -382,9 +382,9 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   /** @returns whether the periodic check of the waiting requests is due. It then counts as done. */
-  takePatrol(nowMs: number): boolean {
-    if (nowMs - this.#lastPatrolMs < storeLimits.patrolMs) return false
-    this.#lastPatrolMs = nowMs
+  takePoll(nowMs: number): boolean {
+    if (nowMs - this.#lastPollMs < storeLimits.pollMs) return false
+    this.#lastPollMs = nowMs
     return true
   }
 

@@ -157,7 +157,7 @@ export class Pins {
   }
 
   /** Releases the pins that have timed out. */
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     for (const pin of this.#pins) {
       if (nowMs < pin.untilMs) continue
       this.#expired++

@@ -187,7 +187,7 @@ export class SnapshotDelegate {
   }
 
   /** A finished task is kept for a while, because its response may be lost. */
-  patrol(nowMs: number): void {
+  expire(nowMs: number): void {
     for (const [id, { polledAtMs }] of this.#tasks) if (nowMs - polledAtMs > unpolledMsMax) this.#tasks.delete(id)
   }
 }

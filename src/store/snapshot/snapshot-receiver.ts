@@ -222,7 +222,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     this.#drop(snapshotId)
   }
 
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     for (const [id, incoming] of this.#incoming) {
       if (nowMs - incoming.touchedAtMs > storeLimits.snapshotStallMs) this.#drop(id)
     }

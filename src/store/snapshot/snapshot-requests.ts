@@ -47,7 +47,7 @@ export class SnapshotRequests {
     return type !== MessageType.Append || !this.#isPaused(peer)
   }
 
-  patrol(): void {
+  poll(): void {
     for (const peer of this.#paused.keys()) this.#isPaused(peer)
   }
 

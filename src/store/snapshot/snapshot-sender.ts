@@ -221,7 +221,7 @@ export class SnapshotSender {
   }
 
   /** Releases snapshots that Raft requested but never sent, and aborts the transfers of peers that no longer lead. */
-  patrol(nowMs: number): void {
+  poll(nowMs: number): void {
     for (const backoffs of [this.#stores, this.#replicas, this.#overlaps]) backoffs.expire(nowMs)
     for (const [id, prepared] of this.#prepared) {
       if (nowMs - prepared.madeAtMs < storeLimits.snapshotStallMs) continue
@@ -235,7 +235,7 @@ export class SnapshotSender {
       if (lapse !== undefined) job.abort(lapse)
       else job.keepAlive()
     }
-    this.delegate.patrol(nowMs)
+    this.delegate.expire(nowMs)
   }
 
   stop(): void {

@@ -34,11 +34,11 @@ export class CaseDriver {
   }
 
   /** Polls `look` until it returns a result. Undefined, false, refusals and timeouts all mean "not yet". */
-  async until<T>(what: string, look: () => Promise<T | undefined | false>): Promise<T> {
+  async until<T>(what: string, poll: () => Promise<T | undefined | false>): Promise<T> {
     const endMs = this.cluster.nowMs() + patienceMs
     for (let last = ''; ; await this.cluster.sleep(pollMs)) {
       try {
-        const found = await look()
+        const found = await poll()
         if (found !== undefined && found !== false) return found
       } catch (error) {
         if (!(error instanceof KarstError || error instanceof PdRefusedError || error instanceof PdUnavailableError))
@@ -71,8 +71,8 @@ export class CaseDriver {
   /** Sends one write directly to a replica, bypassing the client's routing. @returns `ok`, `unanswered`, or the kind of the error */
   async putAt(replica: Replica, key: string): Promise<string> {
     const request = { context: contextOf(replica), key: wireKeyOfText(0, key), value: utf8('direct'), ttlSeconds: 0 }
-    const answer = await this.cluster.channel(replica.store).call('RawPut', request, { timeoutMs })
-    return !answer.answered ? 'unanswered' : answer.result.ok ? 'ok' : answer.result.error.kind
+    const response = await this.cluster.channel(replica.store).call('RawPut', request, { timeoutMs })
+    return !response.answered ? 'unanswered' : response.result.ok ? 'ok' : response.result.error.kind
   }
 
   /** The replicas that the stores report. Waits until every store has responded. */
@@ -80,8 +80,10 @@ export class CaseDriver {
     const lists = await Promise.all(
       stores.map(store =>
         this.until(`the replicas of ${store}`, async () => {
-          const answer = await this.cluster.channel(store).call('ListPeers', { regionId: regionId(0) }, { timeoutMs })
-          return answer.answered && answer.result.ok && answer.result.value.peers.map(peer => ({ ...peer, store }))
+          const response = await this.cluster.channel(store).call('ListPeers', { regionId: regionId(0) }, { timeoutMs })
+          return (
+            response.answered && response.result.ok && response.result.value.peers.map(peer => ({ ...peer, store }))
+          )
         }),
       ),
     )
@@ -165,9 +167,11 @@ export class CaseDriver {
   async #isEqual(id: RegionId): Promise<boolean> {
     const leader = await this.leader(id)
     const context = contextOf(leader)
-    const answer = await this.cluster.channel(leader.store).call('CheckRegion', { context, safePoint: tsZero }, context)
-    if (!answer.answered || !answer.result.ok) return false
-    const odd = answer.result.value.replicas.filter(one => one.verdict !== 'equal')
+    const response = await this.cluster
+      .channel(leader.store)
+      .call('CheckRegion', { context, safePoint: tsZero }, context)
+    if (!response.answered || !response.result.ok) return false
+    const odd = response.result.value.replicas.filter(one => one.verdict !== 'equal')
     expect(
       odd.every(one => one.verdict === 'skipped'),
       `replicas of region ${id} are not equal: ${JSON.stringify(odd)}`,

@@ -114,9 +114,9 @@ async function oneSplit(driver: CaseDriver): Promise<void> {
     ['KeyNotInRegion', {}],
   ] as const) {
     await driver.until(refusal, async () => {
-      const answer = await driver.putAt({ ...(await driver.leader(region.regionId)), ...old }, 'a')
-      expect(answer !== 'ok', 'the right region accepted a key of the left region')
-      return answer === refusal
+      const response = await driver.putAt({ ...(await driver.leader(region.regionId)), ...old }, 'a')
+      expect(response !== 'ok', 'the right region accepted a key of the left region')
+      return response === refusal
     })
   }
   await sequence.check()

@@ -46,7 +46,7 @@ export function checkBank(
   const isLast = last !== undefined && transfers.every(({ type, end }) => type === 'info' || end < last.begin)
   if (findings.length === 0 && isLast) {
     const of = (type: string): Transfer[] =>
-      transfers.filter(one => one.type === type).map(({ asked }) => asked as Transfer)
+      transfers.filter(one => one.type === type).map(({ requested }) => requested as Transfer)
     const missing = new Map(accounts.map(account => [account, (last.answered as Balances)[account]! - balance]))
     for (const transfer of of('ok')) take(missing, transfer, 1)
     const open = of('info')

@@ -22,7 +22,7 @@ export interface Call {
   /** The positions of the invoke and the completion. `end` is Infinity if the outcome is unknown. */
   readonly begin: number
   readonly end: number
-  readonly asked: unknown
+  readonly requested: unknown
   /** The value in the response, or that of the request (`asked`) if the response has none. */
   readonly answered: unknown
   readonly isPessimistic: boolean
@@ -66,7 +66,7 @@ const callOf = ({ line, begin }: Begun, type: Call['type'], end: number, last: T
   type,
   begin,
   end,
-  asked: line.value,
+  requested: line.value,
   answered: last.value ?? line.value,
   isPessimistic: line.pessimistic === true || last.pessimistic === true,
 })

@@ -64,7 +64,7 @@ export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder =
 
 /** Extracts what a transaction read from others, without its own appends, and reports internal inconsistencies. */
 function usesOf(call: Call, txn: number, find: (finding: Finding) => void): ReadonlyMap<string, ListUse> {
-  const micros = (call.type === 'ok' ? call.answered : call.asked) as readonly Micro[]
+  const micros = (call.type === 'ok' ? call.answered : call.requested) as readonly Micro[]
   if (!Array.isArray(micros))
     throw new HistoryError('a transaction is a list of ["r", key, list] and ["append", key, element]')
   const uses = new Map<

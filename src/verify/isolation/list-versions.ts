@@ -34,24 +34,24 @@ export function versionsOf(
     (best, { read }) => (read !== undefined && read.length > best.length ? read : best),
     [],
   )
-  const say = (kind: string, text: string): void => {
+  const report = (kind: string, text: string): void => {
     find({ kind, text: `${kind}: ${key} ${text}` })
   }
-  if (new Set(longest).size < longest.length) say('duplicate-element', `was ${longest.join(' ')}`)
+  if (new Set(longest).size < longest.length) report('duplicate-element', `was ${longest.join(' ')}`)
   for (const { read = [] } of uses) {
     const at = read.findIndex((element, position) => element !== longest[position])
-    if (at >= 0) say('incompatible-order', `was ${read.join(' ')}, and ${longest.join(' ')}`)
+    if (at >= 0) report('incompatible-order', `was ${read.join(' ')}, and ${longest.join(' ')}`)
   }
   for (const element of longest) {
     const writer = writerOf.get(element)
-    if (writer === undefined) say('garbage-read', `had ${element}, which no transaction appended`)
-    else if (fateOf(writer.txn) === 'fail') say('G1a', `had ${element}, from a failed transaction`)
+    if (writer === undefined) report('garbage-read', `had ${element}, which no transaction appended`)
+    else if (fateOf(writer.txn) === 'fail') report('G1a', `had ${element}, from a failed transaction`)
   }
   for (const { txn, read = [] } of uses) {
     const last = read.at(-1)
     const writer = last === undefined ? undefined : writerOf.get(last)
     const isMiddle = writer !== undefined && writer.txn !== txn && writer.appended.at(-1) !== last
-    if (isMiddle) say('G1b', `was read at ${last}, in the middle of a transaction`)
+    if (isMiddle) report('G1b', `was read at ${last}, in the middle of a transaction`)
   }
   const writers: { txn: number; end: number }[] = []
   longest.forEach((element, at) => {

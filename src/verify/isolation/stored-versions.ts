@@ -29,27 +29,30 @@ export function checkStoredVersions(
     byKey.get(key)?.findLast(({ commitTs }) => (isIncluded ? commitTs <= ts : commitTs < ts))?.value
   for (const { startTs, mode, floorTs, reads, writes, fate } of records) {
     if (startTs === 0n) continue
-    const say = (kind: string, text: string): void => {
+    const report = (kind: string, text: string): void => {
       findings.push({ kind, text: `${kind}: ${mode} transaction ${startTs} ${text}` })
     }
     const own = byTxn.get(startTs) ?? []
     const commitTs = own[0]?.commitTs
-    if (startTs < floorTs) say('timestamps', `began after another commit was acknowledged at ${floorTs}`)
-    if (own.some(version => version.commitTs !== commitTs)) say('partial', 'is committed at two timestamps')
+    if (startTs < floorTs) report('timestamps', `began after another commit was acknowledged at ${floorTs}`)
+    if (own.some(version => version.commitTs !== commitTs)) report('partial', 'is committed at two timestamps')
     if (own.length !== 0 && own.length !== writes.size) {
-      say('partial', `has written ${own.map(({ key }) => key).join(' ')} of ${[...writes.keys()].join(' ')}`)
+      report('partial', `has written ${own.map(({ key }) => key).join(' ')} of ${[...writes.keys()].join(' ')}`)
     }
     if (fate?.kind === 'committed' && writes.size > 0 && commitTs !== fate.commitTs) {
-      say('lost-write', `was committed at ${fate.commitTs}, and is at ${commitTs ?? 'none'}`)
+      report('lost-write', `was committed at ${fate.commitTs}, and is at ${commitTs ?? 'none'}`)
     }
     if (fate?.kind === 'failed' && own.length > 0)
-      say('G1a', `failed (${fate.reason}), and is committed at ${commitTs}`)
+      report('G1a', `failed (${fate.reason}), and is committed at ${commitTs}`)
     for (const { key, value, isLocked } of reads) {
       const then = below(key, startTs, true)
-      if (!isLocked && then !== value) say('wrong-version', `read ${key} as ${short(value)}, it is ${short(then)}`)
+      if (!isLocked && then !== value) report('wrong-version', `read ${key} as ${short(value)}, it is ${short(then)}`)
       // A value that the transaction read must be unchanged when it overwrites it.
       if (commitTs !== undefined && writes.has(key) && below(key, commitTs, false) !== value) {
-        say('lost-update', `has read ${key} as ${short(value)}, and written over ${short(below(key, commitTs, false))}`)
+        report(
+          'lost-update',
+          `has read ${key} as ${short(value)}, and written over ${short(below(key, commitTs, false))}`,
+        )
       }
     }
   }

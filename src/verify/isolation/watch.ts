@@ -25,26 +25,26 @@ export function checkWatch(
   fromTs: bigint,
   collectedTs = 0n,
 ): readonly Finding[] {
-  const heard = delivered.map(({ key, value, commitTs }) => ({
+  const received = delivered.map(({ key, value, commitTs }) => ({
     key: fromUtf8(key),
     value: value && fromUtf8(value),
     commitTs,
   }))
   const findings: Finding[] = []
-  const say = (kind: string, text: string): void => {
+  const report = (kind: string, text: string): void => {
     findings.push({ kind, text: `${kind}: ${text}` })
   }
-  for (let at = 1; at < heard.length; at++) {
-    const [one, next] = [heard[at - 1]!, heard[at]!]
+  for (let at = 1; at < received.length; at++) {
+    const [one, next] = [received[at - 1]!, received[at]!]
     const isInOrder = one.commitTs < next.commitTs || (one.commitTs === next.commitTs && one.key < next.key)
     if (!isInOrder)
-      say(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was delivered after ${textOf(one)}`)
+      report(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was delivered after ${textOf(one)}`)
   }
   const expected = new Set(stored.filter(({ commitTs }) => commitTs > fromTs).map(textOf))
-  for (const text of heard.map(textOf)) expected.delete(text)
-  for (const text of expected) say('gap', `${text} was not delivered`)
+  for (const text of received.map(textOf)) expected.delete(text)
+  for (const text of expected) report('gap', `${text} was not delivered`)
   const known = new Set(stored.map(textOf))
-  for (const one of heard)
-    if (one.commitTs > collectedTs && !known.has(textOf(one))) say('invented', `${textOf(one)} is not stored`)
+  for (const one of received)
+    if (one.commitTs > collectedTs && !known.has(textOf(one))) report('invented', `${textOf(one)} is not stored`)
   return findings
 }

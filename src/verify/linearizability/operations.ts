@@ -183,22 +183,22 @@ function addCas(key: string, argument: unknown, done: RegisterLine | undefined, 
   if (!Array.isArray(argument) || argument.length !== 2) throw new HistoryError('cas needs [expected, new]')
   const [expected, fresh] = [valueOf(argument[0]), valueOf(argument[1])]
   const name = `cas ${expected ?? 'absent'} → ${fresh ?? 'absent'}`
-  const answer = done?.value
-  const isObject = typeof answer === 'object' && answer !== null
+  const response = done?.value
+  const isObject = typeof response === 'object' && response !== null
   const swapped =
     done === undefined ||
-    answer === undefined ||
-    answer === true ||
-    (isObject && (answer as { succeed?: unknown }).succeed === true)
+    response === undefined ||
+    response === true ||
+    (isObject && (response as { succeed?: unknown }).succeed === true)
   if (swapped) {
     push(key, done === undefined ? `${name}?` : `${name} swapped`, { expect: expected, put: fresh })
     return
   }
-  if (!isObject || !('previous' in answer)) {
+  if (!isObject || !('previous' in response)) {
     push(key, `${name} refused`, { not: expected })
     return
   }
-  const previous = valueOf((answer as { previous?: unknown }).previous)
+  const previous = valueOf((response as { previous?: unknown }).previous)
   push(key, `${name} refused, was ${previous ?? 'absent'}`, { expect: previous, not: expected })
 }
 

@@ -5,7 +5,7 @@ import type { PdClient } from '../../pd/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'
 import { TxnRuleBroken } from './api.js'
-import type { Asked, RegionRequests } from './region-requests.js'
+import type { RequestSpec, RegionRequests } from './region-requests.js'
 import { textOfKey, wireKeyOf } from './txn-keys.js'
 
 export const describeError = (error: KeyError): string =>
@@ -17,7 +17,7 @@ const physicalBits = 18n
 const hasExpired = (lock: LockInfo, now: Ts): boolean =>
   (lock.lockVersion >> physicalBits) + lock.lockTtl < now >> physicalBits
 
-type KeyedAnswer = Responses[keyof TxnRequests]
+type KeyedResponse = Responses[keyof TxnRequests]
 
 /** Resolves locks as TiKV's clients do, by asking the primary key for the status of the transaction. */
 export class LockResolver {
@@ -159,12 +159,12 @@ export class LockResolver {
     return fate
   }
 
-  async #one<N extends keyof TxnRequests>(key: string, asked: Asked<N>): Promise<Responses[N]> {
-    let answer: KeyedAnswer | undefined
-    await this.regions.each([key], asked, ({ value }) => {
-      answer = value
+  async #one<N extends keyof TxnRequests>(key: string, spec: RequestSpec<N>): Promise<Responses[N]> {
+    let response: KeyedResponse | undefined
+    await this.regions.each([key], spec, ({ value }) => {
+      response = value
       return []
     })
-    return answer as Responses[N]
+    return response as Responses[N]
   }
 }

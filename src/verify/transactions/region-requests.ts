@@ -29,7 +29,7 @@ export interface Place {
 
 type Name = keyof TxnRequests
 
-export interface Asked<N extends Name> {
+export interface RequestSpec<N extends Name> {
   readonly name: N
   readonly isRead: boolean
   /** Which replicas serve reads. Default: leaders and followers in turn. */
@@ -44,7 +44,7 @@ export interface Asked<N extends Name> {
 }
 
 /** A region's response, and whether the request may have been sent more than once. */
-export interface Answer<N extends Name> {
+export interface RegionResponse<N extends Name> {
   readonly part: readonly string[]
   readonly value: Responses[N]
   readonly wasRepeated: boolean
@@ -91,15 +91,15 @@ export class RegionRequests {
    */
   async each<N extends Name>(
     keys: readonly string[],
-    asked: Asked<N>,
-    take: (answer: Answer<N>) => readonly string[] | 'stop',
+    spec: RequestSpec<N>,
+    take: (response: RegionResponse<N>) => readonly string[] | 'stop',
   ): Promise<void> {
     let open = keys
     const sent = { copies: 0 }
     while (open.length > 0) {
       const part = await this.#sameRegion(open)
-      asked.before?.(part)
-      const value = await this.#ask(part, asked, sent)
+      spec.before?.(part)
+      const value = await this.#send(part, spec, sent)
       if (value === undefined) continue
       const rest = take({ part, value, wasRepeated: sent.copies > 1 })
       if (rest === 'stop') return
@@ -149,9 +149,9 @@ export class RegionRequests {
   }
 
   /** @returns undefined if the region no longer holds all the keys */
-  async #ask<N extends Name>(
+  async #send<N extends Name>(
     part: readonly string[],
-    { name, isRead, request, readFrom }: Asked<N>,
+    { name, isRead, request, readFrom }: RequestSpec<N>,
     sent: { copies: number },
   ): Promise<Responses[N] | undefined> {
     const { step, nap, timeoutMs } = this.#place

@@ -41,18 +41,18 @@ export class SkewWorkload implements Workload {
     const own = turn % 2 === 0 ? keys[turn / 2] : undefined
     const kind = own === undefined ? 'looking' : kinds[group % kinds.length]!
     const isPessimistic = kind === 'locking'
-    const looksAt = kind === 'blind' ? [] : keys
+    const readKeys = kind === 'blind' ? [] : keys
     const microsOf = (found: ReadonlyMap<string, readonly number[]>): Micro[] => [
-      ...looksAt.map((key): Micro => [isPessimistic ? 'rl' : 'r', key, found.get(key) ?? null]),
+      ...readKeys.map((key): Micro => [isPessimistic ? 'rl' : 'r', key, found.get(key) ?? null]),
       ...(own === undefined ? [] : [['append', own, element] as const]),
     ]
     const end = this.history.invoke('txn', microsOf(new Map()), isPessimistic ? { pessimistic: true } : undefined)
     const found = new Map<string, readonly number[]>()
     const done = await run(source, { isPessimistic, mode: some(this.random, commitModes) }, async txn => {
-      if (isPessimistic) for (const key of looksAt) found.set(key, listOf(await txn.getForUpdate(key)))
-      else if (looksAt.length > 0) {
-        const values = await txn.get(looksAt)
-        for (const key of looksAt) found.set(key, listOf(values.get(key)))
+      if (isPessimistic) for (const key of readKeys) found.set(key, listOf(await txn.getForUpdate(key)))
+      else if (readKeys.length > 0) {
+        const values = await txn.get(readKeys)
+        for (const key of readKeys) found.set(key, listOf(values.get(key)))
       }
       if (own === undefined) return undefined
       txn.put(own, String(element))

@@ -59,11 +59,11 @@ export class Txn implements CheckedTxn {
       const since = this.#since()
       for (;;) {
         const forUpdateTs = await this.tools.now()
-        const answer = await this.#lock(key, forUpdateTs)
-        if ('value' in answer) return answer.value
+        const response = await this.#lock(key, forUpdateTs)
+        if ('value' in response) return response.value
         // After a write conflict, retry with a new for-update timestamp.
-        const isConflict = answer.errors[0]?.kind === 'WriteConflict'
-        await this.tools.makeWay(isConflict ? [] : locksOf(answer.errors), tsZero, since)
+        const isConflict = response.errors[0]?.kind === 'WriteConflict'
+        await this.tools.makeWay(isConflict ? [] : locksOf(response.errors), tsZero, since)
       }
     })
   }
@@ -158,15 +158,15 @@ export class Txn implements CheckedTxn {
               return this.#prewriteRequest(part, { keys, primary, minCommitTs, tryOnePc, isAgain })
             },
           },
-          answer => {
-            if (answer.value.errors.length > 0) {
-              errors.push(...answer.value.errors)
-              refused.push(...answer.part)
+          response => {
+            if (response.value.errors.length > 0) {
+              errors.push(...response.value.errors)
+              refused.push(...response.part)
               return []
             }
-            prewritten.isPlain ||= answer.value.minCommitTs === tsZero
-            prewritten.commitTs = laterTs(prewritten.commitTs, answer.value.minCommitTs)
-            prewritten.onePcTs = laterTs(prewritten.onePcTs, answer.value.onePcCommitTs)
+            prewritten.isPlain ||= response.value.minCommitTs === tsZero
+            prewritten.commitTs = laterTs(prewritten.commitTs, response.value.minCommitTs)
+            prewritten.onePcTs = laterTs(prewritten.onePcTs, response.value.onePcCommitTs)
             return []
           },
         )

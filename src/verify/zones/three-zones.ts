@@ -38,7 +38,7 @@ const twoCitiesPlacement = JSON.stringify([
   { group_id: 'pd', rules: [zoneRule('a', 'leader'), zoneRule('b', 'voter'), zoneRule('c', 'follower')] },
 ])
 
-const lookMs = 200
+const pollMs = 200
 
 /** Sets the priority of zone a's PD member, and the placement rules. A new cluster refuses both until PD has enabled its features. */
 export async function preferZoneA(pd: PdClient, member: string, timeoutMs: number): Promise<void> {
@@ -52,7 +52,7 @@ export async function preferZoneA(pd: PdClient, member: string, timeoutMs: numbe
       await pd.setPlacement(twoCitiesPlacement)
       return true
     },
-    lookMs,
+    pollMs,
   )
 }
 
@@ -76,6 +76,6 @@ export async function untilLedFromZoneA(pd: PdClient, member: string, timeoutMs:
       const routes = await pd.scanRegions(emptyBytes, emptyBytes, 0)
       return (routes.length > 0 && routes.every(isPlaced)) || undefined
     },
-    lookMs,
+    pollMs,
   )
 }

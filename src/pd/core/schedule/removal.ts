@@ -38,11 +38,11 @@ export function removalObstacles(round: Round, leaving: readonly StoreSums[]): r
     ])) {
       shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
     }
-    const answering = voters.filter(peer => round.views.get(peer.storeId)?.liveness === 'up').length
+    const responsive = voters.filter(peer => round.views.get(peer.storeId)?.liveness === 'up').length
     const reason =
-      2 * answering > voters.length
+      2 * responsive > voters.length
         ? leaderlessRefusal(round, region)
-        : `${answering} of its ${voters.length} voters are up`
+        : `${responsive} of its ${voters.length} voters are up`
     if (reason !== undefined) stuck.push(`region ${id} cannot move: ${reason}`)
   }
   const lacks = [

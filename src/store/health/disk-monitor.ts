@@ -41,7 +41,7 @@ const evictAfterMs = 2_000
 /** Until a sync has hung for this long, the disk may be no worse than another store's slow one. */
 const longHungMs = 10_000
 
-interface DiskPatrolPorts {
+interface DiskMonitorPorts {
   readonly shared: Shared
   readonly turn: Turn
   readonly handOver: HandOver
@@ -50,22 +50,22 @@ interface DiskPatrolPorts {
 
 /**
  * Determines the state of the store's own disk, logs its changes, and evicts the store's leaders while it is degraded. Raft
- * heartbeats need no disk, so such leaders would otherwise keep their regions forever. Durations are counted in patrols, not by
+ * heartbeats need no disk, so such leaders would otherwise keep their regions forever. Durations are counted in polls, not by
  * the clock, so that a paused process is not mistaken for a hung disk.
  */
-export class DiskPatrol {
-  readonly #ports: DiskPatrolPorts
+export class DiskMonitor {
+  readonly #ports: DiskMonitorPorts
   readonly #eviction: LeaderEviction
-  /** The number of completed syncs at the last patrol, if one was in progress then. */
+  /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
   #slowMsLeft = 0
-  /** How long the disk has been slow, in whole patrols. */
+  /** How long the disk has been slow, in whole polls. */
   #slowForMs = 0
   #wasFull = false
   #wasRemote = false
 
-  constructor(ports: DiskPatrolPorts) {
+  constructor(ports: DiskMonitorPorts) {
     this.#ports = ports
     this.#eviction = new LeaderEviction(ports.shared, ports.handOver)
   }
@@ -82,13 +82,13 @@ export class DiskPatrol {
     // A sync that is overdue counts only while it lasts. It warns leaders whose own syncs are about to count as hung.
     const isSlow = this.#checkSlow(stats, isHung) || shared.counters.diskHungMs > 0
     const isRemote = this.#checkRemote()
-    this.#slowForMs = isSlow ? this.#slowForMs + storeLimits.patrolMs : 0
+    this.#slowForMs = isSlow ? this.#slowForMs + storeLimits.pollMs : 0
     if (isHung) shared.disks.own = DiskState.Hung
     else if (disk.isCritical) shared.disks.own = DiskState.Exhausted
     else if (disk.isFull) shared.disks.own = DiskState.Full
     else shared.disks.own = isSlow || isRemote ? DiskState.Slow : DiskState.Healthy
-    shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.patrolMs))
-    this.#eviction.patrol(this.#evictionState)
+    shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
+    this.#eviction.poll(this.#evictionState)
     if (shared.disks.own !== DiskState.Healthy) this.#failOrphanedWrites()
     return hasChanged || disk.isUrgent
   }
@@ -109,7 +109,7 @@ export class DiskPatrol {
   /** A former leader may never apply its last proposals. Their clients learn that now, and not only after a timeout. */
   #failOrphanedWrites(): void {
     const { shared, turn } = this.#ports
-    const beforeMs = shared.env.clock.monotonicMs() - storeLimits.patrolMs
+    const beforeMs = shared.env.clock.monotonicMs() - storeLimits.pollMs
     const reason = "the store's disk is degraded, and it no longer leads"
     for (const { isLeader, pending } of shared.peers.values()) {
       if (isLeader) continue
@@ -140,7 +140,7 @@ export class DiskPatrol {
 
   #checkHung(): boolean {
     const { counters, env } = this.#ports.shared
-    const ms = this.#syncsWhileWaiting === counters.syncs ? counters.diskHungMs + storeLimits.patrolMs : 0
+    const ms = this.#syncsWhileWaiting === counters.syncs ? counters.diskHungMs + storeLimits.pollMs : 0
     counters.diskHungMs = ms
     this.#syncsWhileWaiting = this.#ports.turn.isSyncing ? counters.syncs : undefined
     if (ms < hungMs) return false
@@ -152,7 +152,7 @@ export class DiskPatrol {
 
   #checkSlow({ memtableBytes }: EngineStats, isHung: boolean): boolean {
     const { config, env, busy, syncLatency, applyLatency } = this.#ports.shared
-    this.#unflushedMs = memtableBytes >= config.memtableBytesMax ? this.#unflushedMs + storeLimits.patrolMs : 0
+    this.#unflushedMs = memtableBytes >= config.memtableBytesMax ? this.#unflushedMs + storeLimits.pollMs : 0
     const syncMs = Math.round(diskMsOf(syncLatency, busy))
     const applyMs = Math.round(diskMsOf(applyLatency, busy))
     const unflushedMs = this.#unflushedMs
@@ -161,7 +161,7 @@ export class DiskPatrol {
       if (this.#slowMsLeft === 0) env.log('warn', 'store.disk-slow', { syncMs, applyMs, unflushedMs, advice })
       this.#slowMsLeft = slowHoldMs
     } else if (this.#slowMsLeft > 0) {
-      this.#slowMsLeft -= storeLimits.patrolMs
+      this.#slowMsLeft -= storeLimits.pollMs
       if (this.#slowMsLeft === 0) env.log('info', 'store.disk-recovered', {})
     }
     return this.#slowMsLeft > 0
