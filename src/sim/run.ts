@@ -1,3 +1,4 @@
+import { runCommitOrderDrill } from './cluster/commit-order-drill.js'
 import { runClusterLevel } from './cluster/run.js'
 import { runTimestampDrill } from './cluster/timestamp-drill.js'
 import type { Level, Outcome } from './outcome.js'
@@ -13,15 +14,19 @@ export interface SeedOptions {
   readonly isOneZone?: boolean
 }
 
-/** Cluster seeds 1, 9, 17 and so on begin with the timestamp scenarios of cluster/timestamp-drill.ts. */
+/** Some cluster seeds begin with a drill in a world of its own, chosen by the remainder of the seed. */
 const drillEach = 8
+const drills = new Map([
+  [1, runTimestampDrill],
+  [5, runCommitOrderDrill],
+])
 
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */
 export async function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
   const clock = performance
   const wallMs = (): number => clock.now()
   if (level === 'raft') return await runRaftLevel({ ...options, wallMs })
-  const drill = options.seed % drillEach === 1 ? await runTimestampDrill({ ...options, wallMs }) : undefined
+  const drill = await drills.get(options.seed % drillEach)?.({ ...options, wallMs })
   return drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
 }
 

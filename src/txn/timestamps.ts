@@ -1,6 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
-import { ts } from '../common/ids.js'
+import { physicalOf, ts } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { err } from '../common/result.js'
@@ -33,13 +33,14 @@ interface Leadership {
 type Waiter = (isKnown: boolean) => void
 
 /**
- * The store's view of PD's time. It decides two things:
+ * The store's view of PD's time. It decides three things:
  *
  * - Whether a request's timestamp can be one that PD has issued. A later one would push max_ts, and with it calculated commit timestamps,
  *   into the future, where no reader sees them. The limit is PD's last timestamp plus the time since it arrived. A client's timestamp
  *   has travelled at least as far, so it is normally within the limit; otherwise the store requests a new one and compares again.
  * - Whether the store may calculate commit timestamps for a region. A new leader does not know what earlier leaders have read; a timestamp
  *   requested after their leases ended is above all of it. The same holds for the children of a split.
+ * - Whether PD has reached a calculated commit timestamp, so that every timestamp that it issues from now on is above it.
  */
 export class Timestamps implements RegionObserver {
   readonly #env: Env
@@ -56,6 +57,8 @@ export class Timestamps implements RegionObserver {
   #known: { readonly ts: Ts; readonly atMs: number } | undefined
   /** The latest timestamp that was accepted. The limit never drops below it, because its request is checked again after its reads. */
   #accepted = tsZero
+  /** The latest timestamp that PD has issued to this store. */
+  #issued = tsZero
   #movedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(env: Env, requestTimestamp: RequestTimestamp, concurrency: ConcurrencyManager) {
@@ -65,6 +68,7 @@ export class Timestamps implements RegionObserver {
       requestTimestamp(now => {
         if (now === undefined) this.#roundTrip.reset()
         else this.#roundTrip.observe(sentAtMs, env.clock.monotonicMs())
+        this.#issued = laterTs(this.#issued, now ?? tsZero)
         done(now)
       })
     }
@@ -138,6 +142,22 @@ export class Timestamps implements RegionObserver {
             if (this.#accepts(latest)) finish(true)
           })
     this.#learnAnew(finish)
+  }
+
+  /**
+   * Calls back once PD has issued a timestamp at or above `awaited`. The estimate of PD's time is no proof of that.
+   * @param then  gets false if PD does not respond, or will not get there by `untilMs`
+   */
+  whenReached(awaited: Ts, untilMs: number, then: (isReached: boolean) => void): void {
+    if (awaited <= this.#issued) return then(true)
+    this.#learnAnew(isKnown => {
+      if (awaited <= this.#issued) return then(true)
+      const pauseMs = Math.max(1, physicalOf(awaited) - physicalOf(this.#issued))
+      if (!isKnown || this.#env.clock.monotonicMs() + pauseMs > untilMs) return then(false)
+      this.#env.setTimer(pauseMs, () => {
+        this.whenReached(awaited, untilMs, then)
+      })
+    })
   }
 
   #accepts(latest: Ts): boolean {

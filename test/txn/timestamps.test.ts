@@ -114,3 +114,22 @@ t.test('a timestamp that seems too far ahead is checked against PD, whose new le
   t.equal(reported.at(-1), false, 'nobody can say')
   t.end()
 })
+
+t.test('only a timestamp from PD shows that PD has reached a commit timestamp', t => {
+  const setup = new Setup()
+  const reported: boolean[] = []
+  const wait = (): void => {
+    setup.timestamps.whenReached(tsAt(hour), Infinity, isReached => {
+      reported.push(isReached)
+    })
+  }
+  setup.timestamps.observe(tsAt(hour + 1))
+  wait()
+  setup.isAway()
+  t.same(reported, [false])
+  wait()
+  setup.answer()
+  wait()
+  t.same([reported, setup.asked.length], [[false, true, true], 0], 'the last needs no request')
+  t.end()
+})

@@ -1,7 +1,8 @@
+import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { err, ok } from '../../common/result.js'
-import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { CommitRequest } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { LockType, writeTypeOf } from '../../mvcc/lock.js'
@@ -56,9 +57,8 @@ export function commitKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Cha
   if (lock?.startTs !== startTs) {
     return view.commitRecord().kind === 'committed' ? undefined : { kind: 'TxnLockNotFound', startTs, commitTs, key }
   }
-  if (commitTs < lock.minCommitTs) {
-    return { kind: 'CommitTsExpired', startTs, attemptedCommitTs: commitTs, key, minCommitTs: lock.minCommitTs }
-  }
+  const minCommitTs = minCommitTsOf(key, lock)
+  if (commitTs < minCommitTs) return { kind: 'CommitTsExpired', startTs, attemptedCommitTs: commitTs, key, minCommitTs }
   if (lock.type === LockType.Pessimistic) {
     // The key was locked but never prewritten, and the request to unlock it was lost.
     changes.unlock(view, startTs, tsZero)
@@ -67,6 +67,15 @@ export function commitKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Cha
   changes.putWrite(view, commitTs, writeOf(lock, commitTs))
   changes.unlock(view, startTs, commitTs)
   return undefined
+}
+
+/**
+ * A transaction's keys may have versions up to its forUpdateTs, which fair locking can take from a calculated commit timestamp that is
+ * ahead of PD. So the commit that decides the transaction must be above it. Any other commit only records a decision.
+ */
+function minCommitTsOf(key: Uint8Array, lock: Lock): Ts {
+  const decides = !lock.useAsyncCommit && lock.type !== LockType.Pessimistic && equalBytes(key, lock.primary)
+  return decides ? laterTs(lock.minCommitTs, tsNext(lock.forUpdateTs)) : lock.minCommitTs
 }
 
 function writeOf(lock: Lock, commitTs: Ts): ReturnType<typeof newWrite> {

@@ -16,8 +16,13 @@ import type { Action, Outcome } from './decide.js'
 import { prewritable, requiresAbsence } from './prewrite-key.js'
 import type { Free, Prewritable } from './prewrite-key.js'
 
+export interface PrewriteOutcome extends PrewriteResult {
+  /** The client may get the result only once PD has reached this timestamp; 0: at once. */
+  readonly awaitedTs: Ts
+}
+
 /** The first phase of commit (Percolator §2.2), in all of TiKV's variants. It writes all keys or none. */
-export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
+export const prewrite: Action<PrewriteRequest, PrewriteOutcome> = {
   name: 'prewrite',
   reads: ({ mutations, startTs }) =>
     mutations.map(({ key, pessimisticAction }) =>
@@ -31,7 +36,7 @@ export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
     const checked = checkMutations(request, request.mutations, keys)
     if (!checked.ok) {
       const [error] = checked.error
-      return error?.kind === 'Committed' ? ok(resultOf(request, error.commitTs)) : checked
+      return error?.kind === 'Committed' ? ok(resultOf(request, error.commitTs, tsZero)) : checked
     }
     const commitTs = calculatedCommitTs(request, keys, checked.value, concurrency)
     assert(commitTs === tsZero || commitTs > request.startTs, 'a transaction commits after it starts')
@@ -45,8 +50,30 @@ export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
       if (lock.useOnePc) commitAtOnce(keys[at]!, lock, commitTs, changes)
       else changes.putLock(keys[at]!, lock)
     }
-    return ok(resultOf(request, commitTs))
+    const isCommitted = request.tryOnePc && commitTs !== tsZero
+    return ok(resultOf(request, commitTs, isCommitted ? tsZero : awaitedTsOf(request, keys)))
   },
+}
+
+/**
+ * The newest version of the keys that a commit timestamp from PD might not exceed, or 0. A calculated commit timestamp can be ahead of
+ * PD, and a commit at or below it would overwrite that version or be hidden by it. An async commit counts too, because another region
+ * may make it fall back to two phases.
+ *
+ * Versions up to the request's own timestamps are safe: the primary key refuses such a commit (commit.ts). A newer one can exist if
+ * the key was not locked, or was locked despite a conflict.
+ */
+function awaitedTsOf({ mutations, startTs, forUpdateTs }: PrewriteRequest, keys: readonly KeyView[]): Ts {
+  let newestTs = tsZero
+  for (let at = 0; at < keys.length; at++) {
+    const { op, pessimisticAction } = mutations[at]!
+    const view = keys[at]!
+    if (op === 'CheckNotExists') continue
+    // The versions of a locked key are not read. None is above the lock's forUpdateTs, or above startTs if the lock was lost.
+    const isLocked = pessimisticAction === 'DoPessimisticCheck'
+    newestTs = laterTs(newestTs, isLocked ? (view.lock?.forUpdateTs ?? tsZero) : view.newestCommitTs)
+  }
+  return newestTs > laterTs(startTs, forUpdateTs) ? newestTs : tsZero
 }
 
 /**
@@ -64,9 +91,10 @@ function supersededIn(mutations: readonly Mutation[]): ReadonlySet<number> | und
 }
 
 /** The response for a transaction that is or will be committed at `commitTs`. With 0, the client commits in two phases. */
-const resultOf = (request: PrewriteRequest, commitTs: Ts): PrewriteResult => ({
+const resultOf = (request: PrewriteRequest, commitTs: Ts, awaitedTs: Ts): PrewriteOutcome => ({
   minCommitTs: request.secondaries !== undefined && !request.tryOnePc ? commitTs : tsZero,
   onePcCommitTs: request.tryOnePc ? commitTs : tsZero,
+  awaitedTs,
 })
 
 /**
@@ -112,9 +140,11 @@ function calculatedCommitTs(
       commitTs = laterTs(commitTs, found.lock.minCommitTs)
     } else if (request.mutations[at]!.op !== 'CheckNotExists') {
       commitTs = laterTs(commitTs, tsNext(laterTs(concurrency.maxTs, request.forUpdateTs)))
-      // A pessimistic lock was granted above all versions. An unlocked key may have a newer version, and the commit must be
-      // above it so as not to overwrite its record.
-      commitTs = laterTs(commitTs, found.previous?.minCommitTs ?? tsNext(keys[at]!.newestTs))
+      // The commit must be above the key's newest version, which can be newer than the request's forUpdateTs. No version is above the
+      // forUpdateTs of the key's own lock.
+      const { previous } = found
+      commitTs = laterTs(commitTs, tsNext(previous?.forUpdateTs ?? keys[at]!.newestTs))
+      commitTs = laterTs(commitTs, previous?.minCommitTs ?? tsZero)
       // Existing locks are exempt from this bound, because other transactions may already have acted on them.
       if (request.maxCommitTs !== tsZero && commitTs > request.maxCommitTs) return tsZero
     }

@@ -11,6 +11,7 @@ import { commit } from '../actions/commit.js'
 import type { Action } from '../actions/decide.js'
 import { flush } from '../actions/flush.js'
 import { prewrite } from '../actions/prewrite.js'
+import type { PrewriteOutcome } from '../actions/prewrite.js'
 import type { Commits } from '../commit/commits.js'
 import { checkKeys } from '../limits.js'
 import type { LockRequests } from '../lock-wait/lock-requests.js'
@@ -59,17 +60,29 @@ export class WriteRequests {
       return rpc.protocol === 'kvproto' ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(current))
     }
     this.#commits.delayed.onPrewrite(request.context.regionId)
-    this.#write(
-      prewrite,
-      request,
-      rpc,
-      reply(respond, nothing, value => {
-        const maxTs = value.minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
-        if (value.onePcCommitTs === tsZero) this.#commits.prewritten.add(request, maxTs)
-        return value
-      }),
-      isCalculated ? adapt : undefined,
-    )
+    const done = reply(respond, nothing, ({ minCommitTs, onePcCommitTs }: PrewriteOutcome) => {
+      const maxTs = minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
+      if (onePcCommitTs === tsZero) this.#commits.prewritten.add(request, maxTs)
+      return { minCommitTs, onePcCommitTs }
+    })
+    const untilMs = deadlineOf(request.context, rpc)
+    this.#write(prewrite, request, rpc, this.#afterPd(untilMs, done), isCalculated ? adapt : undefined)
+  }
+
+  /**
+   * Holds a prewrite's response until PD has reached its `awaitedTs`. The client requests its commit timestamp after the response.
+   * The locks are written first, so that no newer version can prolong the wait. A failure is therefore `Undetermined`.
+   */
+  #afterPd(untilMs: number, done: Done<PrewriteOutcome>): Done<PrewriteOutcome> {
+    return result => {
+      const awaitedTs = result.ok && result.value.ok ? result.value.value.awaitedTs : tsZero
+      if (awaitedTs === tsZero) return done(result)
+      this.#timestamps.whenReached(awaitedTs, untilMs, isReached => {
+        if (isReached) return done(result)
+        const reason = `the keys are prewritten, but PD is not known to have reached their version at ${awaitedTs}: repeat the prewrite`
+        done(err({ kind: 'Undetermined', reason }))
+      })
+    }
   }
 
   /**
