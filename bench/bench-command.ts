@@ -8,8 +8,9 @@ import type { RunContext } from './harness/run-context.js'
 import { missingForTikv } from './harness/tools.js'
 import { scaleOutParts } from './scale-out/rows.js'
 import { shapeMibMin, shapeRows } from './shape/rows.js'
+import { statementRecordsMin } from './sql/statements.js'
 import { targets } from './targets/rows.js'
-import { findTikvRow, tikvRows } from './tikv/rows.js'
+import { findTikvRow, sqlRows, statementRows, tikvRows, type TikvRow } from './tikv/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
 
 interface Special {
@@ -193,6 +194,9 @@ ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')
 A row is put, get, any optimistic transaction workload, or one of the SQL rows. The default is:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+sql [ROW...] prints the CPU time of PD and the stores for each operation, alone or against the checkout in --vs. A row is any TiDB row
+above. The default is the last five, on 100,000 rows, in 9 rounds. It also runs queue on a new table, and group-by without the write.
+
 chart [FILE] --svg OUT draws the --json file of an earlier run with --vs tikv, the one in --scale-out, or both.
 
 Without --pd, the command starts PD and three stores on loopback, and deletes their data at the end.
@@ -212,6 +216,8 @@ Examples:
   karst bench targets --vs ../290b2f5           all performance targets, in about ten minutes
   karst bench targets go-put --pd 10.0.0.1:2379  compare with a running cluster, such as TiKV, through client-go
   karst bench targets go-put --with-tls         the cost of TLS; --with-node PATH compares another Node.js release
+  karst bench sql --vs ../karst-0.4.0           five SQL statements against another checkout, in about five minutes
+  karst bench sql range --rounds 3              one of them, briefly
   karst bench geo                               geo-replication, in about six minutes
   karst bench scale-out                         throughput from 3 stores to 12
   karst bench bulk --vs ../karst-0.3.0          backup, restore and IMPORT INTO
@@ -311,6 +317,7 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['bulk', bulkOf],
   ['geo', geoOf],
   ['shape', shapeOf],
+  ['sql', sqlOf],
 ])
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
@@ -371,7 +378,7 @@ function specialOf(names: readonly string[], options: BenchOptions, command: Com
 
 function tikvOf(
   names: readonly string[],
-  { vs, tikvDir, pd, client, rate }: BenchOptions,
+  { vs, tikvDir, pd, client, rate, records }: BenchOptions,
   command: Command,
 ): Omit<Special, 'about'> {
   if (vs !== 'tikv' || tikvDir === undefined) command.error('error: --vs tikv and --tikv-dir need each other', usage)
@@ -389,10 +396,30 @@ function tikvOf(
   if (pd !== undefined) command.error('error: --vs tikv starts both clusters; remove --pd', usage)
   if (client.some(name => name !== 'Go')) command.error('error: --vs tikv uses client-go; remove --client', usage)
   if (rate > 0) command.error('error: --vs tikv runs closed loops; remove --rate', usage)
+  checkRecords(rows, records, command)
   const missing = missingForTikv(tikvDir)
   if (missing.length > 0)
     command.error(`error: ${tikvDir} has no executable ${missing.join(' or ')}; check --tikv-dir`, usage)
   return { name: 'tikv', run: async (...of) => await (await import('./tikv/run.js')).runBesideTikv(rows, ...of) }
+}
+
+function sqlOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = sqlRows.map(row => row.name)
+  const unknown = names.find(name => !known.includes(name))
+  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.rate > 0 || options.client.length > 0)
+    command.error('error: sql starts its own clusters and clients; remove --pd, --rate and --client', usage)
+  if (options.vs !== undefined && !isAbsolute(options.vs))
+    command.error('error: sql takes only a checkout as --vs', usage)
+  const rows = names.length === 0 ? statementRows : sqlRows.filter(row => names.includes(row.name))
+  checkRecords(rows, options.records, command)
+  return { name: 'sql', run: async (...of) => await (await import('./sql/run.js')).runSql(rows, ...of) }
+}
+
+function checkRecords(rows: readonly TikvRow[], records: number, command: Command): void {
+  const row = rows.find(one => statementRows.includes(one))
+  if (row !== undefined && records < statementRecordsMin)
+    command.error(`error: the row ${row.name} needs --records ${statementRecordsMin} or more, not ${records}`, usage)
 }
 
 function chartOf(

@@ -1,6 +1,6 @@
 import type { LoadFigures } from './figures.js'
 import { BenchError } from './figures.js'
-import { cpuSeconds } from './processes.js'
+import { cpuSeconds, mainThreadCpuSeconds } from './processes.js'
 import type { Progress } from './progress.js'
 import type { Measurement } from './report.js'
 import type { Cell, Driver, RunSettings, System } from './subject.js'
@@ -63,12 +63,18 @@ export class Comparison {
     const settings = { ...this.settings, seconds, stamp: stampOf(++this.#runs), seed: this.settings.seed + this.#runs }
     try {
       await system.prepare?.(cell, settings)
+      await driver.prepare?.(cell, settings)
       const pids = system.serverPids()
-      const cpu = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
-      const before = cpu()
+      const cpu = (of: typeof cpuSeconds): number => pids.reduce((sum, pid) => sum + of(pid), 0)
+      const [before, loopBefore] = [cpu(cpuSeconds), cpu(mainThreadCpuSeconds)]
       const figures = await driver.run(cell, settings)
-      const serverCpuUs = pids.length === 0 ? NaN : ((cpu() - before) * 1e6) / Math.max(1, figures.operations)
-      if (!signal.aborted) await this.#account({ cell, system, driver, round, settings, figures, serverCpuUs })
+      const perOperation = (used: number): number =>
+        pids.length === 0 ? NaN : (used * 1e6) / Math.max(1, figures.operations)
+      const costs = {
+        serverCpuUs: perOperation(cpu(cpuSeconds) - before),
+        loopCpuUs: perOperation(cpu(mainThreadCpuSeconds) - loopBefore),
+      }
+      if (!signal.aborted) await this.#account({ cell, system, driver, round, settings, figures, costs })
     } catch (error) {
       if (!(error instanceof BenchError) || signal.aborted) {
         if (signal.aborted) return
@@ -86,10 +92,10 @@ export class Comparison {
       readonly round: number
       readonly settings: RunSettings
       readonly figures: LoadFigures
-      readonly serverCpuUs: number
+      readonly costs: Pick<Measurement, 'serverCpuUs' | 'loopCpuUs'>
     },
   ): Promise<void> {
-    const { cell, system, driver, round, settings, figures, serverCpuUs } = one
+    const { cell, system, driver, round, settings, figures, costs } = one
     const wrong = await system.audit(cell, settings, figures)
     if (wrong !== undefined) throw new BenchError(wrong)
     if (round === 0) return
@@ -102,7 +108,7 @@ export class Comparison {
       inFlight: cell.inFlight,
       rate: cell.rate,
       round,
-      serverCpuUs,
+      ...costs,
       ...(system.serverMib && { serverMib: system.serverMib() }),
     })
   }

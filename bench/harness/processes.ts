@@ -61,10 +61,14 @@ export function stopProcess(
 const ticksPerSecond = 100
 
 /** User plus system time of one process so far; 0 when it is gone. */
-export function cpuSeconds(pid: number): number {
+export const cpuSeconds = (pid: number): number => cpuSecondsIn(`/proc/${pid}/stat`)
+
+export const mainThreadCpuSeconds = (pid: number): number => cpuSecondsIn(`/proc/${pid}/task/${pid}/stat`)
+
+function cpuSecondsIn(path: string): number {
   let text: string
   try {
-    text = readFileSync(`/proc/${pid}/stat`, 'utf8')
+    text = readFileSync(path, 'utf8')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0
     throw error

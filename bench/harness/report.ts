@@ -13,6 +13,8 @@ export interface Measurement extends LoadFigures {
   readonly round: number
   /** Processor time of all servers of the system, microseconds an operation; NaN when they run elsewhere. */
   readonly serverCpuUs: number
+  /** The part of it on the servers' main threads, which in karst run the event loops. */
+  readonly loopCpuUs?: number
   /** Their resident memory after the run, if the system reports it. */
   readonly serverMib?: number
 }

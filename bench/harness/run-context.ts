@@ -10,3 +10,13 @@ export interface RunContext {
   /** False if the option has its default because it was not given. */
   readonly isGiven: (option: keyof BenchOptions) => boolean
 }
+
+/** Replaces the command's defaults with those of one benchmark. */
+export const withDefaults = (
+  given: BenchOptions,
+  defaults: Partial<BenchOptions>,
+  context: RunContext,
+): BenchOptions => ({
+  ...given,
+  ...Object.fromEntries(Object.entries(defaults).filter(([name]) => !context.isGiven(name as keyof BenchOptions))),
+})

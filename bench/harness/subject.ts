@@ -27,6 +27,8 @@ export interface Driver {
   readonly sharing: Sharing
   /** undefined: it can run this cell; '' : it cannot, and that is no news; else the reason. */
   skips(cell: Cell): string | undefined
+  /** Before each run, and not counted. */
+  prepare?(cell: Cell, settings: RunSettings): Promise<void>
   run(cell: Cell, settings: RunSettings): Promise<LoadFigures>
 }
 

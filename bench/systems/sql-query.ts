@@ -1,8 +1,9 @@
 import { connect } from 'node:net'
+import type { Connection } from 'mysql2/promise'
 import { BenchError } from '../harness/figures.js'
 
-/** Runs one statement on a connection of its own to a local TiDB. An abort closes the connection. @returns its rows */
-export async function querySql(port: number, statement: string, signal: AbortSignal): Promise<unknown[][]> {
+/** Connects to a local TiDB. An abort closes the connection. */
+export async function openSql(port: number, signal: AbortSignal): Promise<Connection> {
   const mysql = await import('mysql2/promise').then(
     module => module.default,
     () => undefined,
@@ -10,11 +11,18 @@ export async function querySql(port: number, statement: string, signal: AbortSig
   if (mysql === undefined)
     throw new BenchError('the SQL benchmarks need the package mysql2; run them in a clone of the repository')
   signal.throwIfAborted()
-  const stream = connect({ host: '127.0.0.1', port, signal })
+  // Each socket leaves a listener on its signal, and Node warns about more than ten.
+  const stream = connect({ host: '127.0.0.1', port, signal: AbortSignal.any([signal]) })
   const sql = await mysql.createConnection({ stream, user: 'root', rowsAsArray: true, connectTimeout: 60_000 })
   sql.on('error', () => {
     /* A lost connection also fails the query. */
   })
+  return sql
+}
+
+/** Runs one statement on a connection of its own. @returns its rows */
+export async function querySql(port: number, statement: string, signal: AbortSignal): Promise<unknown[][]> {
+  const sql = await openSql(port, signal)
   try {
     const [rows] = await sql.query(statement)
     return Array.isArray(rows) ? (rows as unknown[][]) : []

@@ -1,3 +1,4 @@
+import { statements } from '../sql/statements.js'
 import { findWorkload, isTxn, sqlWorkload, type Workload } from '../workloads/workloads.js'
 
 export interface TikvRow {
@@ -5,11 +6,13 @@ export interface TikvRow {
   readonly about: string
   /** Its name in the table and the chart. */
   readonly title: string
-  readonly client: 'client-go' | 'sysbench' | 'go-tpc'
+  readonly client: 'client-go' | 'sysbench' | 'go-tpc' | 'mysql2'
   readonly work: Workload
   /** The defaults of `--in-flight` and `--seconds`. */
   readonly inFlight: readonly number[]
   readonly seconds: number
+  /** The default of `--records`, if the row has its own. */
+  readonly records?: number
 }
 
 function goRow(work: Workload): TikvRow {
@@ -38,6 +41,18 @@ function sysbenchRow(name: string): TikvRow {
   }
 }
 
+/** The default rows of `karst bench sql`. */
+export const statementRows: readonly TikvRow[] = statements.map(({ name, about, title, inFlight }) => ({
+  name,
+  about: `TiDB: ${about}`,
+  title,
+  client: 'mysql2',
+  work: sqlWorkload(name),
+  inFlight: [inFlight],
+  seconds: 1.5,
+  records: 100_000,
+}))
+
 /** The default rows of `--vs tikv`. */
 export const tikvRows: readonly TikvRow[] = [
   ...['put', 'get', 'txn-2', 'txn-10'].map(name => goRow(findWorkload(name)!)),
@@ -51,7 +66,10 @@ export const tikvRows: readonly TikvRow[] = [
     inFlight: [8],
     seconds: 10,
   },
+  ...statementRows,
 ]
+
+export const sqlRows = tikvRows.filter(row => row.client !== 'client-go')
 
 export function findTikvRow(name: string): TikvRow | undefined {
   const work = findWorkload(name)

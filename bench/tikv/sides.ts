@@ -2,6 +2,8 @@
 import type { TidbProcess } from '../../src/server/tidb/tidb-process.js'
 import { residentMib } from '../harness/memory-watch.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
+import { baselineClient, statementClient, statementDriver } from '../sql/driver.js'
+import { findStatement, loadQueue } from '../sql/statements.js'
 import { GrpcSystem } from '../systems/grpc-system.js'
 import { querySql } from '../systems/sql-query.js'
 import { loadSysbench, sysbenchDriver } from '../systems/tidb-system.js'
@@ -81,7 +83,7 @@ export class GoSide extends Side {
 
 const isTpcc = ({ work }: Cell): boolean => work.name === 'tpcc'
 
-/** sysbench and go-tpc on one TiDB server with default settings. */
+/** sysbench, go-tpc and the statements on one TiDB server. */
 export class SqlSide extends Side {
   readonly drivers: readonly Driver[]
 
@@ -90,10 +92,13 @@ export class SqlSide extends Side {
     cluster: Cluster,
     readonly tidb: TidbProcess,
     readonly tpcc: Tpcc,
+    hasBaselines: boolean,
   ) {
     super(name, cluster)
     this.drivers = [
-      { ...sysbenchDriver(tidb.port), skips: cell => (isTpcc(cell) ? '' : undefined) },
+      { ...sysbenchDriver(tidb.port), skips: cell => (cell.work.name.startsWith('oltp_') ? undefined : '') },
+      statementDriver(tidb.port, statementClient),
+      ...(hasBaselines ? [statementDriver(tidb.port, baselineClient)] : []),
       {
         client: 'go-tpc',
         sharing: 'separate',
@@ -104,13 +109,14 @@ export class SqlSide extends Side {
   }
 
   protected dataOf(cell: Cell): string {
-    return isTpcc(cell) ? 'tpcc' : 'sysbench'
+    return isTpcc(cell) ? 'tpcc' : (findStatement(cell.work.name)?.data ?? 'sysbench')
   }
 
   protected async load(cell: Cell, settings: RunSettings): Promise<void> {
     const { port } = await this.tidb.ready()
     // An automatic ANALYZE would run during some rounds and not others.
     await querySql(port, 'set global tidb_enable_auto_analyze = off', settings.signal)
+    if (this.dataOf(cell) === 'queue') return await loadQueue(sql => querySql(port, sql, settings.signal))
     await (isTpcc(cell) ? this.tpcc.load() : loadSysbench(port, settings))
     await querySql(port, `analyze table ${isTpcc(cell) ? tpccTables.join() : 'test.sbtest1'}`, settings.signal)
   }

@@ -62,20 +62,25 @@ export function tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | '
     'TiKV p99 ms',
     'karst CPU µs/op',
     'TiKV CPU µs/op',
+    'CPU ratio',
+    'CPU 95%',
     'karst MiB',
     'TiKV MiB',
   ]
   const both = ({ karst, tikv }: Compared, digits: number): string[] => [fixed(karst, digits), fixed(tikv, digits)]
+  const interval = ({ ratio }: Compared): string[] => [
+    fixed(ratio.median, 2),
+    `${fixed(ratio.low, 2)}–${fixed(ratio.high, 2)}`,
+  ]
   const rows = outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => {
-    const { median: ratio, low, high } = perSecond.ratio
     return [
       title,
       String(inFlight),
       ...both(perSecond, perSecond.tikv < 100 ? 1 : 0),
-      fixed(ratio, 2),
-      `${fixed(low, 2)}–${fixed(high, 2)}`,
+      ...interval(perSecond),
       ...both(p99, p99.tikv < 10 ? 2 : 1),
       ...both(serverCpuUs, 0),
+      ...interval(serverCpuUs),
       ...both(serverMib, 0),
     ]
   })

@@ -3,13 +3,13 @@ import type { LoadFigures } from '../harness/figures.js'
 import type { Operation } from './workloads.js'
 
 /** What the load needs of a store; the client library fits, and so does a fake. */
-export interface LoadTarget {
-  run(operation: Operation): Promise<void>
+export interface LoadTarget<Input = Operation> {
+  run(operation: Input): Promise<void>
 }
 
-export interface LoadOptions {
-  readonly next: () => Operation
-  readonly target: LoadTarget
+export interface LoadOptions<Input = Operation> {
+  readonly next: () => Input
+  readonly target: LoadTarget<Input>
   readonly seconds: number
   /** Closed loop: this many operations are always under way. Open loop: at most this many. */
   readonly inFlight: number
@@ -38,7 +38,7 @@ interface Account {
  * was due is sent, late or not: a store that stalls cannot hide the requests it kept waiting (no coordinated omission).
  * Errors are counted, the first is kept.
  */
-export async function runLoad(options: LoadOptions): Promise<LoadFigures> {
+export async function runLoad<Input>(options: LoadOptions<Input>): Promise<LoadFigures> {
   const account: Account = {
     histogram: build({
       lowestDiscernibleValue: 1,
@@ -87,7 +87,7 @@ export async function runLoad(options: LoadOptions): Promise<LoadFigures> {
 }
 
 async function openLoop(
-  options: LoadOptions,
+  options: Omit<LoadOptions, 'next' | 'target'>,
   measure: (at: number) => Promise<void>,
   started: number,
   account: Account,

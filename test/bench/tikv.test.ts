@@ -40,7 +40,7 @@ t.test('a row compares the rounds that both systems finished', async t => {
   const outcome = outcomeOf('put', [...rounds, measured('karst', 3, 90_000)])!
   t.equal(outcome.rounds, 2)
   t.same(tableOf([outcome]).rows, [
-    ['put', '64', '4,000', '2,000', '2.00', '2.00–2.00', '2.00', '4.00', '50', '50', '900', '600'],
+    ['put', '64', '4,000', '2,000', '2.00', '2.00–2.00', '2.00', '4.00', '50', '50', '1.00', '1.00–1.00', '900', '600'],
   ])
   t.equal(outcomeOf('put', [rounds[0]!]), undefined)
 })

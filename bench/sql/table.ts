@@ -1,0 +1,82 @@
+import { median } from '../harness/figures.js'
+import { ratioOf, type Ratio } from '../harness/paired.js'
+import type { Measurement } from '../harness/report.js'
+import type { Section } from '../harness/section.js'
+import { baselineClient } from './driver.js'
+import { findStatement } from './statements.js'
+
+type FigureName = 'serverCpuUs' | 'loopCpuUs' | 'perSecond' | 'serverMib'
+
+/** Medians, and the median of the rounds' ratios. */
+interface Compared {
+  readonly karst: number
+  readonly other?: number
+  readonly ratio?: Ratio
+}
+
+/** One row at one concurrency, against another checkout, against its baseline, or alone. */
+export interface SqlOutcome extends Readonly<Record<FigureName, Compared>> {
+  readonly name: string
+  readonly inFlight: number
+  readonly against?: string
+  readonly rounds: number
+}
+
+/** @param measurements  of one row at one concurrency. Only the rounds that both sides finished count. */
+export function sqlOutcomesOf(name: string, measurements: readonly Measurement[]): SqlOutcome[] {
+  const own = measurements.filter(one => one.system === 'karst' && one.client !== baselineClient)
+  const others = [
+    { against: 'before', runs: measurements.filter(one => one.system === 'before') },
+    { against: findStatement(name)?.baseline?.title, runs: measurements.filter(one => one.client === baselineClient) },
+  ].filter(({ runs }) => runs.length > 0)
+  return (others.length > 0 ? others : [undefined]).flatMap(other => {
+    const pairs = own
+      .map(one => ({ one, peer: other?.runs.find(run => run.round === one.round) }))
+      .filter(({ peer }) => other === undefined || peer !== undefined)
+    if (pairs[0] === undefined) return []
+    const compare = (figure: FigureName): Compared => {
+      const values = pairs.map(({ one, peer }) => [one[figure] ?? NaN, peer?.[figure] ?? NaN] as const)
+      return {
+        karst: median(values.map(([value]) => value)),
+        ...(other && {
+          other: median(values.map(([, value]) => value)),
+          ratio: ratioOf(values.map(([value, peer]) => value / peer)),
+        }),
+      }
+    }
+    return {
+      name,
+      inFlight: pairs[0].one.inFlight,
+      ...(other?.against !== undefined && { against: other.against }),
+      rounds: pairs.length,
+      serverCpuUs: compare('serverCpuUs'),
+      loopCpuUs: compare('loopCpuUs'),
+      perSecond: compare('perSecond'),
+      serverMib: compare('serverMib'),
+    }
+  })
+}
+
+const both = ({ karst, other }: Compared, digits = 0): string =>
+  (other === undefined ? [karst] : [karst, other])
+    .map(value => value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits }))
+    .join(' / ')
+
+const interval = ({ ratio }: Compared): string =>
+  ratio === undefined ? '–' : `${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)}–${ratio.high.toFixed(2)})`
+
+export const sqlTableOf = (outcomes: readonly SqlOutcome[]): Pick<Section, 'heads' | 'rows' | 'left'> => ({
+  heads: ['row', 'in flight', 'against', 'CPU µs/op', 'ratio (95%)', 'event loop µs/op', 'ratio (95%)', 'ops/s', 'MiB'],
+  rows: outcomes.map(({ name, inFlight, against = '–', serverCpuUs, loopCpuUs, perSecond, serverMib }) => [
+    name,
+    String(inFlight),
+    against,
+    both(serverCpuUs),
+    interval(serverCpuUs),
+    both(loopCpuUs),
+    interval(loopCpuUs),
+    both(perSecond, perSecond.karst < 100 ? 1 : 0),
+    both(serverMib),
+  ]),
+  left: new Set(['row', 'against']),
+})

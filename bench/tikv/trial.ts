@@ -1,0 +1,179 @@
+/** Runs rows on clusters of karst and of a peer in turn: the procedure of `--vs tikv` and of `karst bench sql`. */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { TidbProcess, tidbProgram } from '../../src/server/tidb/tidb-process.js'
+import { Comparison, secondsOf } from '../harness/comparison.js'
+import { BenchError } from '../harness/figures.js'
+import { programOf, type BenchOptions } from '../harness/options.js'
+import { Progress } from '../harness/progress.js'
+import { asTable, type Measurement } from '../harness/report.js'
+import type { RunContext } from '../harness/run-context.js'
+import { unsplit } from '../harness/run.js'
+import type { Section } from '../harness/section.js'
+import { hasCommand } from '../harness/tools.js'
+import { baselineClient, statementClient } from '../sql/driver.js'
+import { buildGoLoader } from '../systems/go-load.js'
+import { KarstCluster } from '../systems/karst-cluster.js'
+import { TikvCluster } from '../systems/tikv-cluster.js'
+import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
+import { stampOf } from '../workloads/templates.js'
+import { spreadLeaders } from './leaders.js'
+import type { TikvRow } from './rows.js'
+import { GoSide, SqlSide, type Cluster, type Side } from './sides.js'
+
+/** `before` is the checkout in `--vs`. */
+type SystemName = 'karst' | 'tikv' | 'before'
+
+export interface TrialPlan<Outcome> {
+  readonly systems: readonly SystemName[]
+  /** Whether karst also runs the baselines of the statements that have one. */
+  readonly hasBaselines: boolean
+  /** @param measurements  of one row at one concurrency */
+  outcomesOf(row: TikvRow, measurements: readonly Measurement[]): readonly Outcome[]
+  tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | 'rows' | 'left'>
+}
+
+/** Each group of rows gets new clusters: raw keys and TiDB's cannot share one, and the statements change TiDB's settings. */
+const groups = { 'client-go': 'go', sysbench: 'sql', 'go-tpc': 'sql', mysql2: 'statements' } as const
+type Group = (typeof groups)[keyof typeof groups]
+const groupTitles = { go: 'client-go', sql: 'SQL', statements: 'statement' } as const
+
+/** Without it TiDB would answer a repeated scan from its own memory. @returns TiDB's flags */
+function withoutCoprocessorCache(folder: string): string[] {
+  mkdirSync(folder, { recursive: true })
+  const path = join(folder, 'tidb.toml')
+  writeFileSync(path, '[tikv-client.copr-cache]\ncapacity-mb = 0.0\n')
+  return [`--config=${path}`]
+}
+
+export async function buildClients(rows: readonly TikvRow[], signal: AbortSignal): Promise<void> {
+  const clients = new Set(rows.map(row => row.client))
+  if ((clients.has('sysbench') || clients.has('mysql2')) && !hasCommand('sysbench'))
+    throw new BenchError('the sysbench and statement rows need sysbench (Debian: sysbench)')
+  if (clients.has('client-go')) await buildGoLoader(signal)
+  if (clients.has('go-tpc')) await buildGoTpc(signal)
+}
+
+export class Trial<Outcome> {
+  readonly outcomes: Outcome[] = []
+  readonly measurements: Measurement[] = []
+  readonly problems: string[] = []
+
+  constructor(
+    readonly options: BenchOptions,
+    readonly context: RunContext,
+    readonly plan: TrialPlan<Outcome>,
+  ) {}
+
+  async run(rows: readonly TikvRow[]): Promise<void> {
+    for (const group of new Set(Object.values(groups))) {
+      await this.#measure(
+        group,
+        rows.filter(row => groups[row.client] === group),
+      )
+    }
+  }
+
+  /** Runs the rows on new clusters. */
+  async #measure(kind: Group, rows: readonly TikvRow[]): Promise<void> {
+    if (rows.length === 0 || this.context.signal.aborted) return
+    const sides: Side[] = []
+    try {
+      for (const name of this.plan.systems) sides.push(await this.#start(kind, name))
+      for (const row of rows) await this.#compare(row, sides)
+    } catch (error) {
+      if (!this.context.signal.aborted)
+        this.problems.push(`not all ${groupTitles[kind]} rows were measured: ${(error as Error).message}`)
+    } finally {
+      await Promise.all(sides.map(side => side.stop()))
+    }
+  }
+
+  async #start(kind: Group, name: SystemName): Promise<Side> {
+    const { dir, tikvDir, vs, keyspace, set = [], regions, warehouses } = this.options
+    const { signal } = this.context
+    const folder = join(resolve(dir), `${name}-${process.pid}-${kind}`)
+    const program = kind === 'go' ? undefined : await tidbProgram()
+    const cluster: Cluster =
+      name === 'tikv'
+        ? await TikvCluster.start(resolve(tikvDir!), folder, signal)
+        : await KarstCluster.open({
+            pd: [],
+            folder,
+            keyspace,
+            program: name === 'before' ? programOf(vs!) : undefined,
+            flags: [...unsplit, ...set.flatMap(one => ['--set', one])],
+          })
+    try {
+      // Regions that split from the first one inherit its three replicas.
+      await spreadLeaders(cluster.pd[0]!, signal)
+      if (program === undefined) return new GoSide(name, cluster, regions)
+      const flags = kind === 'statements' ? withoutCoprocessorCache(folder) : []
+      const tidb = await TidbProcess.spawn({ program, folder: join(folder, 'tidb'), pd: cluster.pd, flags })
+      return new SqlSide(
+        name,
+        cluster,
+        tidb,
+        new Tpcc(tidb.port, warehouses, signal),
+        this.plan.hasBaselines && name === 'karst',
+      )
+    } catch (error) {
+      await cluster.stop()
+      throw error
+    }
+  }
+
+  async #compare(row: TikvRow, systems: readonly Side[]): Promise<void> {
+    const { theta, seed, batchKeys, scanRows, valueBytes, rounds, warmUp } = this.options
+    const { signal, isGiven } = this.context
+    const { inFlight: inFlights } = isGiven('inFlight') ? this.options : row
+    const { seconds } = isGiven('seconds') ? this.options : row
+    const records = isGiven('records') ? this.options.records : (row.records ?? this.options.records)
+    const settings = { records, theta, seed, batchKeys, scanRows, valueBytes, signal }
+    const cells = inFlights.map(inFlight => ({ work: row.work, inFlight, rate: 0 }))
+    for (const side of systems) {
+      await side.prepare(cells[0]!, { ...settings, seconds: 0, stamp: stampOf(0) }).catch((error: Error) => {
+        throw new BenchError(`${row.name}, ${side.name}: ${error.message}`)
+      })
+    }
+    // The highest concurrency runs first, because it warms up the servers' code fastest.
+    const plan = {
+      cells: cells.toSorted((left, right) => right.inFlight - left.inFlight),
+      systems,
+      rounds,
+      seconds,
+      warmUpSeconds: warmUp,
+      clients: ['Go', 'sysbench', 'go-tpc', statementClient, baselineClient],
+    }
+    const progress = new Progress(secondsOf(plan))
+    const comparison = new Comparison(plan, settings, progress)
+    await comparison.run().finally(() => {
+      progress.close()
+    })
+    const { measurements, notes } = comparison
+    this.measurements.push(...measurements)
+    const outcomes = inFlights.flatMap(inFlight =>
+      this.plan.outcomesOf(
+        row,
+        measurements.filter(one => one.inFlight === inFlight),
+      ),
+    )
+    this.outcomes.push(...outcomes)
+    // A forced exit skips the final report, so each row is also printed as it finishes.
+    const { heads, rows, left } = this.plan.tableOf(outcomes)
+    if (rows.length > 0) process.stderr.write(`${asTable(heads, rows, left)}\n`)
+    this.problems.push(
+      ...notes,
+      ...measurements
+        .filter(one => one.failed > 0)
+        .map(
+          one =>
+            `${row.name} ×${one.inFlight}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`,
+        ),
+    )
+    for (const side of row.client === 'go-tpc' ? (systems as readonly SqlSide[]) : []) {
+      const wrong = await side.tpcc.check()
+      if (wrong !== undefined) this.problems.push(`tpcc, ${side.name}: the consistency check failed: ${wrong}`)
+    }
+  }
+}
