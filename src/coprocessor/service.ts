@@ -1,6 +1,6 @@
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { failed, reportException } from '../common/containment.js'
-import type { Env } from '../common/env.js'
+import type { Env, Timer } from '../common/env.js'
 import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { EngineRange } from '../common/keys/key-codec.js'
@@ -33,13 +33,12 @@ const stopping = busy('the store is starting or stopping')
 /** A request that has not been answered yet. */
 interface Running {
   readonly request: CoprocessorRequest
+  readonly done: (result: CoprocessorResult) => void
   readonly ranges: readonly EngineRange[]
   readonly pagingSize: number
   readonly startMs: number
-  /** Cleanup callbacks that run when the request ends. */
-  readonly cleanups: (() => void)[]
-  /** Completes the request. Only the first call counts. */
-  readonly finish: (result: CoprocessorResult) => void
+  pin: Pin | undefined
+  cancelTask: (() => void) | undefined
 }
 
 /** The store's side of push-down: admits a request as a transactional read, pins a snapshot, and passes it to a worker. */
@@ -49,6 +48,8 @@ export class CoprocessorService implements Coprocessor {
   readonly #cache: ColumnCache
   readonly #metrics = new CoprocessorMetrics()
   readonly #running = new Set<Running>()
+  #deadlineTimer: Timer | undefined
+  #deadlineAtMs = Infinity
   #isClosed = false
 
   constructor(options: CoprocessorOptions) {
@@ -57,37 +58,36 @@ export class CoprocessorService implements Coprocessor {
     this.#cache = new ColumnCache(options.settings.cacheBytes)
   }
 
+  // Hot path: measure changes with bench sql.
   run(request: CoprocessorRequest, done: (result: CoprocessorResult) => void): () => void {
-    const { clock } = this.#options.env
     const { ranges, wasOrdered } = normalizeRanges(request.ranges.length > rangesMax ? [] : request.ranges)
     const running: Running = {
-      // Page only if the ranges were sorted, because the client finds the rest of a page by searching its own ranges.
       request,
+      done,
       ranges,
+      // Page only if the ranges were sorted, because the client finds the rest of a page by searching its own ranges.
       pagingSize: wasOrdered ? request.pagingSize : 0,
-      startMs: clock.monotonicMs(),
-      cleanups: [],
-      finish: result => {
-        if (!this.#running.delete(running)) return
-        for (const cleanup of running.cleanups) cleanup()
-        this.#metrics.record(result, clock.monotonicMs() - running.startMs)
-        done(result)
-      },
+      startMs: this.#nowMs,
+      pin: undefined,
+      cancelTask: undefined,
     }
     this.#running.add(running)
-    this.#contained(running, () => {
+    try {
       this.#admit(running)
-    })
+    } catch (thrown) {
+      this.#fail(running, thrown)
+    }
     return () => {
-      running.finish(late)
+      this.#finish(running, late)
     }
   }
 
   /** Fails the requests in progress. Await it before closing the engine. */
   close(): Promise<void> {
     this.#isClosed = true
+    this.#deadlineTimer?.cancel()
     const closed = this.#pool.close()
-    for (const { finish } of this.#running) finish(stopping)
+    for (const running of this.#running) this.#finish(running, stopping)
     this.#cache.close()
     return closed
   }
@@ -96,67 +96,89 @@ export class CoprocessorService implements Coprocessor {
     return { ...this.#metrics.metrics(), ...this.#pool.metrics(), ...this.#cache.metrics() }
   }
 
-  #contained(running: Running, step: () => void): void {
-    try {
-      step()
-    } catch (thrown) {
-      running.finish(err(failed(reportException(this.#options.env, thrown))))
+  get #nowMs(): number {
+    return this.#options.env.clock.monotonicMs()
+  }
+
+  /** Completes the request. Only the first call counts. */
+  #finish(running: Running, result: CoprocessorResult): void {
+    if (!this.#running.delete(running)) return
+    running.cancelTask?.()
+    running.pin?.release()
+    this.#metrics.record(result, this.#nowMs - running.startMs)
+    running.done(result)
+  }
+
+  #fail(running: Running, thrown: unknown): void {
+    this.#finish(running, err(failed(reportException(this.#options.env, thrown))))
+  }
+
+  /** One timer serves all requests. Most have the same timeout and end long before it, so it is rarely set. */
+  #watchDeadline(atMs: number, nowMs: number): void {
+    if (atMs >= this.#deadlineAtMs) return
+    this.#deadlineTimer?.cancel()
+    this.#deadlineAtMs = atMs
+    this.#deadlineTimer = this.#options.env.setTimer(atMs - nowMs, this.#expire)
+  }
+
+  readonly #expire = (): void => {
+    const nowMs = this.#nowMs
+    let nextMs = (this.#deadlineAtMs = Infinity)
+    for (const running of this.#running) {
+      const { deadlineAtMs } = running.request
+      if (deadlineAtMs <= nowMs) this.#finish(running, late)
+      else nextMs = Math.min(nextMs, deadlineAtMs)
     }
+    this.#watchDeadline(nextMs, nowMs)
   }
 
   #admit(running: Running): void {
-    const {
-      request: { context, at, deadlineAtMs, ranges: given },
-      ranges,
-      startMs,
-      finish,
-    } = running
+    const { context, at, deadlineAtMs, ranges: given } = running.request
     const reads = this.#options.reads()
-    if (reads === undefined || this.#isClosed) return finish(stopping)
+    if (reads === undefined || this.#isClosed) return this.#finish(running, stopping)
     if (given.length > rangesMax)
-      return finish(err({ kind: 'LimitExceeded', limit: 'rangesMax', actual: given.length, max: rangesMax }))
-    if (deadlineAtMs <= startMs) return finish(late)
-    const timer = this.#options.env.setTimer(deadlineAtMs - startMs, () => {
-      finish(late)
-    })
-    running.cleanups.push(() => {
-      timer.cancel()
-    })
+      return this.#finish(
+        running,
+        err({ kind: 'LimitExceeded', limit: 'rangesMax', actual: given.length, max: rangesMax }),
+      )
+    if (deadlineAtMs <= running.startMs) return this.#finish(running, late)
+    this.#watchDeadline(deadlineAtMs, running.startMs)
     reads.openRanges(
-      { context, at, ranges },
+      { context, at, ranges: running.ranges },
       {
-        refused: finish,
+        refused: refusal => {
+          this.#finish(running, refusal)
+        },
         blocked: ([error]) => {
-          finish(ok({ kind: 'blocked', error: error! }))
+          this.#finish(running, ok({ kind: 'blocked', error: error! }))
         },
         seen: (view, seenAt) => {
-          if (this.#running.has(running))
-            this.#contained(running, () => {
-              this.#submit(running, view, seenAt)
-            })
+          try {
+            const result = this.#running.has(running) ? this.#submit(running, view, seenAt) : undefined
+            if (result !== undefined) this.#finish(running, result)
+          } catch (thrown) {
+            this.#fail(running, thrown)
+          }
         },
       },
     )
   }
 
-  #submit(running: Running, view: RegionView, at: ReadAt): void {
-    const { ranges, pagingSize, cleanups, finish } = running
-    const { codec, program, cachedVersion, deadlineAtMs, givenRows, skipsCache } = running.request
+  /** @returns the result, if the request ends without a task */
+  #submit(running: Running, view: RegionView, at: ReadAt): CoprocessorResult | undefined {
+    const { ranges, pagingSize } = running
+    const { client, codec, program, cachedVersion, deadlineAtMs, givenRows, skipsCache } = running.request
     if (!areInRegion(ranges, view.region, codec)) {
-      return finish(
-        err({
-          kind: 'InvalidArgument',
-          reason: `a key range is outside region ${view.region.regionId}: split it by region`,
-        }),
-      )
+      const reason = `a key range is outside region ${view.region.regionId}: split it by region`
+      return err({ kind: 'InvalidArgument', reason })
     }
-    if (cachedVersion === view.visibleIndex) return finish(ok({ kind: 'cacheHit', dataVersion: cachedVersion }))
+    if (cachedVersion === view.visibleIndex) return ok({ kind: 'cacheHit', dataVersion: cachedVersion })
     const pinned = view.pin({ readTs: at.ts, forMs: deadlineAtMs - running.startMs })
-    if (!pinned.ok) return finish(pinned)
-    const pin = pinned.value
+    if (!pinned.ok) return pinned
+    const pin = (running.pin = pinned.value)
     const snapshot = givenRows === undefined ? pin.shared : undefined
     const spec: TaskSpec = {
-      program: { ...program, bytes: new Uint8Array(program.bytes) },
+      program,
       at,
       layout: codec.layout,
       snapshot,
@@ -169,44 +191,44 @@ export class CoprocessorService implements Coprocessor {
           ? undefined
           : this.#cache.of(pin.region.regionId, pin.visibleIndex),
     }
-    const pageOf = (request: PageRequest): RowPage =>
-      givenRows ? givenPage(givenRows) : this.#readPage(running, view, pin, at, request)
-    cleanups.push(() => {
-      pin.release()
-    })
-    const cancel = this.#pool.submit({
+    running.cancelTask = this.#pool.submit({
       spec,
-      client: running.request.client,
-      readPage: snapshot === undefined ? pageOf : undefined,
+      client,
+      readPage:
+        snapshot === undefined
+          ? request => (givenRows ? givenPage(givenRows) : this.#readPage(running, view, pin, at, request))
+          : undefined,
       done: outcome => {
-        this.#contained(running, () => {
-          finish(this.#resultOf(running, outcome, view, pin))
-        })
+        running.cancelTask = undefined
+        this.#conclude(running, outcome, view, pin)
       },
     })
-    if (cancel === undefined) finish(busy('the coprocessor queue is full'))
-    else cleanups.unshift(cancel)
+    return running.cancelTask === undefined ? busy('the coprocessor queue is full') : undefined
+  }
+
+  #conclude(running: Running, outcome: PoolOutcome, view: RegionView, pin: Pin): void {
+    try {
+      this.#finish(running, this.#resultOf(running, outcome, view, pin))
+    } catch (thrown) {
+      this.#fail(running, thrown)
+    }
   }
 
   /** If the read fails, the request ends here, and the worker gets a last page whose result nobody uses. */
   #readPage(running: Running, view: RegionView, pin: Pin, at: ReadAt, request: PageRequest): RowPage {
-    let page: RowPage = {
+    try {
+      if (this.#running.has(running)) return readPage(pin, at, running.ranges, request)
+    } catch (thrown) {
+      if (thrown instanceof StorageError)
+        this.#conclude(running, { kind: 'storageError', code: thrown.code, reason: thrown.message }, view, pin)
+      else this.#fail(running, thrown)
+    }
+    return {
       rows: emptyBytes,
       rowRanges: [],
       next: { rangesDone: running.ranges.length, key: undefined },
       blocked: undefined,
     }
-    this.#contained(running, () => {
-      try {
-        page = readPage(pin, at, running.ranges, request)
-      } catch (thrown) {
-        if (!(thrown instanceof StorageError)) throw thrown
-        running.finish(
-          this.#resultOf(running, { kind: 'storageError', code: thrown.code, reason: thrown.message }, view, pin),
-        )
-      }
-    })
-    return page
   }
 
   #resultOf(running: Running, outcome: PoolOutcome, view: RegionView, pin: Pin): CoprocessorResult {
@@ -214,7 +236,7 @@ export class CoprocessorService implements Coprocessor {
     if (ended !== undefined) return err(ended)
     switch (outcome.kind) {
       case 'data':
-        view.countRead(outcome.statistics.bytes)
+        view.countRead(outcome.bytes)
         return this.#dataOf(running, outcome, pin)
       case 'blocked':
         return ok(outcome)
@@ -234,11 +256,10 @@ export class CoprocessorService implements Coprocessor {
 
   #dataOf(
     { startMs }: Running,
-    { data, resume, isCacheable, statistics, processMs }: TaskData,
+    { data, resume, isCacheable, rows, bytes, versions, processMs }: TaskData,
     pin: Pin,
   ): CoprocessorResult {
-    const { rows, bytes, versions } = statistics
-    const waitMs = Math.max(0, this.#options.env.clock.monotonicMs() - startMs - processMs)
+    const waitMs = Math.max(0, this.#nowMs - startMs - processMs)
     const dataVersion = isCacheable ? pin.visibleIndex : undefined
     return ok({ kind: 'data', data, resume, dataVersion, details: { waitMs, processMs, rows, bytes, versions } })
   }

@@ -1,6 +1,5 @@
 import { Compiler } from '../expr/compile.js'
-import { batchRowsMax } from '../expr/vector.js'
-import type { Batch } from '../expr/vector.js'
+import { batchRowsMax, PickedColumns } from '../expr/vector.js'
 import { signatures } from '../functions/registry.js'
 import type { Expression } from '../plan/expression.js'
 import type { Plan, Step } from '../plan/plan.js'
@@ -107,7 +106,7 @@ export class Pipeline {
       const rows = last.next(canPage ? Math.max(1, Math.min(batchRowsMax, pagingSize - last.rowCount)) : batchRowsMax)
       if (rows === undefined) return !this.#scan.wasInterrupted
       const { batch, selection } = rows
-      const output: Batch = { column: (at, wanted) => batch.column(outputOffsets[at]!, wanted) }
+      const output = new PickedColumns(batch, outputOffsets)
       const responseBytes = selection.count === 0 ? 0 : sink({ batch: output, selection })
       this.#memory.startBatch()
       this.#memory.retain(responseBytes)

@@ -51,7 +51,8 @@ export class Compiler {
   /** An expression whose values leave the executor, so its type must describe them. */
   compileOutput(expression: Expression, schema: readonly FieldType[]): Operand {
     const type = expression.node === 'column' ? (schema[expression.offset] ?? expression.type) : expression.type
-    return { ...this.compile(expression, schema, kindOf(type)), type }
+    const { kind, evaluate, offset, constant } = this.compile(expression, schema, kindOf(type))
+    return { type, kind, evaluate, offset, constant }
   }
 
   /** An integer or a real that is zero where the condition is false. */
@@ -102,7 +103,7 @@ function column({ offset, type }: ColumnExpression, schema: readonly FieldType[]
   const stored = schema[offset]
   if (stored === undefined)
     throw new PlanError(`column offset ${offset} is out of range: the input has ${schema.length} columns`)
-  return { type, kind: kindOf(stored), evaluate: (batch, selection) => batch.column(offset, selection) }
+  return { type, kind: kindOf(stored), offset, evaluate: (batch, selection) => batch.column(offset, selection) }
 }
 
 const noneNull = new Uint8Array(batchRowsMax)

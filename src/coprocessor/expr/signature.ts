@@ -12,8 +12,10 @@ export interface Operand<T = unknown> {
   readonly type: FieldType
   readonly kind: Kind
   readonly evaluate: Evaluate<T>
+  /** Present if the expression is a column of the input, unchanged. */
+  readonly offset?: number | undefined
   /** Present if the expression is a literal. */
-  readonly constant?: { readonly value: T | null }
+  readonly constant?: { readonly value: T | null } | undefined
 }
 
 type ValuesOf<Kinds extends readonly Kind[]> = { -readonly [At in keyof Kinds]: Values[Kinds[At]] }

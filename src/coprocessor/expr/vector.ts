@@ -19,6 +19,31 @@ export interface Selection {
 export interface Batch {
   /** A scan decodes a column when it is first asked for, and possibly only the selected rows of it. */
   column(offset: number, selection: Selection): Vector<unknown>
+  /** A `string` column as the scan stored it, if this batch has that. Copying from there saves building each value. */
+  storedStrings?(offset: number): StoredStrings | undefined
+}
+
+export interface StoredStrings {
+  readonly heap: DataView
+  /** For each row, the start and the end of its value in the heap. */
+  readonly bounds: Uint32Array
+  readonly nulls: Uint8Array
+}
+
+/** Some columns of another batch, in any order. */
+export class PickedColumns implements Batch {
+  constructor(
+    readonly batch: Batch,
+    readonly offsets: readonly number[],
+  ) {}
+
+  column(offset: number, selection: Selection): Vector<unknown> {
+    return this.batch.column(this.offsets[offset]!, selection)
+  }
+
+  storedStrings(offset: number): StoredStrings | undefined {
+    return this.batch.storedStrings?.(this.offsets[offset]!)
+  }
 }
 
 // A function passes `context.batchRows`, because a plan may have hundreds of thousands of calls.

@@ -12,14 +12,16 @@ export interface TaskEnvironment {
   readonly memoryBytesMax: number
   /** If positive, the task may stop once it has produced this many rows, or when memory runs low. */
   readonly pagingSize: number
+  /** Memory in which the task may build its response, to save a copy. */
+  readonly responseMemory?: Buffer | undefined
   /** Keys that divide the task's range into parts for several workers, if that pays. */
   readonly splitKeys?: (partsMax: number) => readonly Uint8Array[]
-  /** The task is known to read much. This may throw, to start the task again on another worker. */
+  /** The task is known to read much. This may throw, to move the task to another worker. */
   readonly expectLongScan?: () => void
 }
 
 export interface TaskResult {
-  /** The encoded response. It owns its `ArrayBuffer`, so it can be transferred. */
+  /** The encoded response. It is the start of `responseMemory`, or else owns its `ArrayBuffer`, so that it can be transferred. */
   readonly data: Uint8Array
   /** If false, `data` covers exactly the rows that the source delivered, and the client resumes after the last of them. */
   readonly isComplete: boolean

@@ -1,5 +1,4 @@
 /** What passes between the store's thread and a worker. It is all plain data. */
-import type { MessagePort } from 'node:worker_threads'
 import type { StorageError } from '../../common/errors.js'
 import type { KeyLayout } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
@@ -7,12 +6,8 @@ import type { SharedSnapshot } from '../../engine/api.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { Program, Resume } from '../api.js'
 import type { CachedRegion } from '../scan/column-cache.js'
-import type { ScanStatistics } from '../scan/row-source.js'
-
-/** A worker interleaves up to this many tasks. Each has a slot, which is a byte of `WorkerData.flags`: 1 cancels the task. */
-export const slotsPerWorker = 16
-/** The byte of `WorkerData.flags` that holds 1 + the slot of the task that is executing, or 0. */
-export const runningFlag = slotsPerWorker
+import type { PageRequest, RowPage } from '../scan/row-pages.js'
+import type { ScannedBatch } from '../scan/scan-log.js'
 
 export type LaneName = 'short' | 'long'
 
@@ -20,11 +15,11 @@ export interface WorkerData {
   readonly lane: LaneName
   /** The URL of a module that exports `programs`. */
   readonly programsUrl: string
-  /** Flags in memory that is shared with the worker. */
-  readonly flags: Uint8Array
+  /** The memory of the worker's `Mailbox`. */
+  readonly memory: SharedArrayBuffer
 }
 
-/** A task as it is sent to a worker. Each byte array owns its buffer, because sending a view would clone the whole buffer. */
+/** A task as it is sent to a worker. A new field must be added to mailbox.ts. */
 export interface TaskSpec {
   readonly program: Program
   readonly at: ReadAt
@@ -39,21 +34,29 @@ export interface TaskSpec {
   /** The most parts that the store would scan at once. */
   readonly partsMax?: number
   readonly memoryBytesMax: number
+  /** What the task has read in the short lane. */
+  readonly scanned?: readonly ScannedBatch[] | undefined
 }
 
-export interface TaskMessage {
-  readonly spec: TaskSpec
-  readonly slot: number
-  /** Without a snapshot: the worker sends a `PageRequest` here, and receives a `RowPage`. */
-  readonly pages: MessagePort | undefined
-}
+/** The messages at a worker's port carry what does not fit the mailbox, and the in-memory engine's pages. */
+export type ToWorker =
+  { readonly slot: number; readonly spec: TaskSpec } | { readonly slot: number; readonly page: RowPage }
+
+/** 0: the mailbox has results. */
+export type FromWorker =
+  | 0
+  | { readonly slot: number; readonly outcome: TaskOutcome }
+  | { readonly slot: number; readonly pageRequest: PageRequest }
 
 export interface TaskData {
   readonly kind: 'data'
   readonly data: Uint8Array
   readonly resume: Resume | undefined
   readonly isCacheable: boolean
-  readonly statistics: ScanStatistics
+  /** The visible rows that were read, their bytes, and the versions that were examined to find them. */
+  readonly rows: number
+  readonly bytes: number
+  readonly versions: number
   readonly processMs: number
 }
 
@@ -69,4 +72,4 @@ export type TaskOutcome =
   | { readonly kind: 'exception'; readonly reason: string; readonly stack: string }
   | { readonly kind: 'cancelled' }
   /** The task has used up the short lane's budget. */
-  | { readonly kind: 'tooLong' }
+  | { readonly kind: 'tooLong'; readonly scanned: readonly ScannedBatch[] }

@@ -1,6 +1,7 @@
 import type { Program } from '../api.js'
 import type { Task, TaskEnvironment } from '../plan/task.js'
 import { runQuery } from '../query/run.js'
+import { PlanCache } from '../tipb/plan-cache.js'
 import { runRequest } from '../tipb/request.js'
 
 /** How a worker starts a plan of each wire format. */
@@ -8,4 +9,9 @@ export type Programs = Readonly<
   Record<Program['format'], (type: number, bytes: Uint8Array, environment: TaskEnvironment) => Task>
 >
 
-export const programs: Programs = { tipb: runRequest, query: runQuery }
+const plans = new PlanCache()
+
+export const programs: Programs = {
+  tipb: (type, bytes, environment) => runRequest(type, bytes, environment, plans),
+  query: runQuery,
+}

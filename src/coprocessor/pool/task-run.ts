@@ -1,23 +1,23 @@
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
 import { StorageError } from '../../common/errors.js'
 import { Cf } from '../../engine/api.js'
 import type { RocksEngine } from '../../engine/rocks-engine.js'
 import type { Scan } from '../plan/scan.js'
 import type { Task, TaskResult } from '../plan/task.js'
 import type { BatchMemoryPool } from '../scan/batch-memory.js'
-import { isDescending } from '../scan/column-list.js'
+import { columnsOf, isDescending } from '../scan/column-list.js'
 import { PageReader } from '../scan/page-reader.js'
 import { splitKeysOf } from '../scan/range-split.js'
 import { rangeAt, rangeCountOf } from '../scan/ranges.js'
-import type { RowPage } from '../scan/row-pages.js'
+import type { PageRequest, RowPage } from '../scan/row-pages.js'
 import { BlockedError, ScanSource } from '../scan/row-source.js'
 import type { BatchReader } from '../scan/row-source.js'
+import { ContinuingReader, LoggingReader } from '../scan/scan-log.js'
 import { SnapshotReader } from '../scan/snapshot-reader.js'
 import type { Context } from '../types/context.js'
 import { DecodeError, MemoryLimitError, PlanError } from '../types/errors.js'
-import { runningFlag } from './messages.js'
-import type { TaskMessage, TaskOutcome, WorkerData } from './messages.js'
+import type { Mailbox } from './mailbox.js'
+import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import type { Programs } from './programs.js'
 import { TimeBudget } from './time-budget.js'
 
@@ -27,71 +27,85 @@ const shortStepsMax = 4_096
 const shortMsMax = 25
 
 /** What the tasks of one worker share. */
-export interface WorkerState extends WorkerData {
+export interface WorkerState {
+  readonly lane: LaneName
   readonly programs: Programs
+  readonly mailbox: Mailbox
   readonly memory: BatchMemoryPool
   /** This thread's attachment to the engine in a folder. */
-  readonly engineAt: (path: string) => RocksEngine
+  engineAt(path: string): RocksEngine
+  /** Has the store's thread read from the in-memory engine. */
+  fetchPage(slot: number, request: PageRequest): Promise<RowPage>
+  onCheckpoint(nowMs: number): void
 }
 
-class Interrupted extends Error {
-  constructor(readonly kind: 'cancelled' | 'tooLong') {
-    super(kind)
-  }
-}
+/** There is one instance of each, because a stack trace is expensive. */
+const [cancelled, tooLong] = [new Error('the task is cancelled'), new Error('the task is too long for the short lane')]
+
+const nowMs = (): number => performance.now()
 
 /** One task inside a worker. */
 export class TaskRun {
   /** The total duration of the task's finished time slices. */
   processMs = 0
-  readonly #message: TaskMessage
+  readonly #spec: TaskSpec
   readonly #worker: WorkerState
+  readonly #cancelled: Uint8Array
   readonly #task: Task
   readonly #shortTime = new TimeBudget(shortMsMax)
   #source: ScanSource | undefined
   #sliceStartMs = 0
 
-  constructor(message: TaskMessage, worker: WorkerState) {
-    const { program, memoryBytesMax, pagingSize } = message.spec
-    this.#message = message
+  constructor(
+    spec: TaskSpec,
+    readonly slot: number,
+    worker: WorkerState,
+  ) {
+    const { program, memoryBytesMax, pagingSize } = spec
+    const shared = worker.mailbox.slots[slot]!
+    this.#spec = spec
     this.#worker = worker
+    this.#cancelled = shared.cancelled
     this.#task = worker.programs[program.format](program.type, program.bytes, {
       openSource: (scan, context) => this.#open(scan, context),
       host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
-      nowMs: () => performance.now(),
+      nowMs,
       memoryBytesMax,
       pagingSize,
+      responseMemory: shared.response,
       splitKeys: partsMax => this.#splitKeys(partsMax),
       expectLongScan: () => {
-        if (worker.lane === 'short') throw new Interrupted('tooLong')
+        if (worker.lane === 'short') throw tooLong
       },
     })
   }
 
   get isCancelled(): boolean {
-    return Atomics.load(this.#worker.flags, this.#message.slot) !== 0
+    return Atomics.load(this.#cancelled, 0) !== 0
   }
-  /** Set while the task waits for rows. Await it before running the next time slice. */
-  get pending(): Promise<void> | undefined {
-    return this.#source?.reader.pending
+  /** The task cannot run until its rows have arrived. */
+  get isWaiting(): boolean {
+    return this.#source?.reader.pending !== undefined
   }
 
   /** @returns undefined if the task needs another slice */
   runSlice(): TaskOutcome | undefined {
-    Atomics.store(this.#worker.flags, runningFlag, this.#message.slot + 1)
+    this.#worker.mailbox.running = this.slot
     this.#sliceStartMs = performance.now()
     try {
       if (this.isCancelled) return { kind: 'cancelled' }
       do {
         const step = this.#task.next()
         if (step.done === true) return this.#finished(step.value)
-      } while (this.pending === undefined && this.#sliceMs < sliceMs)
+      } while (!this.isWaiting && this.#sliceMs < sliceMs)
+      this.processMs += this.#sliceMs
       return undefined
     } catch (thrown) {
-      return outcomeOf(thrown)
+      if (thrown !== tooLong) return thrown === cancelled ? { kind: 'cancelled' } : outcomeOf(thrown)
+      const reader = this.#source?.reader
+      return { kind: 'tooLong', scanned: reader instanceof LoggingReader ? reader.take() : [] }
     } finally {
-      this.processMs += this.#sliceMs
-      Atomics.store(this.#worker.flags, runningFlag, 0)
+      this.#worker.mailbox.running = -1
     }
   }
 
@@ -104,26 +118,22 @@ export class TaskRun {
   }
 
   readonly #checkpoint = (): void => {
-    if (this.isCancelled) throw new Interrupted('cancelled')
+    if (this.isCancelled) throw cancelled
     if (this.#worker.lane !== 'short') return
     const source = this.#source
+    const now = performance.now()
+    this.#worker.onCheckpoint(now)
     const hasReadMuch =
       source !== undefined && source.statistics.steps >= shortStepsMax && source.reader.resume !== undefined
-    if (hasReadMuch || this.#shortTime.isSpent(this.processMs + this.#sliceMs)) throw new Interrupted('tooLong')
+    if (hasReadMuch || this.#shortTime.isSpent(this.processMs + now - this.#sliceStartMs)) throw tooLong
   }
 
   #open(scan: Scan, context: Context): ScanSource {
-    return (this.#source = new ScanSource(
-      scan,
-      context,
-      this.#message.spec.layout,
-      this.#readerOf(isDescending(scan)),
-      this.#worker.memory,
-    ))
+    return (this.#source = new ScanSource(scan, context, this.#spec.layout, this.#readerOf(scan), this.#worker.memory))
   }
 
   #splitKeys(wanted: number): Uint8Array[] {
-    const { snapshot, ranges, partsMax = 1 } = this.#message.spec
+    const { snapshot, ranges, partsMax = 1 } = this.#spec
     if (snapshot === undefined || rangeCountOf(ranges) !== 1) return []
     const engine = this.#worker.engineAt(snapshot.path)
     return splitKeysOf(rangeAt(ranges, 0), Math.min(wanted, partsMax), ({ start, end }) =>
@@ -131,41 +141,38 @@ export class TaskRun {
     )
   }
 
-  #readerOf(descending: boolean): BatchReader {
-    const {
-      spec: { snapshot, at, ranges, cached },
-      slot,
-      pages,
-    } = this.#message
-    if (snapshot !== undefined) {
-      const cancelled = this.#worker.flags.subarray(slot, slot + 1)
-      const engine = this.#worker.engineAt(snapshot.path).handle
-      return new SnapshotReader({ engine, snapshot: snapshot.id, at, ranges, descending, cancelled, cached })
-    }
-    return new PageReader(ranges, descending, async request => {
-      pages!.postMessage(request)
-      return (await once(pages!, 'message'))[0] as RowPage
-    })
+  #readerOf(scan: Scan): BatchReader {
+    const { snapshot, at, ranges, cached, scanned } = this.#spec
+    const descending = isDescending(scan)
+    if (snapshot === undefined)
+      return new PageReader(ranges, descending, request => this.#worker.fetchPage(this.slot, request))
+    const engine = this.#worker.engineAt(snapshot.path).handle
+    const read = { engine, snapshot: snapshot.id, at, ranges, descending, cancelled: this.#cancelled, cached }
+    const reader = new SnapshotReader(read)
+    const columns = columnsOf(scan).length
+    if (this.#worker.lane === 'short') return new LoggingReader(reader, columns)
+    return scanned === undefined ? reader : new ContinuingReader(reader, columns, scanned)
   }
 
   #finished({ data, isComplete, isCacheable }: TaskResult): TaskOutcome {
     const source = this.#source
     const key = isComplete ? undefined : source?.reader.resume
-    const statistics = source?.statistics ?? { rows: 0, bytes: 0, versions: 0, steps: 0, hasMetNewer: false }
+    const { rows = 0, bytes = 0, versions = 0, hasMetNewer = false } = source?.statistics ?? {}
     return {
       kind: 'data',
       data,
       resume: key && { key: new Uint8Array(key), descending: isDescending(source!.scan) },
-      statistics,
       // Results from the in-memory engine are not cacheable, because its pages do not report newer versions.
-      isCacheable: isCacheable && !statistics.hasMetNewer && this.#message.spec.snapshot !== undefined,
+      isCacheable: isCacheable && !hasMetNewer && this.#spec.snapshot !== undefined,
+      rows,
+      bytes,
+      versions,
       processMs: this.processMs + this.#sliceMs,
     }
   }
 }
 
 function outcomeOf(thrown: unknown): TaskOutcome {
-  if (thrown instanceof Interrupted) return { kind: thrown.kind }
   if (thrown instanceof BlockedError) return { kind: 'blocked', error: thrown.keyError }
   if (thrown instanceof PlanError) return { kind: 'invalid', reason: thrown.message }
   if (thrown instanceof DecodeError) return { kind: 'failed', reason: thrown.message }

@@ -1,10 +1,10 @@
 import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
-import { extend } from '../../common/extend.js'
 import { Quota } from '../../common/flow/quota.js'
-import type { Client } from '../../common/flow/quota.js'
+import type { Client, Share } from '../../common/flow/quota.js'
 import { planBytesDefault } from '../api.js'
 import type { CoprocessorSettings } from '../api.js'
+import type { ScannedBatch } from '../scan/scan-log.js'
 import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import { PoolWorker } from './pool-worker.js'
 import type { WorkerTask } from './pool-worker.js'
@@ -18,6 +18,8 @@ const stuckMs = 5_000
 const crashesMax = 3
 /** The memory of an oversized task, as a multiple of the usual limit. */
 const oversizedFactor = 4
+/** The limit on the batches that all tasks together take along to the long lane. A task beyond it reads them again. */
+const carriedBytesMax = 32 << 20
 
 export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'tooLarge' | 'cancelled' }>
 
@@ -34,6 +36,12 @@ interface Job extends PoolTask {
   worker: PoolWorker<Job> | undefined
   crashes: number
   watchdog: Timer | undefined
+  /** Its parts of the two quotas, and the bytes that it holds of the second. */
+  readonly taskShare: Share
+  readonly byteShare: Share
+  readonly bytes: number
+  /** The size of the batches that it took to the long lane. */
+  carriedBytes: number
 }
 
 interface Lane {
@@ -55,7 +63,7 @@ const insider: Client = { remote: '', role: 'store' }
 
 /**
  * Runs tasks on worker threads, which start on first use. Every task begins in the short lane, at normal priority. One that exceeds the
- * lane's budget starts again in the long lane, whose threads have a low priority.
+ * lane's budget continues in the long lane, whose threads have a low priority.
  *
  * TiDB cannot page all its requests. One that exceeds the memory limit starts again with more memory, but only one at a time.
  */
@@ -71,10 +79,10 @@ export class WorkerPool {
   /** The oversized jobs. The first runs, and the others wait for it. */
   readonly #oversized = new Set<Job>()
   readonly #stopping = new Set<Promise<void>>()
-  readonly #usedLately = new Set<PoolWorker<Job>>()
   #idleTimer: Timer | undefined
   #crashes = 0
   #longTasks = 0
+  #carriedBytes = 0
 
   constructor(
     env: Env,
@@ -104,9 +112,23 @@ export class WorkerPool {
   /** @returns a function that cancels the task; undefined if the pool is full, or the client has used up its quota */
   submit(task: PoolTask): (() => void) | undefined {
     const { client = insider } = task
-    if (this.#tasks.take(client) === undefined) return undefined
-    if (this.#bytes.take(client, bytesOf(task, this.#bytes)) === undefined) return void this.#tasks.release(client)
-    const job: Job = extend(task, { lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined })
+    const bytes = bytesOf(task, this.#bytes)
+    const taskShare = this.#tasks.take(client)
+    const byteShare = taskShare && this.#bytes.take(client, bytes)
+    if (taskShare === undefined || byteShare === undefined) return void taskShare?.change(-1)
+    const job: Job = {
+      spec: task.spec,
+      readPage: task.readPage,
+      done: task.done,
+      lane: this.#short,
+      worker: undefined,
+      crashes: 0,
+      watchdog: undefined,
+      taskShare,
+      byteShare,
+      bytes,
+      carriedBytes: 0,
+    }
     this.#jobs.add(job)
     this.#enqueue(job, this.#short)
     return () => {
@@ -138,22 +160,29 @@ export class WorkerPool {
   #enqueue(job: Job, lane: Lane): void {
     job.lane = lane
     job.worker = undefined
-    lane.queue.add(job)
-    this.#dispatch(lane)
+    if (lane.queue.size > 0 || !this.#assign(job)) lane.queue.add(job)
   }
 
   #dispatch(lane: Lane): void {
     for (const job of lane.queue) {
-      let worker: PoolWorker<Job> | undefined
-      for (const other of lane.workers) if (worker === undefined || other.load < worker.load) worker = other
-      if (worker === undefined || (worker.load >= lane.busyLoad && lane.workers.size < lane.workersMax))
-        worker = this.#start(lane)
-      if (worker.isFull) return
+      if (!this.#assign(job)) return
       lane.queue.delete(job)
-      job.worker = worker
-      this.#usedLately.add(worker)
-      worker.run(job)
     }
+  }
+
+  /** @returns false if all workers of the job's lane are full */
+  #assign(job: Job): boolean {
+    const { lane } = job
+    let worker: PoolWorker<Job> | undefined
+    for (const other of lane.workers) if (worker === undefined || other.load < worker.load) worker = other
+    if (worker === undefined || (worker.load >= lane.busyLoad && lane.workers.size < lane.workersMax))
+      worker = this.#start(lane)
+    if (worker.isFull) return false
+    job.worker = worker
+    worker.run(job)
+    // The batches belong to the worker now. If the job runs once more, it reads them again.
+    if (job.spec.scanned !== undefined) job.spec = { ...job.spec, scanned: undefined }
+    return true
   }
 
   #start(lane: Lane): PoolWorker<Job> {
@@ -174,10 +203,11 @@ export class WorkerPool {
 
   #finished(job: Job, outcome: TaskOutcome): void {
     job.watchdog?.cancel()
-    this.#dispatch(job.lane)
+    if (job.lane.queue.size > 0) this.#dispatch(job.lane)
     if (!this.#jobs.has(job) || outcome.kind === 'cancelled') return
     if (outcome.kind === 'tooLong') {
       this.#longTasks++
+      this.#carry(job, outcome.scanned)
       this.#enqueue(job, this.#long)
     } else if (outcome.kind === 'tooLarge' && job.spec.program.format === 'tipb' && !this.#oversized.has(job)) {
       job.spec = {
@@ -190,6 +220,13 @@ export class WorkerPool {
       this.#forget(job)
       job.done(outcome.kind === 'tooLarge' ? { kind: 'failed', reason: outcome.reason } : outcome)
     }
+  }
+
+  #carry(job: Job, scanned: readonly ScannedBatch[]): void {
+    const bytes = scanned.reduce((sum, { summary, cells }) => sum + summary.length + cells.length, 0)
+    if (bytes === 0 || this.#carriedBytes + bytes > carriedBytesMax) return
+    this.#carriedBytes += job.carriedBytes = bytes
+    job.spec = { ...job.spec, scanned }
   }
 
   /** Tasks only read, so those that merely shared the worker can run again. */
@@ -228,8 +265,10 @@ export class WorkerPool {
   #forget(job: Job): void {
     this.#jobs.delete(job)
     job.lane.queue.delete(job)
-    this.#tasks.release(job.client ?? insider)
-    this.#bytes.release(job.client ?? insider, bytesOf(job, this.#bytes))
+    job.taskShare.change(-1)
+    job.byteShare.change(-job.bytes)
+    this.#carriedBytes -= job.carriedBytes
+    if (this.#oversized.size === 0) return
     const [running, next] = this.#oversized
     this.#oversized.delete(job)
     if (job === running && next !== undefined) this.#enqueue(next, this.#long)
@@ -245,10 +284,11 @@ export class WorkerPool {
 
   readonly #stopIdle = (): void => {
     for (const lane of [this.#short, this.#long]) {
-      for (const worker of lane.workers)
-        if (worker.load === 0 && !this.#usedLately.has(worker)) this.#retire(lane, worker)
+      for (const worker of lane.workers) {
+        if (worker.load === 0 && !worker.wasUsed) this.#retire(lane, worker)
+        worker.wasUsed = false
+      }
     }
-    this.#usedLately.clear()
     const hasWorkers = this.#short.workers.size + this.#long.workers.size > 0
     this.#idleTimer = hasWorkers ? this.#env.setTimer(idleMs, this.#stopIdle, true) : undefined
   }

@@ -23,6 +23,7 @@ const reusedMax = 4
 export class BatchMemory {
   readonly blocks: Uint8Array
   heap = Buffer.allocUnsafeSlow(heapBytes)
+  heapView = new DataView(this.heap.buffer)
   /** Counts the batches that this memory has held. */
   batchNumber = 0
   readonly #columns: ColumnBlock[] = []
@@ -45,6 +46,7 @@ export class BatchMemory {
 
   growHeap(bytes: number): void {
     this.heap = Buffer.allocUnsafeSlow(Math.max(bytes, this.heap.length + heapBytes))
+    this.heapView = new DataView(this.heap.buffer)
   }
 }
 

@@ -1,5 +1,5 @@
 import { batchRowsMax } from '../expr/vector.js'
-import type { Selection, Vector } from '../expr/vector.js'
+import type { Selection, StoredStrings, Vector } from '../expr/vector.js'
 import type { ScanBatch, ScanColumn } from '../plan/scan.js'
 import { fspOf } from '../types/calendar.js'
 import type { Session } from '../types/context.js'
@@ -72,6 +72,11 @@ export class ColumnBatch implements ScanBatch {
       decodedIn[row] = batchNumber
     }
     return vector
+  }
+
+  storedStrings(offset: number): StoredStrings {
+    const { words, nulls } = this.#columns[offset]!.block
+    return { heap: this.#memory.heapView, bounds: words, nulls }
   }
 
   #decoderOf(type: FieldType, { numbers, words }: ColumnBlock, session: Session): (row: number) => Value {

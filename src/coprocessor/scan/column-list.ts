@@ -83,12 +83,23 @@ function placesOf(scan: Scan): Place[] {
   return scan.kind === 'table' ? tablePlaces(scan) : indexPlaces(scan)
 }
 
+/** The last list of each scan. A cached plan has the same scan object in every execution. */
+const lists = new WeakMap<Scan, Uint8Array>()
+
+/** @returns bytes that must not be modified @throws PlanError */
+export function columnListOf(scan: Scan, layout: KeyLayout): Uint8Array {
+  let list = lists.get(scan)
+  if (list?.[1] !== layout.prefix.length || list[2] !== +layout.isEncoded)
+    lists.set(scan, (list = encodeColumnList(scan, layout)))
+  return list
+}
+
 /** @throws PlanError */
 export function encodeColumnList(scan: Scan, { prefix, isEncoded }: KeyLayout): Uint8Array {
   const places = placesOf(scan)
   const columns = columnsOf(scan)
   const listBytes = columns.reduce((bytes, { defaultValue }) => bytes + entryBytes + defaultValue.length, headerBytes)
-  const list = Buffer.allocUnsafe(listBytes).fill(0)
+  const list = Buffer.alloc(listBytes)
   list.set([modes[scan.kind], prefix.length, isEncoded ? 1 : 0])
   let at = list.writeUInt32LE(columns.length, 4)
   for (const [index, { id, type, defaultValue }] of columns.entries()) {

@@ -2,6 +2,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
 import type { Region } from '../../common/cluster/region.js'
 import { readU32, writeU32 } from '../../common/encoding/u32.js'
+import { recordBytes } from '../../mvcc/record-bytes.js'
 
 const isEmpty = ({ start, end }: EngineRange): boolean => compareBytes(start, end) >= 0
 
@@ -35,10 +36,10 @@ export function areInRegion(ranges: readonly EngineRange[], { startKey, endKey }
   )
 }
 
-/** The range list of native/LAYOUT.md, in a buffer of its own. */
+/** The range list of native/LAYOUT.md. A short one shares its buffer with other data. */
 export function packRanges(ranges: readonly EngineRange[]): Uint8Array {
   let at = 4 * (2 * ranges.length + 2)
-  const packed = new Uint8Array(ranges.reduce((bytes, { start, end }) => bytes + start.length + end.length, at))
+  const packed = recordBytes(ranges.reduce((bytes, { start, end }) => bytes + start.length + end.length, at))
   writeU32(packed, 0, ranges.length)
   writeU32(packed, 4, at)
   let offsetAt = 8

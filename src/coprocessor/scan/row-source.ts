@@ -9,7 +9,7 @@ import { DecodeError } from '../types/errors.js'
 import { bytesOf } from '../types/values.js'
 import type { BatchMemory, BatchMemoryPool } from './batch-memory.js'
 import { ColumnBatch } from './column-batch.js'
-import { columnsOf, encodeColumnList } from './column-list.js'
+import { columnListOf, columnsOf } from './column-list.js'
 import { BatchStatus } from './summary.js'
 import type { BatchSummary } from './summary.js'
 
@@ -65,7 +65,7 @@ export class ScanSource implements RowSource {
     readonly reader: BatchReader,
     readonly pool: BatchMemoryPool,
   ) {
-    this.#columns = encodeColumnList(scan, layout)
+    this.#columns = columnListOf(scan, layout)
     this.#memory = pool.take(columnsOf(scan).length)
     this.#batch = new ColumnBatch(columnsOf(scan), this.#memory, context.session)
   }

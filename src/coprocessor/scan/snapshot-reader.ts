@@ -92,6 +92,13 @@ export class SnapshotReader implements BatchReader {
     return summary
   }
 
+  /** Moves past a batch that another reader of the same scan has read at this position. */
+  skip(summaryBytes: Uint8Array): BatchSummary {
+    const summary = new BatchSummary((this.#previous = summaryBytes))
+    this.#advance(summary)
+    return summary
+  }
+
   #advance({ rows, rangeEnds, position }: BatchSummary): void {
     let counted = 0
     for (let at = 0; at < rangeEnds.length; at += 4, this.#rangesDone++) {

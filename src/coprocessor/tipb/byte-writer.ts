@@ -2,12 +2,16 @@ import type { Bytes, Int } from '../types/values.js'
 
 /** A growing buffer for encoded rows. */
 export class ByteWriter {
-  buffer = Buffer.allocUnsafe(1024)
-  view = new DataView(this.buffer.buffer, this.buffer.byteOffset, this.buffer.length)
+  view: DataView
   length = 0
 
   /** @param allocate  is called before each growth, and may refuse it by throwing */
-  constructor(readonly allocate: (bytes: number) => void) {}
+  constructor(
+    readonly allocate: (bytes: number) => void,
+    public buffer: Buffer = Buffer.allocUnsafe(1024),
+  ) {
+    this.view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
+  }
 
   /** Appends uninitialized bytes, which may replace `buffer` and `view`. @returns their offset */
   reserve(count: number): number {
@@ -22,6 +26,11 @@ export class ByteWriter {
       this.view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
     }
     return at
+  }
+
+  /** Clears what was reserved from an offset on. A Buffer's own `fill` checks its arguments at length. */
+  zeroFrom(at: number): void {
+    Uint8Array.prototype.fill.call(this.buffer, 0, at, this.length)
   }
 
   byte(value: number): void {

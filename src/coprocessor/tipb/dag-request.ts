@@ -1,6 +1,7 @@
 import type { Plan } from '../plan/plan.js'
 import { PlanError } from '../types/errors.js'
 import { zoneOf } from '../types/time-zone.js'
+import type { DecodedCache } from './decoded-cache.js'
 import { decodeScan, decodeStep, ExecType, openExecutor } from './executors.js'
 import type { OpenedExecutor } from './executors.js'
 import { MessageReader } from './message-reader.js'
@@ -19,8 +20,8 @@ export interface DagRequest {
   readonly isIndexSide: boolean
 }
 
-/** Decodes a `tipb.DAGRequest`. @throws PlanError */
-export function decodeDagRequest(data: Uint8Array): DagRequest {
+/** Decodes a `tipb.DAGRequest`. @param scans  by the bytes of their `tipb.Executor` @throws PlanError */
+export function decodeDagRequest(data: Uint8Array, scans?: DecodedCache<Plan['scan']>): DagRequest {
   const message = MessageReader.of(data)
   const session = {
     flags: 0,
@@ -85,8 +86,9 @@ export function decodeDagRequest(data: Uint8Array): DagRequest {
   if (first === undefined) throw new PlanError('the plan has no list of executors; a tree of executors is for TiFlash')
   const zone = zoneOf(session)
   const steps = rest.map(executor => decodeStep(executor, zone))
+  const scan = scans?.get(executors[0]!.encoded, () => decodeScan(first)) ?? decodeScan(first)
   return {
-    plan: { session, scan: decodeScan(first), steps, outputOffsets: channels[0]?.outputOffsets ?? outputOffsets },
+    plan: { session, scan, steps, outputOffsets: channels[0]?.outputOffsets ?? outputOffsets },
     usesChunks: wantsChunks && !isBigEndian,
     wantsRangeCounts,
     wantsSummaries,

@@ -3,9 +3,10 @@ import type { Task, TaskEnvironment } from '../plan/task.js'
 import type { Warning } from '../types/context.js'
 import { SqlError } from '../types/errors.js'
 import { zoneOf } from '../types/time-zone.js'
-import { ByteWriter } from './byte-writer.js'
 import { decodeDagRequest } from './dag-request.js'
-import { MessageWriter } from './message-writer.js'
+import type { DagRequest } from './dag-request.js'
+import type { PlanCache } from './plan-cache.js'
+import { ResponseWriter } from './response-writer.js'
 import { chunkEncoder, datumEncoder } from './row-encodings.js'
 
 /** Fields of `tipb.SelectResponse`. */
@@ -19,62 +20,66 @@ const Field = {
   encodeType: 9,
   intermediateOutputs: 11,
 } as const
+/** Fields of `tipb.IntermediateOutput`, and the field of `tipb.Chunk` that holds the rows. */
+const OutputField = { encodeType: 1, chunks: 2 } as const
+const rowsDataField = 3
 /** The largest plan for the worker pool's short lane. Decoding a larger one would use up that lane's time budget. */
 const shortPlanBytesMax = 512 << 10
 
 /** Runs a `tipb.DAGRequest`. */
-export function* runDag(data: Uint8Array, environment: TaskEnvironment): Task {
+// Hot path: measure changes with bench sql.
+export function* runDag(data: Uint8Array, environment: TaskEnvironment, plans?: PlanCache): Task {
   try {
-    return yield* select(data, environment)
+    if (data.length > shortPlanBytesMax) environment.expectLongScan?.()
+    const request = plans?.decode(data) ?? decodeDagRequest(data)
+    const { plan, usesChunks, isIndexSide } = request
+    const pipeline = new Pipeline(plan, environment)
+    const encode = usesChunks
+      ? chunkEncoder(pipeline.outputTypes)
+      : datumEncoder(pipeline.outputTypes, zoneOf(plan.session))
+    const response = new ResponseWriter(pipeline.context.host.allocate, environment.responseMemory)
+    const output = isIndexSide ? response.open(Field.intermediateOutputs) : undefined
+    if (isIndexSide) response.int(OutputField.encodeType, +usesChunks)
+    const isComplete = yield* pipeline.run(rows => {
+      const chunk = response.open(isIndexSide ? OutputField.chunks : Field.chunks)
+      const rowsData = response.open(rowsDataField)
+      encode(response.out, rows)
+      response.close(rowsData)
+      response.close(chunk)
+      return response.endChunk()
+    })
+    if (output !== undefined) response.close(output)
+    writeTrailer(response, request, pipeline)
+    return { data: response.finish(), isComplete, isCacheable: !pipeline.isVolatile }
   } catch (error) {
     if (!(error instanceof SqlError)) throw error
-    return {
-      data: writeProblem(new MessageWriter(), Field.error, error).finish(),
-      isComplete: true,
-      isCacheable: false,
-    }
+    const response = new ResponseWriter(() => undefined, undefined)
+    writeProblem(response, Field.error, error)
+    return { data: response.finish(), isComplete: true, isCacheable: false }
   }
 }
 
-function* select(data: Uint8Array, environment: TaskEnvironment): Task {
-  if (data.length > shortPlanBytesMax) environment.expectLongScan?.()
-  const { plan, usesChunks, wantsRangeCounts, wantsSummaries, executorCount, isIndexSide } = decodeDagRequest(data)
-  const pipeline = new Pipeline(plan, environment)
-  const encode = usesChunks
-    ? chunkEncoder(pipeline.outputTypes)
-    : datumEncoder(pipeline.outputTypes, zoneOf(plan.session))
-  const chunks: Uint8Array[] = []
-  const isComplete = yield* pipeline.run(rows => {
-    const out = new ByteWriter(pipeline.context.host.allocate)
-    encode(out, rows)
-    chunks.push(out.written)
-    return out.buffer.length
-  })
-  const response = new MessageWriter()
-  const encodeType = usesChunks ? 1 : 0
-  const writeChunks = (field: number): void => {
-    for (const rows of chunks) response.message(field, chunk => chunk.bytes(3, rows))
-  }
-  if (isIndexSide)
-    response.message(Field.intermediateOutputs, output => {
-      output.int(1, encodeType)
-      writeChunks(2)
-    })
-  else writeChunks(Field.chunks)
+/** Writes the fields that follow the rows. */
+function writeTrailer(response: ResponseWriter, request: DagRequest, pipeline: Pipeline): void {
   for (const warning of pipeline.context.warnings) writeProblem(response, Field.warnings, warning)
-  if (wantsRangeCounts) response.ints(Field.outputCounts, pipeline.rangeCounts())
+  if (request.wantsRangeCounts) for (const count of pipeline.rangeCounts()) response.int(Field.outputCounts, count)
   response.int(Field.warningCount, pipeline.context.warningCount)
-  for (let at = 0; wantsSummaries && at < executorCount; at++) {
+  for (let at = 0; request.wantsSummaries && at < request.executorCount; at++) {
     const { elapsedMs = 0, rowCount = 0, iterations = 0 } = pipeline.executors[at] ?? {}
-    response.message(Field.summaries, summary =>
-      summary
-        .int(1, Math.round(elapsedMs * 1e6))
-        .int(2, rowCount)
-        .int(3, iterations),
-    )
+    const summary = response.open(Field.summaries)
+    response.int(1, Math.round(elapsedMs * 1e6))
+    response.int(2, rowCount)
+    response.int(3, iterations)
+    response.close(summary)
   }
-  return { data: response.int(Field.encodeType, encodeType).finish(), isComplete, isCacheable: !pipeline.isVolatile }
+  response.int(Field.encodeType, +request.usesChunks)
 }
 
-const writeProblem = (response: MessageWriter, field: number, { code, message }: Warning): MessageWriter =>
-  response.message(field, problem => problem.int(1, code).bytes(2, Buffer.from(message)))
+function writeProblem(response: ResponseWriter, field: number, { code, message }: Warning): void {
+  const problem = response.open(field)
+  response.int(1, code)
+  const text = response.open(2)
+  response.out.array(Buffer.from(message))
+  response.close(text)
+  response.close(problem)
+}

@@ -29,10 +29,10 @@ export class MessageReader {
   private constructor(
     private readonly reader: RequestReader,
     private readonly buffer: Buffer,
-    start: number,
+    private readonly first: number,
     private readonly limit: number,
   ) {
-    this.#end = start
+    this.#end = first
   }
 
   static of(data: Uint8Array): MessageReader {
@@ -113,6 +113,11 @@ export class MessageReader {
   bytes(): Bytes {
     this.#value(WireType.delimited)
     return this.buffer.toString('latin1', this.#start, this.#end)
+  }
+
+  /** A view of the whole message that this reader was opened on, whatever has been read of it. */
+  get encoded(): Buffer {
+    return this.buffer.subarray(this.first, this.limit)
   }
 
   /** Returns a reader for the nested message in the current field. It stays valid when this reader moves on. */

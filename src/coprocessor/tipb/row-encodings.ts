@@ -1,5 +1,5 @@
 import type { Rows } from '../executors/executor.js'
-import type { Selection, Vector } from '../expr/vector.js'
+import type { Selection, StoredStrings, Vector } from '../expr/vector.js'
 import { decimalChunkBytes, writeDecimalChunk } from '../types/decimal-codec.js'
 import type { Decimal } from '../types/decimal.js'
 import type { Duration } from '../types/duration.js'
@@ -38,12 +38,50 @@ export function datumEncoder(types: readonly FieldType[], zone: TimeZone): RowEn
 /** `TypeChunk`: TiDB's in-memory columns, little-endian. */
 export function chunkEncoder(types: readonly FieldType[]): RowEncoder {
   const writers = types.map(columnWriterOf)
-  return (out, { batch, selection }) =>
-    writers.forEach((write, offset) => {
+  return (out, { batch, selection }) => {
+    for (let offset = 0; offset < writers.length; offset++) {
+      const write = writers[offset]!
+      const stored = write === columnWriters.string ? batch.storedStrings?.(offset) : undefined
+      if (stored !== undefined) {
+        writeNulls(out, stored.nulls, selection)
+        copyStrings(out, stored, selection)
+        continue
+      }
       const vector = batch.column(offset, selection)
       writeNulls(out, vector.nulls, selection)
       write(out, vector, selection)
-    })
+    }
+  }
+}
+
+/** A call into the runtime costs about as much as copying this many bytes in a loop. */
+const loopBytesMax = 256
+
+function copyStrings(out: ByteWriter, { heap, bounds, nulls }: StoredStrings, { rows, count }: Selection): void {
+  let bytes = 0
+  for (let at = 0; at < count; at++) {
+    const row = rows[at]!
+    if (nulls[row] === 0) bytes += bounds[2 * row + 1]! - bounds[2 * row]!
+  }
+  const offsets = out.reserve(8 * (count + 1) + bytes)
+  const start = offsets + 8 * (count + 1)
+  const { view, buffer } = out
+  let to = start
+  view.setFloat64(offsets, 0)
+  for (let at = 0; at < count; at++) {
+    const row = rows[at]!
+    let from = bounds[2 * row]!
+    const end = nulls[row] === 0 ? bounds[2 * row + 1]! : from
+    if (end - from > loopBytesMax) {
+      buffer.set(new Uint8Array(heap.buffer, heap.byteOffset + from, end - from), to)
+      to += end - from
+    } else {
+      for (; from + 4 <= end; from += 4, to += 4) view.setInt32(to, heap.getInt32(from, true), true)
+      while (from < end) view.setUint8(to++, heap.getUint8(from++))
+    }
+    view.setUint32(offsets + 8 * (at + 1), to - start, true)
+    view.setUint32(offsets + 8 * (at + 1) + 4, 0)
+  }
 }
 
 type ColumnWriter = (out: ByteWriter, vector: Vector<unknown>, selection: Selection) => void
@@ -55,7 +93,8 @@ function writeNulls(out: ByteWriter, nulls: Uint8Array, { rows, count }: Selecti
   out.view.setUint32(header, count, true)
   out.view.setUint32(header + 4, nullCount, true)
   if (nullCount === 0) return
-  const bitmap = out.buffer.fill(0, header + 8, out.length)
+  out.zeroFrom(header + 8)
+  const bitmap = out.buffer
   for (let at = 0; at < count; at++) bitmap[header + 8 + (at >> 3)]! |= (nulls[rows[at]!]! ^ 1) << (at & 7)
 }
 
@@ -63,7 +102,7 @@ const fixedWidth =
   (width: number, set: (view: DataView, at: number, value: never) => void): ColumnWriter =>
   (out, { values, nulls }, { rows, count }) => {
     const start = out.reserve(width * count)
-    out.buffer.fill(0, start, out.length)
+    out.zeroFrom(start)
     for (let at = 0; at < count; at++)
       if (nulls[rows[at]!] === 0) set(out.view, start + width * at, values[rows[at]!] as never)
   }
@@ -73,7 +112,7 @@ const variableWidth =
   (out, { values, nulls }, { rows, count }) => {
     const offsets = out.reserve(8 * (count + 1))
     const start = out.length
-    out.buffer.fill(0, offsets, start)
+    out.zeroFrom(offsets)
     for (let at = 0; at < count; at++) {
       if (nulls[rows[at]!] === 0) write(out, values[rows[at]!] as never)
       out.view.setUint32(offsets + 8 * (at + 1), out.length - start, true)

@@ -1,0 +1,24 @@
+import type { IndexScan, TableScan } from '../plan/scan.js'
+import { decodeDagRequest } from './dag-request.js'
+import type { DagRequest } from './dag-request.js'
+import { DecodedCache } from './decoded-cache.js'
+
+/**
+ * The decoded plans of one worker. TiDB sends a statement's key ranges and timestamp beside its plan, so most executions of a statement
+ * have equal plans. The key is the whole encoded plan, with its flags, time zone, collations and constants. A plan that differs only
+ * in its constants still finds its scan, whose column list is most of a short plan.
+ *
+ * Compiled expressions and executors hold the state of one execution, and are not kept.
+ */
+export class PlanCache {
+  readonly #requests = new DecodedCache<DagRequest>()
+  readonly #scans = new DecodedCache<TableScan | IndexScan>()
+
+  /** @throws PlanError */
+  decode(data: Uint8Array): DagRequest {
+    const bytes = Buffer.isBuffer(data) ? data : Buffer.from(data.buffer, data.byteOffset, data.length)
+    return this.#requests.get(bytes, this.#decode)
+  }
+
+  readonly #decode = (data: Buffer): DagRequest => decodeDagRequest(data, this.#scans)
+}
