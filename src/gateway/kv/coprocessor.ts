@@ -1,7 +1,7 @@
 /** TiDB's push-down requests. This file handles the kvproto envelope; the plan inside it is opaque here. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
+import { err } from '../../common/result.js'
 import { rangesMax } from '../../coprocessor/api.js'
 import type {
   Coprocessor,
@@ -11,6 +11,7 @@ import type {
   ExecutionDetails,
 } from '../../coprocessor/api.js'
 import { describeKeyError } from '../../mvcc/text.js'
+import type { RequestContext } from '../../wire/messages.js'
 import type * as coprocessor from '../generated/coprocessor.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
@@ -32,23 +33,21 @@ const batchedTasksMax = 64
 const syncPauseMs = 5
 const syncPausesMax = 400
 
+/** The results of requests that the fast path has run. The general path takes one instead of running its request. */
+export const handedOver = new WeakMap<Caller, CoprocessorResult>()
+
 export function coprocessorCommands(
   calls: StoreCalls,
   service: Coprocessor | undefined,
 ): Pick<UnaryCalls<TikvService>, 'Coprocessor'> {
-  const cancels = new CallCancels()
+  const runs = service && new CallRuns(service)
 
-  const runOnce = (request: CoprocessorRequest, { call }: Caller): Promise<CoprocessorResult> =>
+  const runOnce = (request: CoprocessorRequest, caller: Caller): Promise<CoprocessorResult> =>
     new Promise(resolve => {
-      if (service === undefined) refuse('this store has no coprocessor')
-      if (call?.isEnded === true) throw new Refused({ kind: 'DeadlineExceeded' })
-      const pending = call && cancels.of(call)
-      const entry = { cancel: (): void => undefined }
-      pending?.add(entry)
-      entry.cancel = service.run(extend(request, { client: call }), result => {
-        pending?.delete(entry)
-        resolve(result)
-      })
+      const first = handedOver.get(caller)
+      if (first !== undefined && handedOver.delete(caller)) resolve(first)
+      else if (runs === undefined) refuse('this store has no coprocessor')
+      else runs.run(request, caller.call, resolve)
     })
 
   const runTask = withRefusals(
@@ -81,14 +80,27 @@ export function coprocessorCommands(
 }
 
 interface Cancellable {
-  cancel: () => void
+  cancel: (() => void) | undefined
 }
 
-/** The requests in progress on each call. The commands of a BatchCommands stream share one abort listener. */
-class CallCancels {
+/** Runs requests, and cancels those of a call when it ends. The commands of a BatchCommands stream share one abort listener. */
+export class CallRuns {
   readonly #pending = new WeakMap<CallContext, Set<Cancellable>>()
 
-  of(call: CallContext): Set<Cancellable> {
+  constructor(readonly service: Coprocessor) {}
+
+  run(request: CoprocessorRequest, call: CallContext | undefined, done: (result: CoprocessorResult) => void): void {
+    if (call?.isEnded === true) return done(err({ kind: 'DeadlineExceeded' }))
+    const pending = call && this.#pendingOf(call)
+    const entry: Cancellable = { cancel: undefined }
+    pending?.add(entry)
+    entry.cancel = this.service.run(request, result => {
+      pending?.delete(entry)
+      done(result)
+    })
+  }
+
+  #pendingOf(call: CallContext): Set<Cancellable> {
     const known = this.#pending.get(call)
     if (known !== undefined) return known
     const pending = new Set<Cancellable>()
@@ -96,7 +108,7 @@ class CallCancels {
     call.signal.addEventListener(
       'abort',
       () => {
-        for (const { cancel } of pending) cancel()
+        for (const { cancel } of pending) cancel?.()
       },
       { once: true },
     )
@@ -117,8 +129,11 @@ function batched(
   return withFields(request, { context, ranges, pagingSize: 0n, isCacheEnabled: false })
 }
 
+export const deadlineOf = ({ timeoutMs }: RequestContext, { arrivedAtMs, call }: Caller): number =>
+  Math.min(arrivedAtMs + timeoutMs, call?.deadlineAtMs ?? Infinity)
+
 /** @throws Refused */
-function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtMs, call }: Caller): CoprocessorRequest {
+function requestIn(calls: StoreCalls, request: coprocessor.Request, caller: Caller): CoprocessorRequest {
   const { tp, data, ranges, startTs, pagingSize, isCacheEnabled, cacheIfMatchVersion } = request
   const codec = txnCodecOf(calls.v1Keys, request.context)
   const context = calls.contextOf(request.context)
@@ -126,6 +141,7 @@ function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtM
   if (ranges.length > rangesMax)
     throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
   return {
+    client: caller.call,
     context,
     at: readAt(request.context, readTsOf(startTs)),
     codec,
@@ -133,7 +149,7 @@ function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtM
     program: { format: 'tipb', type: Number(tp), bytes: data },
     pagingSize: Number(pagingSize),
     cachedVersion: isCacheEnabled ? Number(cacheIfMatchVersion) : undefined,
-    deadlineAtMs: Math.min(arrivedAtMs + context.timeoutMs, call?.deadlineAtMs ?? Infinity),
+    deadlineAtMs: deadlineOf(context, caller),
   }
 }
 
@@ -164,7 +180,7 @@ function responseOut(
   const version = request.isCacheEnabled ? response.dataVersion : undefined
   return {
     data: response.data,
-    range: coveredRange(request, codec, response),
+    range: coveredRange(request.ranges, codec, response),
     execDetailsV2: detailsOut(response.details),
     canBeCached: version !== undefined,
     cacheLastVersion: BigInt(version ?? 0),
@@ -172,8 +188,8 @@ function responseOut(
 }
 
 /** The part of the request's ranges that a page covers. Undefined: all of them. */
-function coveredRange(
-  { ranges }: coprocessor.Request,
+export function coveredRange(
+  ranges: readonly coprocessor.KeyRange[],
   codec: KeyCodec,
   { resume }: CoprocessorData,
 ): coprocessor.KeyRange | undefined {

@@ -1,5 +1,5 @@
 /**
- * The fast path for the eight most frequent commands of a batch. It parses a command straight into the store's request
+ * The fast path for the nine most frequent commands of a batch. It parses a command straight into the store's request
  * and encodes a successful result directly, with no decoded message and no promise, so a cached read is done before
  * `run` returns.
  *
@@ -7,6 +7,7 @@
  * in place of its own first request, and does all error translation, paging and retrying. So the fast path must send
  * exactly the request that the general path would send first.
  */
+import type { Coprocessor, CoprocessorRequest } from '../../coprocessor/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { BatchedRequest } from '../generated/field-numbers.js'
@@ -14,6 +15,8 @@ import { APIVersion } from '../generated/kvrpcpb.js'
 import { logBug } from '../grpc/call.js'
 import type { Caller } from '../grpc/call.js'
 import type { CommandResponse } from './batch-message.js'
+import { CallRuns, handedOver } from './coprocessor.js'
+import { FastCoprocessorRequest } from './fast-coprocessor.js'
 import { delimited, FastReader, unusual } from './fast-reader.js'
 import { batchRead, committed, locked, prewritten, rawRead, rawWritten, read, rolledBack } from './fast-responses.js'
 import { isPointCommand, pointRequestOf, snapshotAt } from './point-requests.js'
@@ -39,6 +42,12 @@ type Call = {
   }
 }[Name]
 
+interface CoprocessorCall {
+  readonly name: 'Coprocessor'
+  readonly parsed: FastCoprocessorRequest
+  readonly request: CoprocessorRequest
+}
+
 const [rawMode, txnMode, tidbMeta, tidbTable] = Buffer.from('rxmt')
 
 /** Reserves memory for a response of that size. */
@@ -52,8 +61,14 @@ export class FastPath {
   readonly #options: StoreCallsOptions
   readonly #calls: StoreCalls
   readonly #running: RunningRequests
+  readonly #coprocessor: CallRuns | undefined
 
-  constructor(options: StoreCallsOptions, calls: StoreCalls, running: RunningRequests) {
+  constructor(
+    options: StoreCallsOptions & { readonly coprocessor?: Coprocessor },
+    calls: StoreCalls,
+    running: RunningRequests,
+  ) {
+    this.#coprocessor = options.coprocessor && new CallRuns(options.coprocessor)
     this.#options = options
     this.#calls = calls
     this.#running = running
@@ -62,7 +77,8 @@ export class FastPath {
   /** @param bytes  a tikvpb.BatchedRequest */
   // Hot path: measure changes with client-go raw get, client-go transactions.
   run(bytes: Uint8Array, caller: Caller, done: Done): void {
-    const call = this.#parse(bytes)
+    const call = this.#parse(bytes, caller)
+    if (call?.name === 'Coprocessor') return this.#runCoprocessor(call, caller, done)
     const handler = call?.handler as RpcHandler<Name> | undefined
     if (call === undefined || handler === undefined || !this.#running.enter(caller)) return done(undefined)
     handler(
@@ -80,13 +96,25 @@ export class FastPath {
     )
   }
 
+  #runCoprocessor({ parsed, request }: CoprocessorCall, caller: Caller, done: Done): void {
+    if (this.#coprocessor === undefined || !this.#running.enter(caller)) return done(undefined)
+    this.#coprocessor.run(request, caller.call, result => {
+      this.#running.leave(caller)
+      const response = result.ok ? parsed.encode(result.value, request.codec, caller) : undefined
+      if (response === undefined) handedOver.set(caller, result)
+      done(response)
+    })
+  }
+
   /** A bug in the parser is logged. Nothing has run by then, so the general path can still serve the command. */
-  #parse(bytes: Uint8Array): Call | undefined {
+  #parse(bytes: Uint8Array, caller: Caller): Call | CoprocessorCall | undefined {
     try {
       const reader = new FastReader(bytes)
       const tag = reader.small()
       const command = tag >>> 3
       if (tag !== delimited(command) || reader.end() !== reader.len) return undefined
+      if (command === BatchedRequest.Coprocessor)
+        return this.#coprocessorCall(new FastCoprocessorRequest(reader), caller)
       const parsed = isPointCommand(command)
         ? pointRequestOf(command, reader)
         : TxnRequest.parse(command, reader, this.#storedTxnKey)
@@ -96,6 +124,11 @@ export class FastPath {
       if (error !== unusual) logBug(this.#options.env, 'BatchCommands', error)
       return undefined
     }
+  }
+
+  #coprocessorCall(parsed: FastCoprocessorRequest, caller: Caller): CoprocessorCall | undefined {
+    const request = this.#isForThisStore(parsed) ? parsed.toRequest(this.#options.v1Keys, caller) : undefined
+    return request && { name: 'Coprocessor', parsed, request }
   }
 
   #pointCall(parsed: PointRequest): Call | undefined {

@@ -32,6 +32,13 @@ export interface ParsedContext {
   resourceGroupTagAt: number
 }
 
+/** The further fields of a kvrpcpb.Context that a coprocessor request uses. TiDB lists its own transaction as resolved. */
+export interface ScanContext {
+  readonly resolvedLocks: Ts[]
+  /** `keyspace_id` is not that of DEFAULT. */
+  hasKeyspaceId: boolean
+}
+
 export interface PointRequest extends ParsedContext {
   cmd: 'RawGet' | 'RawPut' | 'Get'
   key: Uint8Array
@@ -52,6 +59,8 @@ const tags = {
   clusterId: varint(Context.clusterId),
   resourceGroupTag: delimited(Context.resourceGroupTag),
   priority: varint(Context.priority),
+  resolvedLocks: delimited(Context.resolvedLocks),
+  keyspaceId: varint(Context.keyspaceId),
   confVer: varint(RegionEpoch.confVer),
   epochVersion: varint(RegionEpoch.version),
   peerId: varint(Peer.id),
@@ -159,8 +168,14 @@ function readPair(reader: FastReader, first: number, second: number): readonly [
   return reader.pos === end ? pair : giveUp()
 }
 
+function readTimestamps(reader: FastReader, list: Ts[]): void {
+  const end = reader.end()
+  while (reader.pos < end) list.push(reader.uint64() as Ts)
+  if (reader.pos !== end) giveUp()
+}
+
 /** @returns false: the context is unusual */
-export function readContext(reader: FastReader, request: ParsedContext): boolean {
+export function readContext(reader: FastReader, request: ParsedContext, scan?: ScanContext): boolean {
   let regionId = 0
   let requestedMs = 0
   let epoch: readonly [number, number] | undefined
@@ -177,6 +192,10 @@ export function readContext(reader: FastReader, request: ParsedContext): boolean
     else if (tag === tags.clusterId) request.clusterId = reader.uint64()
     else if (tag === tags.resourceGroupTag) {
       request.resourceGroupTagAt = reader.pos
+      reader.skip(tag)
+    } else if (scan !== undefined && tag === tags.resolvedLocks) readTimestamps(reader, scan.resolvedLocks)
+    else if (scan !== undefined && tag === tags.keyspaceId) {
+      scan.hasKeyspaceId = reader.buf[reader.pos] !== 0
       reader.skip(tag)
     } else if (isHint[tag] === true) reader.skip(tag)
     else if (tag !== tags.priority || reader.small() !== CommandPri.High) return false
