@@ -12,6 +12,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { huntInModel, huntNative, isInNativeReader } from './native-plants.mjs'
+import { huntInTest } from './test-plants.mjs'
 import { buildPlanted, isSimulated, levelsOf, ownPlants, readPlants } from './plants.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -82,6 +83,7 @@ function say(plant, result, flags) {
 async function huntOne(plant, folder, flags) {
   const { mistakes } = plant
   if (mistakes.length > 0) return { status: 'stale', mistakes }
+  if (plant.test !== undefined) return huntInTest(plant, mkdtempSync(join(folder, 'test-')))
   if (plant.isForModel) {
     const known = flags.from === undefined && plant.known !== undefined ? [plant.known] : []
     return await huntInModel(plant, mkdtempSync(join(folder, 'model-')), [...known, { from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }])

@@ -6,6 +6,7 @@
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
 //   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it
+//   test = "coprocessor/pool/shortcuts"             a test file that finds it, in place of a simulation; may be absent
 //   [[change]]                                      one or more, made in this order
 //   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc/* by its differential test
 //   find = '''exact text that is there once'''
@@ -35,9 +36,10 @@ function readPlant(path) {
     mistake(`line ${error.lineNumber ?? '?'}: ${error.message}`)
     return plant
   }
-  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'seed', 'level', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
+  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'seed', 'level', 'test', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
   for (const key of ['name', 'what', 'oracle']) if (typeof said[key] === 'string') plant[key] = said[key]
   plant.disks = said.disks === true
+  if (typeof said.test === 'string') plant.test = said.test
   plant.isForModel = said.level === 'model'
   if (Number.isSafeInteger(said.seed) && said.seed >= 0) plant.known = { level: said.level ?? 'cluster', from: said.seed, seeds: 1 }
   else if (said.seed !== undefined) mistake('seed must be a whole number, 0 or greater')
@@ -72,7 +74,7 @@ export function levelsOf({ changes }) {
   return changes.some(({ file }) => /^src\/(raft|sim)\//.test(file)) ? ['raft', 'cluster'] : ['cluster']
 }
 
-export const isSimulated = ({ changes, isForModel }) => !isForModel && changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
+export const isSimulated = ({ changes, isForModel, test }) => !isForModel && test === undefined && changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
 
 const simulator = 'export { runSeed, runTwice } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"'
 

@@ -239,6 +239,15 @@ void t.test("running and queued tasks end at the caller's deadline, and a full q
   t.equal(await regions.metric('coprocessor_worker_crashes_total'), 0, 'the tasks stopped by themselves')
 })
 
+void t.test('each request ends at its own deadline', async t => {
+  const endsAfter = async (ms: bigint): Promise<unknown> => {
+    const response = await send({ data: numbersPlan(endless), context: { ...context, maxExecutionDurationMs: ms } })
+    return response.regionError?.serverIsBusy?.reason
+  }
+  t.same(await Promise.all([200n, 50n, 120n].map(endsAfter)), Array(3).fill('deadline is exceeded'))
+  await eventually(async () => (await tasks()) === 0)
+})
+
 void t.test('running and queued tasks stop when the client cancels its calls (85)', async t => {
   const request = await requestOf({
     data: numbersPlan(endless),

@@ -24,6 +24,12 @@ export function isFast(command: Uint8Array, api?: V1Api, env: Env = testEnv().en
       KvBatchRollback: handler,
       KvPessimisticLock: handler,
     },
+    coprocessor: {
+      run: () => {
+        handler()
+        return () => undefined
+      },
+    },
     v1Keys: api && new V1Keys(api),
     storeId: () => storeId(1),
     clusterId: () => 5n,

@@ -12,7 +12,7 @@ import { TaskRun } from './task-run.js'
 import type { WorkerState } from './task-run.js'
 
 /** The loop ends when it has had no task for this long. */
-const idleMs = 1_000
+export const idleMs = 1_000
 /** The period at which the loop lets the thread's event loop run, for V8's and Node's housekeeping. */
 const housekeepingMs = 250
 /** In the short lane, a result may wait this long for those of the following tasks, so that one wake-up delivers them all. */

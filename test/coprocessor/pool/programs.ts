@@ -2,9 +2,28 @@
 import { TaskMemory } from '../../../src/coprocessor/executors/memory.js'
 import type { Task, TaskEnvironment } from '../../../src/coprocessor/plan/task.js'
 import type { Programs } from '../../../src/coprocessor/pool/programs.js'
+import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
 import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
 
-export const TestProgram = { count: 1, yieldForever: 2, spin: 3, exit: 4, throw: 5, hang: 6, large: 7 } as const
+export const TestProgram = {
+  count: 1,
+  yieldForever: 2,
+  spin: 3,
+  exit: 4,
+  throw: 5,
+  hang: 6,
+  large: 7,
+  reads: 8,
+} as const
+
+/** The batches that this thread has read from the engine. */
+let engineReads = 0
+const { prototype } = SnapshotReader
+const read = Reflect.get(prototype, 'read')
+prototype.read = function (...args) {
+  engineReads++
+  return read.apply(this, args)
+}
 
 function* run(
   type: number,
@@ -20,12 +39,14 @@ function* run(
     yield
   }
   const source = openSource({ kind: 'pairs' }, new Context(selectSession, { ...host, allocate: () => undefined }))
+  const readsBefore = engineReads
   let rows = 0
   for (;;) {
     const batch = source.next(pagingSize || 1_024)
     rows += batch?.count ?? 0
     if (batch === undefined || (pagingSize > 0 && rows >= pagingSize)) {
-      return { data: new TextEncoder().encode(String(rows)), isComplete: batch === undefined, isCacheable: true }
+      const count = type === TestProgram.reads ? engineReads - readsBefore : rows
+      return { data: new TextEncoder().encode(String(count)), isComplete: batch === undefined, isCacheable: true }
     }
     yield
   }

@@ -1,7 +1,9 @@
+import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import type { Env } from '../../../src/common/env.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
+import { idleMs } from '../../../src/coprocessor/pool/task-loop.js'
 import { WorkerPool } from '../../../src/coprocessor/pool/worker-pool.js'
 import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { addon } from '../../../src/engine/native.js'
@@ -70,6 +72,17 @@ void t.test('workers start on first use, and a long scan moves to the long lane'
   const before = figure('long_tasks_total')
   t.equal(await start(TestProgram.count, 20_000).outcome, '20000')
   t.equal(figure('long_tasks_total'), before + 1)
+})
+
+void t.test('the long lane does not read again what the short lane has read', async t => {
+  // Of 20 batches, the short lane reads four, or fewer if its time runs out.
+  const reads = Number(await start(TestProgram.reads, 20_000).outcome)
+  t.ok(reads >= 16 && reads < 20, `the long lane read ${reads} batches`)
+})
+
+void t.test('a worker that has become idle takes tasks again', async t => {
+  await setTimeout(idleMs + 200)
+  t.same(await Promise.all([10, 20_000].map(rows => start(TestProgram.count, rows).outcome)), ['10', '20000'])
 })
 
 void t.test('a task that needs more than four times its memory runs again with the oversized limit', async t => {

@@ -1,0 +1,41 @@
+// @ts-check
+// Injected bugs that name a `test`: code that no simulation runs, such as the coprocessor's workers.
+import { spawnSync } from 'node:child_process'
+import { cpSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { transformSync } from 'esbuild'
+import { plantedFiles } from './plants.mjs'
+
+const root = fileURLToPath(new URL('..', import.meta.url))
+const testMsMax = 600_000
+
+/**
+ * @param {string} dist  a build
+ * @param {string} test
+ * @returns {string | undefined} the first assertion that fails
+ */
+function failureOf(dist, test) {
+  const env = { ...process.env, KARST_ADDON: join(root, 'build/Release/karst.node'), TAP_BAIL: '1' }
+  const options = { env, timeout: testMsMax, maxBuffer: 1 << 28 }
+  const { status, stdout } = spawnSync(process.execPath, [join(dist, 'test', `${test}.test.js`)], options)
+  return status === 0 ? undefined : (/^not ok \d+ - (.*?)( # .*)?$/m.exec(stdout.toString())?.[1] ?? 'the test file fails')
+}
+
+/**
+ * Runs the test in a copy of the build, not in a bundle, because worker threads load their own files.
+ * @param {{ test: string }} plant
+ * @param {string} folder  empty, and inside the checkout
+ * @returns {object} a row of hunt-plants.mjs
+ */
+export function huntInTest(plant, folder) {
+  const started = performance.now()
+  for (const part of ['src', 'test'])
+    cpSync(join(root, 'dist', part), join(folder, part), { recursive: true, filter: path => !path.endsWith('.map') })
+  for (const [file, text] of plantedFiles(plant))
+    writeFileSync(join(folder, file.replace(/\.ts$/, '.js')), transformSync(text, { loader: 'ts', target: 'node20' }).code)
+  const rule = failureOf(folder, plant.test)
+  const where = { level: 'test', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
+  if (rule === undefined) return { status: 'not found', ...where }
+  return { status: 'found', seed: 1, rule, cleanRule: failureOf(join(root, 'dist'), plant.test), ...where }
+}
