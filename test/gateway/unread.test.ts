@@ -16,7 +16,7 @@ import type { UnaryCalls } from '../../src/gateway/grpc/grpc-server.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
-import { bounded } from '../../src/gateway/kv/store-services.js'
+import { bounded } from '../../src/gateway/kv/tikv-service.js'
 import { GrpcClient } from './grpc-client.js'
 
 const bytesMax = 1 << 20

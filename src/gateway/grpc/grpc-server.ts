@@ -5,7 +5,6 @@ import { identityOf } from '../../common/roles.js'
 import { ServingStatus } from '../generated/grpc.js'
 import type { HealthService } from '../generated/grpc.js'
 import { CallError, Status } from './call.js'
-import type { EncodedHandler, StreamCalls, UnaryCalls } from './call.js'
 import { callerOf, forwardedHostHeader, Forwarder } from './forwarder.js'
 import type { ForwarderTls } from './forwarder.js'
 import { endStream, Http2Call } from './http2-call.js'
@@ -15,25 +14,14 @@ import { packFields } from './http2-stream.js'
 import type { Fields, Http2Stream } from './http2-stream.js'
 import { keepAlive } from './keep-alive.js'
 import type { RequestBudgets } from './message-reader.js'
-import { methodsOf } from './proto-codec.js'
-import type { Method } from './proto-codec.js'
+import { MethodTable } from './method-table.js'
 import { RequestBudget } from './request-budget.js'
 import { ResponseBudget } from './response-budget.js'
 import { StreamBudgets, StreamMemory } from './stream-memory.js'
 import type { StreamLimits } from './stream-memory.js'
-import { serveStream, serveUnary } from './typed-calls.js'
-import type { StreamHandler, UnaryHandler } from './typed-calls.js'
-import { counting } from './value-count.js'
 
 export { CallError, Status } from './call.js'
 export type { Caller, StreamCalls, UnaryCalls } from './call.js'
-
-/** The limits for a unary method whose request may exceed 16 MiB. */
-export interface LargeRequest {
-  /** The name of the message, with its package. */
-  readonly type: string
-  readonly bytesMax: number
-}
 
 export interface GrpcServerOptions extends StreamLimits {
   readonly responses?: ResponseBudget
@@ -48,7 +36,7 @@ export interface GrpcServerOptions extends StreamLimits {
 }
 
 /** A gRPC server. It does not listen: its owner passes it connections, in clear text or after a TLS handshake. */
-export class GrpcServer {
+export class GrpcServer extends MethodTable {
   readonly responses: ResponseBudget
   readonly requests: RequestBudgets
   readonly streams: StreamBudgets
@@ -56,11 +44,10 @@ export class GrpcServer {
   readonly #keepAliveMs: number
   readonly #forwarder: Forwarder | undefined
   readonly #connections = new Set<Http2Connection>()
-  readonly #services = new Set([''])
-  readonly #handlers = new Map<string, EncodedHandler>()
   #isClosed = false
 
   constructor(env: Env, options: GrpcServerOptions = {}) {
+    super(env.clock)
     const { responses = new ResponseBudget(env), requestBytesMax = 512 << 20, oversizedBytesMax = 0 } = options
     this.#env = env
     this.#keepAliveMs = options.keepAliveMs ?? 10_000
@@ -75,7 +62,7 @@ export class GrpcServer {
       'grpc.health.v1.Health',
       {
         Check: ({ service }) =>
-          this.#services.has(service)
+          service === '' || this.hasService(service)
             ? Promise.resolve({ status: ServingStatus.SERVING })
             : Promise.reject(
                 new CallError(Status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`),
@@ -83,41 +70,6 @@ export class GrpcServer {
       },
       {},
     )
-  }
-
-  /** Registers the handlers of a service. @param name  the service's name, including its package */
-  add<Service>(
-    name: string,
-    calls: UnaryCalls<Service>,
-    streams: StreamCalls<Service>,
-    large: Record<string, LargeRequest> = {},
-  ): void {
-    this.#services.add(name)
-    const handlers: Readonly<Record<string, unknown>> = { ...calls, ...streams }
-    for (const method of methodsOf(name)) {
-      const handler = handlers[method.name]
-      if (handler !== undefined) this.#handlers.set(method.path, this.#encoded(method, handler, large[method.name]))
-    }
-  }
-
-  #encoded(method: Method, handler: unknown, large: LargeRequest | undefined): EncodedHandler {
-    if (typeof handler !== 'function') return handler as EncodedHandler
-    if (method.kind !== 'unary')
-      return {
-        serve: call => {
-          serveStream(method, handler as StreamHandler, call)
-        },
-      }
-    const unary =
-      large === undefined
-        ? method
-        : { ...method, request: { ...method.request, ...counting(large.type, method.request) } }
-    return {
-      messageBytesMax: large?.bytesMax ?? limits.frameBytesMax,
-      serve: call => {
-        serveUnary(this.#env.clock, unary, handler as UnaryHandler, call)
-      },
-    }
   }
 
   /** @param socket  whose next bytes are the HTTP/2 preface */
@@ -153,7 +105,7 @@ export class GrpcServer {
     if (headers.get('content-type')?.startsWith('application/grpc') !== true)
       return stream.respond(packFields({ ':status': 415 }), true)
     const path = headers.get(':path') ?? ''
-    const handler = this.#handlers.get(path)
+    const handler = this.handlerOf(path)
     const forwarder = (headers.get(forwardedHostHeader) ?? '') === '' ? undefined : this.#forwarder
     const identity = connection.identity && callerOf(connection.identity, headers)
     // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.

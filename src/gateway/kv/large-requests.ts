@@ -1,5 +1,5 @@
 /** TiDB batches keys and ranges by their number, and sends a plan whole, so these requests may exceed the 16 MiB of others. */
-import type { LargeRequest } from '../grpc/grpc-server.js'
+import type { LargeRequest } from '../grpc/method-table.js'
 
 /** TiDB sends up to 25,000 ranges, whose two bounds may each hold an index key of 3,072 bytes. */
 export const largeRequestBytesMax = 192 << 20

@@ -19,9 +19,15 @@ export const waitTagOf = (resourceGroupTag: Uint8Array): Uint8Array | undefined 
 /** A ListLockWaits request for all waits. The store applies its own limits. */
 const everything = { queuesMax: 2 ** 31, waitersMax: 2 ** 31 }
 
-/** The key hash for deadlock errors. It omits the keyspace prefix, as client-go's does. The library is loaded on first use. */
+let fingerprint: Promise<(key: Uint8Array) => bigint> | undefined
+
+/** Loads the hash function on first use. The simulator calls this before a run, in which nothing may wait for real I/O. */
+export const loadKeyHash = (): Promise<(key: Uint8Array) => bigint> =>
+  (fingerprint ??= import('farmhash-modern').then(({ fingerprint64 }) => fingerprint64))
+
+/** The key hash for deadlock errors. It omits the keyspace prefix, as client-go's does. */
 async function keyHasher(codec: KeyCodec): Promise<(storedKey: Uint8Array) => bigint> {
-  const { fingerprint64 } = await import('farmhash-modern')
+  const fingerprint64 = await loadKeyHash()
   return storedKey => fingerprint64(codec.toLogical(storedKey))
 }
 

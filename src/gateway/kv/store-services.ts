@@ -1,45 +1,19 @@
-import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
-import { extend } from '../../common/extend.js'
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
-import type { Coprocessor } from '../../coprocessor/api.js'
-import { v1Commands } from '../keys/v1-calls.js'
 import { addBackupService } from '../backup/backup-service.js'
 import type { BackupServiceOptions } from '../backup/backup-service.js'
-import { batchBytesMax, batchCommands } from './batch-commands.js'
-import { coprocessorCommands } from './coprocessor.js'
-import type { TikvService } from '../generated/tikvpb.js'
 import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
-import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { defaultGrpcMemory } from '../grpc/memory-limits.js'
 import type { GrpcMemory } from '../grpc/memory-limits.js'
 import { ResponseBudget } from '../grpc/response-budget.js'
 import { addImportService } from '../import/import-service.js'
 import type { ImportPorts } from '../import/staging.js'
-import { withLargeBatches } from './large-batches.js'
-import { largeRequests } from './large-requests.js'
-import { lockWaitCommands } from './lock-waits.js'
-import { mvccCommands } from './mvcc-commands.js'
-import { FastPath } from './fast-path.js'
-import type { DestroyRange } from './range-deletes.js'
-import { rangeDeletes } from './range-deletes.js'
-import { refuse, Refused, regionErrorOut } from './region-errors.js'
-import { rawCommands } from './raw-commands.js'
-import { regionOut } from '../regions.js'
-import { checkedCommands } from './request-checks.js'
-import { RunningRequests } from './running-requests.js'
-import { splitInParts } from './split-region.js'
-import { withRefusals, inRegionError, StoreCalls } from './store-calls.js'
-import type { StoreCallsOptions, WithRegionError } from './store-calls.js'
-import { boundOf } from '../keys/txn-keys.js'
-import { readCommands } from './txn-reading.js'
-import { statusCommands } from './txn-status.js'
-import { writeCommands } from './txn-writing.js'
-import { addUnsupportedServices, unsupportedCommands } from './unsupported.js'
+import { batchBytesMax } from './batch-commands.js'
+import { StoreCalls } from './store-calls.js'
+import { addTikvService } from './tikv-service.js'
+import type { TikvServiceOptions } from './tikv-service.js'
+import { addUnsupportedServices } from './unsupported.js'
 
-export interface StoreGrpcOptions extends StoreCallsOptions, BackupServiceOptions {
-  readonly destroyRange: DestroyRange
-  readonly coprocessor?: Coprocessor
+export interface StoreGrpcOptions extends TikvServiceOptions, BackupServiceOptions {
   /** The dependencies of the ImportSST service. If absent, the port does not offer that service. */
   readonly imports?: ImportPorts
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
@@ -53,109 +27,15 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const { env, storeAddresses = () => Promise.resolve([]) } = options
   const { requestBytesMax, responseBytesMax } = options.memory ?? defaultGrpcMemory
   const calls = new StoreCalls(options)
-  const whole = storeCommands(calls, options)
-  const all = withDetails({ ...whole, ...withLargeBatches(whole) }, calls)
-  const mapped = options.v1Keys === undefined ? all : v1Commands(all, options.v1Keys)
-  const running = new RunningRequests(requestBytesMax)
-  const commands = bounded(checkedCommands(mapped, calls), running)
-  const fastPath = new FastPath(options, calls, running)
   const server = new GrpcServer(env, {
     responses: new ResponseBudget(env, responseBytesMax, responseBytesMax / 8),
     oversizedBytesMax: (batchBytesMax * 4) / 3,
     forwardTo: storeAddresses,
     tls: options.tls,
   })
-  server.add<TikvService>(
-    'tikvpb.Tikv',
-    commands,
-    { BatchCommands: batchCommands(env, commands, fastPath) },
-    largeRequests,
-  )
+  addTikvService(server, calls, options, requestBytesMax)
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)
   addBackupService(server, options)
   addUnsupportedServices(server)
   return server
 }
-
-type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
-
-const detailed = [
-  'KvPrewrite',
-  'KvCommit',
-  'KvBatchRollback',
-  'KvPessimisticLock',
-  'KVPessimisticRollback',
-  'KvResolveLock',
-  'KvTxnHeartBeat',
-  'KvCheckTxnStatus',
-  'KvCheckSecondaryLocks',
-  'KvBufferBatchGet',
-] as const
-
-/** As in TiKV, these responses have execution details unless they are region errors. */
-function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): UnaryCalls<TikvService> {
-  const timed =
-    (run: Command): Command =>
-    async (request, caller) => {
-      const response = await run(request, caller)
-      return response.regionError === undefined
-        ? extend(response, { execDetailsV2: calls.execDetails(caller) })
-        : response
-    }
-  return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
-}
-
-/** Wraps commands with a limit on the memory of running requests. Beyond it, clients get ServerIsBusy and retry. */
-export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {
-  const running = typeof limit === 'number' ? new RunningRequests(limit) : limit
-  const overloaded = {
-    regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }),
-  }
-  const within =
-    (run: Command): Command =>
-    async (request, caller) => {
-      if (!running.enter(caller)) return overloaded
-      try {
-        return await run(request, caller)
-      } finally {
-        running.leave(caller)
-      }
-    }
-  return Object.fromEntries(Object.entries(commands).map(([name, run]) => [name, within(run as Command)])) as Commands
-}
-
-const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
-  ...readCommands(calls),
-  ...writeCommands(calls),
-  ...statusCommands(calls),
-  ...rawCommands(calls),
-  ...rangeDeletes(calls, options.destroyRange),
-  ...coprocessorCommands(calls, options.coprocessor),
-  ...lockWaitCommands(calls),
-  ...mvccCommands(calls),
-  ...unsupportedCommands,
-  SplitRegion: withRefusals(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
-    const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
-    if (keys.length === 0) refuse('there is no key to split at: set split_keys')
-    const regions = (await splitInParts(calls, calls.contextOf(context), keys, caller)).map(regionOut)
-    return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
-  }),
-  /** The store does not report its slowness here, so the score is constant. */
-  GetHealthFeedback: () =>
-    Promise.resolve({
-      healthFeedback: {
-        storeId: BigInt(options.storeId()),
-        feedbackSeqNo: BigInt(Math.floor(options.env.clock.wallMs())),
-        slowScore: 1,
-      },
-    }),
-  GetStoreSafeTS: async ({ keyRange }, caller) => {
-    const [start, end] = [boundOf(keyRange?.startKey ?? emptyBytes), boundOf(keyRange?.endKey ?? emptyBytes)]
-    try {
-      return await calls.send('GetSafeTs', { start, end }, caller)
-    } catch (error) {
-      if (error instanceof Refused) return { safeTs: 0n }
-      throw error
-    }
-  },
-})
