@@ -35,7 +35,7 @@ export function register(program: Command): void {
     .option('--log <how>', '"full": print every event as it happens', logMode)
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: also corrupt and fill disks')
-    .option('--one-zone', 'cluster level: no distant zones, shared hosts, mixed timings or degraded machines')
+    .option('--one-zone', 'cluster level: no distant zones, shared hosts, mixed timings, degraded machines or kvproto')
     .option('--json', 'print one JSON object per run')
     .addHelpText(
       'after',

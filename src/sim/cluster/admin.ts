@@ -1,10 +1,10 @@
 import type { PeerId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { MergeOperator } from '../../pd/core/merge-checker.js'
-import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
-import { engineKeyOf as engineKeyOfTxn } from '../../verify/transactions/txn-keys.js'
+import { engineKeyOf } from '../../rawkv/codec.js'
 import type { Operator } from '../../wire/messages.js'
 import { touches } from '../../store/merge/merge-rules.js'
+import { rawKeyOf, txnEngineKeyOf } from '../gateway/stored-keys.js'
 import type { Scene } from './scene.js'
 
 /** Splits and merges regions and moves leaders and replicas at random times, through PD operators or direct store requests. */
@@ -74,13 +74,13 @@ export class ClusterAdmin {
 
   /** Splits a region between two keys of the workload, or at one of them. */
   #split(): void {
-    const { random, keys, txnKeys } = this.world
+    const { random, keys, txnKeys, plan } = this.world
     const region = this.#anyRegion()
     if (region === undefined) return
     const isOfTxns = txnKeys.length > 0 && random.chance(0.5)
     const texts = isOfTxns ? txnKeys : keys.flatMap(key => [key, `${key}/`])
     const wanted = [...new Set(Array.from({ length: random.chance(0.2) ? 2 : 1 }, () => random.pick(texts)!))].sort()
-    const splitKeys = wanted.map(text => (isOfTxns ? engineKeyOfTxn(text) : engineKeyOf(wireKeyOfText(0, text))))
+    const splitKeys = wanted.map(text => (isOfTxns ? txnEngineKeyOf(plan, text) : engineKeyOf(rawKeyOf(plan, text))))
     this.#note(`split at ${wanted.join(' ')}`, region.regionId)
     this.world.splitFaults.onSplitRequested(region.regionId)
     if (random.chance(0.5)) {

@@ -26,14 +26,21 @@ export class ClientHost {
     readonly world: Scene,
     readonly node: SimNode,
   ) {
-    this.client = connectFrom(node.boot(), world.pdAddresses, { timeoutMs: clientTimeoutMs, pdTimeoutMs: 3_000 })
+    const env = node.boot()
+    const protocol = world.gateway?.protocolOf(env, 'raw')
+    this.client = connectFrom(env, world.pdAddresses, { timeoutMs: clientTimeoutMs, pdTimeoutMs: 3_000, protocol })
+  }
+
+  /** As in a default TiKV, the V1 view refuses a TTL. */
+  get #hasTtls(): boolean {
+    return this.world.plan.gateway?.v1 !== 'raw'
   }
 
   start(): void {
     for (let loop = 0; loop < this.world.plan.loops; loop++) this.#think(new Map())
     this.#thinkOfTime()
     this.#thinkOfFleeting(this.world.random.fork(`fleeting-${this.node.name}`))
-    this.#thinkOfExpiry()
+    if (this.#hasTtls) this.#thinkOfExpiry()
     // A row that is never rewritten, so no log replay restores it on a replica that lost it. Splits move it to a new region.
     this.#later(
       1,
@@ -121,7 +128,7 @@ export class ClientHost {
   async #writeFleeting(random: SimRandom): Promise<void> {
     const key = `t${random.below(fleetingKeys)}`
     const { value } = this.#fresh()
-    const ttl = { ttlSeconds: random.below(4) }
+    const ttl = { ttlSeconds: this.#hasTtls ? random.below(4) : 0 }
     try {
       if (random.chance(0.3)) await this.client.raw.putIfAbsent(key, value, ttl)
       else await this.client.raw.put(key, value, ttl)

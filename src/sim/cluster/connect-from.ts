@@ -8,8 +8,14 @@ import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import type { SimEnv } from '../sim-env.js'
+import type { Protocol } from './scene.js'
 
-type Options = ClientOptions & { readonly pdTimeoutMs: number; readonly prefersStoreTimestamps?: boolean }
+interface Options extends ClientOptions {
+  readonly pdTimeoutMs: number
+  readonly prefersStoreTimestamps?: boolean
+  /** Default: karst's own. */
+  readonly protocol?: Protocol | undefined
+}
 
 const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
 
@@ -24,9 +30,14 @@ export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
 
 /** Assembles the client library on a simulated machine, as `connect` does on a real one. */
 export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
-  const { pdTimeoutMs, prefersStoreTimestamps = false, ...rest } = options
+  const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, ...rest } = options
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
+  if (protocol !== undefined) {
+    const channelFor = (address: string): RpcChannel => protocol.toPd(open(address))
+    const pd = createPdClient({ env, addresses: pdAddresses, channelFor, deadlineMs: pdTimeoutMs })
+    return new KarstClient({ env, pd, openChannel: protocol.toStore, aborts }, rest)
+  }
   const openTunnel: OpenTunnel = (address, forwardTo) =>
     openChannel({ env, address, hello: () => ({ ...hello(), forwardTo }), aborts })
   const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, openTunnel, deadlineMs: pdTimeoutMs })

@@ -5,7 +5,7 @@ import { OracleFailure } from '../failure.js'
 import type { Scene } from './scene.js'
 
 const file = 'sim/cluster/expiring-values.ts'
-/** TTLs are in whole seconds, so a value may live up to a second longer. */
+/** TTLs are in whole seconds, so a value may live up to a second longer, or with kvproto a second less. */
 const roundedMs = 1_000
 
 /**
@@ -42,9 +42,10 @@ export class ExpiringValues {
     const { history, scheduler, random } = this.world
     const name = `v${this.world.nextValue()}`
     const ttlSeconds = 1 + random.below(4)
+    const earlyMs = this.world.plan.gateway === undefined ? 0 : roundedMs
     let hasFailed = false
     // Scheduled before the response arrives: a value that a leader wrote but never acknowledged expires too.
-    scheduler.at(scheduler.now + ttlSeconds * 1_000, () => {
+    scheduler.at(scheduler.now + (ttlSeconds * 1_000 - earlyMs), () => {
       if (hasFailed) return
       this.expiries++
       history.invoke('cas', key, [name, null])

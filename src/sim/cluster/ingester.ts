@@ -2,8 +2,9 @@ import { compareBytes, emptyBytes, utf8 } from '../../common/encoding/bytes.js'
 import { regionContains } from '../../common/cluster/region.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { engineKeyOf, storedValue, wireKeyOfText } from '../../rawkv/codec.js'
+import { engineKeyOf, storedValue } from '../../rawkv/codec.js'
 import type { RpcChannel } from '../../transport/api.js'
+import { rawKeyOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { channelsFrom } from './connect-from.js'
@@ -90,7 +91,7 @@ export class Ingester {
     if (leader === undefined) return
     const { regionId, epoch } = leader.info.region
     const writes = this.world.keys
-      .map(key => ({ key, wire: wireKeyOfText(0, key) }))
+      .map(key => ({ key, wire: rawKeyOf(this.world.plan, key) }))
       .filter(({ wire }) => regionContains(leader.info.region, engineKeyOf(wire)) && random.chance(0.7))
       .map(write => ({ ...write, name: `v${this.world.nextValue()}` }))
     if (writes.length === 0) return
@@ -101,7 +102,7 @@ export class Ingester {
       .filter(({ host, info }) => info.region.regionId === regionId && host !== leader.host)
       .map(({ host }) => host)
     // Add a row that no client rewrites, which exposes a replica that missed the file. Clients soon overwrite their own keys.
-    const witness = { wire: wireKeyOfText(0, `${writes[0]!.key}~${writes[0]!.name}`), name: writes[0]!.name }
+    const witness = { wire: rawKeyOf(this.world.plan, `${writes[0]!.key}~${writes[0]!.name}`), name: writes[0]!.name }
     const hasWitness =
       regionContains(leader.info.region, engineKeyOf(witness.wire)) &&
       this.#strike(

@@ -113,6 +113,7 @@ export class PdHost {
     if (world.members.length > 1) await assembly.listenToPeers(`${node.name}:${pdPeerPort}`)
     assembly.serve()
     this.#collectVersions(env, this.pd)
+    await world.gateway?.servePd(env, `${node.name}:${pdClientPort}`, assembly.handlers)
   }
 
   /** Joins the group, unless the log shows that it already has. @returns the member list from the join */

@@ -63,6 +63,18 @@ export interface ClusterPlan {
   readonly ticksMs?: readonly number[]
   /** What happens to each group of machines that stays degraded after the random faults. If undefined, all heal. */
   readonly degraded?: readonly Degradation[]
+  /** If undefined, all clients use karst's own protocol. */
+  readonly gateway?: GatewayPlan
+}
+
+/** The workloads' clients send kvproto messages through the gateway. */
+export interface GatewayPlan {
+  /** What the V1 key view holds: the transaction workload, or the raw one, without or with TTLs. */
+  readonly v1: 'txn' | 'raw' | 'rawTtl'
+  /** The share of the commands that are sent in `BatchCommands`. The others are calls of their own. */
+  readonly batchShare: number
+  /** The memory of a port for running requests, and for responses. */
+  readonly memoryBytes: number
 }
 
 export const degradations = [

@@ -2,8 +2,9 @@ import type { CallResult, RpcChannel } from '../../transport/api.js'
 import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import { regionContains } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
-import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
+import { engineKeyOf } from '../../rawkv/codec.js'
 import type { PeerInfo, RequestContext } from '../../wire/messages.js'
+import { rawKeyOf } from '../gateway/stored-keys.js'
 import type { SimEnv } from '../sim-env.js'
 import { channelsFrom } from './connect-from.js'
 import type { StoreMachine } from './oracles.js'
@@ -48,7 +49,7 @@ export class Prober {
   }
 
   keysOf(region: Region): readonly string[] {
-    return this.world.keys.filter(key => regionContains(region, engineKeyOf(wireKeyOfText(0, key))))
+    return this.world.keys.filter(key => regionContains(region, engineKeyOf(rawKeyOf(this.world.plan, key))))
   }
 
   /** Reads or writes each key once on the selected replicas that claim to lead. */
@@ -57,7 +58,7 @@ export class Prober {
       for (const { host, info } of this.#isStopped ? [] : this.world.infos()) {
         if (info.role !== 'leader' || !isMeant(host, info)) continue
         for (const key of this.keysOf(info.region)) {
-          const wire = wireKeyOfText(0, key)
+          const wire = rawKeyOf(this.world.plan, key)
           if (what === 'write') this.#write(host, contextOf(info), key, wire)
           else this.#read(host, contextOf(info), key, wire)
         }
@@ -78,7 +79,7 @@ export class Prober {
   #act(): void {
     const { random } = this.world
     const key = random.pick(this.world.keys)!
-    const wire = wireKeyOfText(0, key)
+    const wire = rawKeyOf(this.world.plan, key)
     const engineKey = engineKeyOf(wire)
     const claims = this.world
       .infos()

@@ -7,13 +7,14 @@ import type { PdClient } from '../../pd/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
-import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
 import { noExtras } from '../../wire/context.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello, PeerInfo, RequestExtras } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
+import { textOfTxnKey, txnEngineKeyOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
+import type { ClusterPlan } from './plan.js'
 import type { Scene } from './scene.js'
 import type { StoreHost } from './store-host.js'
 
@@ -24,7 +25,6 @@ const timeoutMs = 8_000
 const slowScanChance = 0.1
 /** The time in which a request reaches a store that is close by. */
 const arrivalMs = 3
-const txnRange = { start: engineKeyOf('t'), end: engineKeyOf('u') }
 
 interface Replica {
   readonly host: StoreHost
@@ -84,7 +84,7 @@ export class ReplicaProber {
     const replicas = this.replicas().filter(({ info }) => info.region.regionId !== 0)
     this.#checkDeposed(replicas.filter(({ info }) => info.role === 'leader'))
     if (this.world.txnKeys.length === 0) return
-    const replica = this.#random.pick(replicas.filter(({ info }) => rangeIn(info) !== undefined))
+    const replica = this.#random.pick(replicas.filter(({ info }) => rangeIn(info, this.world.plan) !== undefined))
     if (replica === undefined) return
     const { host, info } = replica
     const edge = this.#random.pick(['safe ts', 'safe point', 'now'])
@@ -142,7 +142,7 @@ export class ReplicaProber {
       region: { regionId, epoch },
       peerId,
     } = info
-    const range = rangeIn(info)!
+    const range = rangeIn(info, this.world.plan)!
     const who = `${host.node.name}, ${readMode} read at ${Math.round(this.world.scheduler.now)} ms`
     this.#channel(host).send(
       'KvScan',
@@ -159,7 +159,7 @@ export class ReplicaProber {
       response => {
         if (!response.answered || !response.result.ok || response.result.value.errors.length > 0) return
         const { rows, resume = range.end } = response.result.value
-        const texts = rows.unpack().map(({ key, value }) => `${textOfKey(key)}=${fromUtf8(value)}`)
+        const texts = rows.unpack().map(({ key, value }) => `${textOfTxnKey(key)}=${fromUtf8(value)}`)
         this.#scanned.push({ who, regionId, ts, start: range.start, end: resume, rows: texts })
       },
     )
@@ -176,7 +176,7 @@ export class ReplicaProber {
   check(versions: readonly StoredVersion[]): void {
     const keys = [...new Set(versions.map(({ key }) => key))].map(key => ({
       key,
-      engineKey: engineKeyOf(key),
+      engineKey: txnEngineKeyOf(this.world.plan, key),
       own: versions.filter(version => version.key === key),
     }))
     for (const { who, regionId, ts, start, end, rows } of this.#scanned) {
@@ -200,7 +200,8 @@ const without = (rows: readonly string[], others: readonly string[]): string =>
     .join(' ') || 'nothing'
 
 /** The part of a region's range that can hold transactional keys; undefined if there is none. */
-function rangeIn({ region }: PeerInfo): typeof txnRange | undefined {
+function rangeIn({ region }: PeerInfo, plan: ClusterPlan): Pick<Scanned, 'start' | 'end'> | undefined {
+  const txnRange = { start: txnEngineKeyOf(plan, 't'), end: txnEngineKeyOf(plan, 'u') }
   const start = compareBytes(region.startKey, txnRange.start) > 0 ? region.startKey : txnRange.start
   const end = endWithin(txnRange.end, region)
   return compareBytes(start, end) < 0 ? { start, end } : undefined

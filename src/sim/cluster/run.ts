@@ -3,6 +3,7 @@ import { runUnlessCut } from '../cut.js'
 import type { RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
+import { describeGateway, withGateway } from '../gateway/plan.js'
 import type { Outcome } from '../outcome.js'
 import { lastEventsOf } from '../outcome.js'
 import { SimRandom } from '../random.js'
@@ -15,6 +16,7 @@ import { checkRoutes } from './pd-audit.js'
 import { describeCluster, drawClusterPlan } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './region-audit.js'
+import type { Gateway, Scene } from './scene.js'
 import { describeTimings, longestElectionMs, withTimings } from './timings.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
@@ -35,6 +37,7 @@ const gcRoundEvents = 4
 const stepMs = 250
 /** The share of seeds that spread over distant zones. */
 const zonesShare = 0.3
+const describers = [describeZones, describeHosts, describeTimings, describeDegradation, describeGateway]
 
 /** Runs one seed at cluster level: bootstrap, faults, degraded machines, healing, an idle period, and the history check. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
@@ -42,7 +45,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const random = new SimRandom(options.seed, 'cluster')
   const plan = drawPlan(random, options)
   const trace = new Trace(options.print)
-  const world = new ClusterWorld(plan, random, trace)
+  const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan))
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
   const isCut = (): boolean => options.untilMs !== undefined && world.scheduler.now >= options.untilMs
   const runUntil: RunUntil = until =>
@@ -95,7 +98,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     operations: operationsOf(world),
     faults: Object.fromEntries(world.nemesis.counts),
     logged: Object.fromEntries(world.logged),
-    plan: `${describeCluster(plan)}; ${describeZones(plan)}${describeHosts(plan)}${describeTimings(plan)}${describeDegradation(plan)}`,
+    plan: `${describeCluster(plan)}; ${describers.map(describe => describe(plan)).join('')}`,
     ...(options.disksFail === true && { disksFail: true }),
     ...(options.isOneZone === true && { isOneZone: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
@@ -112,7 +115,13 @@ export function drawPlan(
   if (zones.chance(zonesShare)) plan = withZones(plan, zones)
   plan = withHosts(plan, random.fork('host-plan'))
   plan = withTimings(plan, random.fork('timing-plan'))
+  plan = withGateway(plan, random.fork('gateway-plan'))
   return withDegradation(plan, random.fork('degradation-plan'))
+}
+
+/** The gateway and its protobuf definitions are loaded only for a seed that uses them. */
+async function gatewayOf({ gateway }: ClusterPlan): Promise<((world: Scene) => Gateway) | undefined> {
+  return gateway && (await (await import('../gateway/gateway.js')).loadGateway(gateway))
 }
 
 function operationsOf({ history, transactions }: ClusterWorld): Outcome['operations'] {
@@ -274,6 +283,7 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   }
   const open = world.history.open - world.expiringValues.expiries
   if (open > 0) throw new OracleFailure('each call of a client ends', file, `${open} are open`)
+  world.gateway?.checkIdle()
 }
 
 const leaderships = (world: ClusterWorld): ReadonlyMap<number, string> =>

@@ -1,7 +1,9 @@
 import type { KarstClient } from '../../client/client.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import type { StoreCallsOptions } from '../../gateway/kv/store-calls.js'
 import type { PdMember } from '../../pd/config.js'
 import type { StoreApi } from '../../store/api.js'
+import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import type { Operator, PeerInfo, RaftEnvelope } from '../../wire/messages.js'
 import type { Nemesis } from '../faults.js'
@@ -18,6 +20,22 @@ export interface MessageSink {
   keep(to: StoreId, envelope: RaftEnvelope): void
 }
 
+/** How a client reaches the nodes, if not with karst's own protocol. */
+export interface Protocol {
+  /** @param native  the channel to the member for karst's own protocol */
+  readonly toPd: (native: RpcChannel) => RpcChannel
+  readonly toStore: (address: string) => RpcChannel
+}
+
+/** The gRPC side of a run. Addresses are those of karst's own protocol. */
+export interface Gateway {
+  serveStore(env: SimEnv, address: string, store: Omit<StoreCallsOptions, 'env'>): Promise<void>
+  servePd(env: SimEnv, address: string, handlers: RpcHandlers): Promise<void>
+  protocolOf(env: SimEnv, workload: 'raw' | 'txn'): Protocol
+  /** @throws OracleFailure if a port holds memory although no request is running */
+  checkIdle(): void
+}
+
 /** The view that simulated machines, clients and administrators have of their world. */
 export interface Scene {
   readonly plan: ClusterPlan
@@ -29,6 +47,7 @@ export interface Scene {
   readonly oracles: ClusterOracles
   readonly nemesis: Nemesis
   readonly secret: ClusterSecret
+  readonly gateway: Gateway | undefined
   /** The member of each PD machine: the initial members, then the spares. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]
@@ -39,6 +58,7 @@ export interface Scene {
   readonly clients: readonly { stir(): void }[]
   readonly storeHosts: readonly {
     readonly node: SimNode
+    readonly address: string
     readonly identity: { readonly storeId: StoreId } | undefined
   }[]
   readonly expiringValues: { act(client: KarstClient): Promise<void> }

@@ -3,6 +3,7 @@ import { KarstError, TooOldError } from '../../client/errors.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import { OracleFailure } from '../failure.js'
+import { rawKeyspaceOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { connectFrom } from './connect-from.js'
@@ -110,13 +111,15 @@ export class SteadyClient {
 
   /** Both calls enter the history, which is checked for linearizability. */
   async #putAndGet(key: string): Promise<void> {
-    const { history } = this.#world
+    const { history, plan } = this.#world
+    // If the workload's keys are in the V1 view, this client's are other registers.
+    const register = rawKeyspaceOf(plan) === 0 ? key : `${key} of keyspace 0`
     const name = `v${this.#world.nextValue()}`
-    let end = history.invoke('write', key, name)
+    let end = history.invoke('write', register, name)
     try {
       await this.#client.raw.put(key, `${name};`)
       end('ok')
-      end = history.invoke('read', key)
+      end = history.invoke('read', register)
       const found = await this.#client.raw.get(key)
       end('ok', found === undefined ? null : fromUtf8(found).split(';')[0])
     } catch (error) {

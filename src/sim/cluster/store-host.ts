@@ -131,6 +131,9 @@ export class StoreHost {
     }))
     await assembly.listen(this.address)
     await assembly.join()
+    const { storeId, clusterId } = assembly.identity!
+    const store = { handlers: assembly.handlers, storeId: () => storeId, clusterId: () => clusterId }
+    await world.gateway?.serveStore(env, this.address, store)
   }
 
   /** If the log is corrupt, follows the advice in server/data/storage.ts and starts a new store on an empty disk. */

@@ -1,6 +1,7 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { emptyBytes, fromUtf8 } from '../../common/encoding/bytes.js'
 import { regionContains } from '../../common/cluster/region.js'
+import { isInSharedSpace } from '../../common/keys/row-kinds.js'
 import { readTs, tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import { engineKeyOfVersion, userKey, versionKey } from '../../mvcc/keys.js'
@@ -19,17 +20,18 @@ import { librarySource } from '../../verify/transactions/library-client.js'
 import { RecordBook } from '../../verify/transactions/recorded-txn.js'
 import { TxnClient } from '../../verify/transactions/txn-client.js'
 import { SkewWorkload } from '../../verify/transactions/skew-workload.js'
-import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
+import { wireKeyOf } from '../../verify/transactions/txn-keys.js'
 import { isTrouble } from '../../verify/transactions/txn-tools.js'
 import { AppendWorkload, BankWorkload } from '../../verify/transactions/workloads.js'
 import type { TxnHistory, Workload } from '../../verify/transactions/workloads.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
+import { textOfTxnKey, txnEngineKeyOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { connectFrom } from './connect-from.js'
-import type { Scene } from './scene.js'
+import type { Protocol, Scene } from './scene.js'
 import type { LedRange, VersionBook } from './version-book.js'
 
 const file = 'sim/cluster/transactions.ts'
@@ -78,6 +80,7 @@ export class Transactions {
   readonly #random: SimRandom
   readonly #clients: readonly Machine[]
   readonly #workload: Workload
+  #nativeClient: TxnClient | undefined
   #isStarted = false
   #isStopped = false
   /** Operations under way. */
@@ -110,13 +113,30 @@ export class Transactions {
   #connect(node: SimNode): Machine {
     const { world } = this
     const env = node.boot()
+    const protocol = world.gateway?.protocolOf(env, 'txn')
+    const client = this.#minimalClient(env, protocol)
+    const readFrom = this.#random.pick(['leader', 'leader', 'follower'] as const)!
+    const library = connectFrom(env, world.pdAddresses, {
+      pdTimeoutMs: 3_000,
+      timeoutMs,
+      readFrom,
+      prefersStoreTimestamps: true,
+      protocol,
+    })
+    return { node, env, client, library: librarySource(library, Math.max(1_000, world.plan.transactions.lockTtlMs)) }
+  }
+
+  #minimalClient(env: SimEnv, protocol?: Protocol): TxnClient {
+    const { world } = this
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): ReturnType<typeof openChannel> => openChannel({ env, address, hello })
-    const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor: open, deadlineMs: 3_000 })
-    const client = new TxnClient({
+    const channelFor = (address: string): ReturnType<typeof openChannel> =>
+      protocol?.toPd(open(address)) ?? open(address)
+    const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor, deadlineMs: 3_000 })
+    return new TxnClient({
       env,
       pd,
-      openChannel: open,
+      openChannel: protocol?.toStore ?? open,
       aborts: new AbortWatch(),
       timeoutMs,
       lockTtlMs: world.plan.transactions.lockTtlMs,
@@ -128,14 +148,6 @@ export class Transactions {
         this.#broken(error)
       },
     })
-    const readFrom = this.#random.pick(['leader', 'leader', 'follower'] as const)!
-    const library = connectFrom(env, world.pdAddresses, {
-      pdTimeoutMs: 3_000,
-      timeoutMs,
-      readFrom,
-      prefersStoreTimestamps: true,
-    })
-    return { node, env, client, library: librarySource(library, Math.max(1_000, world.plan.transactions.lockTtlMs)) }
   }
 
   #step(): void {
@@ -175,7 +187,7 @@ export class Transactions {
   /** Splits the keys at the start. Otherwise each transaction would fit in one request until a split happened by chance. */
   #cut(): void {
     const { txnKeys } = this.world
-    const key = engineKeyOf(txnKeys[txnKeys.length >>> 1]!)
+    const key = txnEngineKeyOf(this.world.plan, txnKeys[txnKeys.length >>> 1]!)
     const region = this.world.leaders().find(info => regionContains(info.region, key))?.region
     if (region === undefined) return
     this.world.addOperator({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [key] })
@@ -291,7 +303,7 @@ export class Transactions {
       () =>
         leaders()
           .flatMap(locksIn)
-          .map(lock => `${textOfKey(lock.key)}: ${lock.lockType} of ${lock.lockVersion}`)
+          .map(lock => `${textOfTxnKey(lock.key)}: ${lock.lockType} of ${lock.lockVersion}`)
           .join(', '),
     )
     const read = { isDone: false }
@@ -309,8 +321,13 @@ export class Transactions {
   }
 
   async #resolve(lock: ReturnType<typeof lockInfo>): Promise<void> {
+    const { env, client } = this.#clients[0]!
+    // A client of the V1 view cannot reach the locks of the other workloads, which are in keyspace 0.
+    const isOutside = this.world.gateway !== undefined && !isInSharedSpace(lock.key)
+    const { resolver } = isOutside ? (this.#nativeClient ??= this.#minimalClient(env)) : client
+    const seen = (key: Uint8Array): Uint8Array => wireKeyOf(textOfTxnKey(key))
     try {
-      await this.#clients[0]!.client.resolver.resolve(lock, tsZero)
+      await resolver.resolve({ ...lock, key: seen(lock.key), primaryLock: seen(lock.primaryLock) }, tsZero)
     } catch (error) {
       if (!isTrouble(error)) throw error
     }
@@ -369,6 +386,8 @@ export function versionsIn(book: VersionBook): StoredVersion[] {
         ? undefined
         : (write.shortValue ?? book.valueAt(versionKey(engineKey, write.startTs)) ?? emptyBytes)
     const commitTs = readTs(row.key, row.key.length - 8)
-    return [{ key: textOfKey(userKey(engineKey)), startTs: write.startTs, commitTs, value: value && fromUtf8(value) }]
+    return [
+      { key: textOfTxnKey(userKey(engineKey)), startTs: write.startTs, commitTs, value: value && fromUtf8(value) },
+    ]
   })
 }

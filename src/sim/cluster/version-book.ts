@@ -1,6 +1,7 @@
 import { compareBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { readTs, tsBytes, tsZero } from '../../common/keys/ts-codec.js'
+import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineReader, Row } from '../../engine/api.js'
 import type { MemEngine } from '../../engine/mem-engine.js'
@@ -12,7 +13,6 @@ import { OracleFailure } from '../failure.js'
 import { hashBytes } from '../trace.js'
 
 const file = 'sim/cluster/version-book.ts'
-const rawMode = 0x72
 const everything = { start: new Uint8Array(0), end: new Uint8Array(0) }
 
 /**
@@ -58,7 +58,7 @@ export class VersionBook {
   /** Called for each row written to an engine. */
   onPut(cf: Cf, key: Uint8Array, value: Uint8Array): void {
     if (cf === Cf.Write && !this.#replacesCollected(key, value)) this.#writes.set(toHex(key), { key, value })
-    else if (cf === Cf.Default && key[0] !== rawMode) this.#values.set(toHex(key), value)
+    else if (cf === Cf.Default && isTxnValueKey(key.length)) this.#values.set(toHex(key), value)
   }
 
   /**
@@ -130,6 +130,6 @@ export function leakedValue(engine: EngineReader): string | undefined {
   }
   const leaked = engine
     .scan({ cf: Cf.Default, ...all })
-    .rows.find(({ key }) => key[0] !== rawMode && !owned.has(toHex(key)))
+    .rows.find(({ key }) => isTxnValueKey(key.length) && !owned.has(toHex(key)))
   return leaked && toHex(leaked.key)
 }

@@ -3,13 +3,15 @@ import { KarstError, TooOldError } from '../../client/errors.js'
 import { createPdClient } from '../../client/pd-client.js'
 import type { Watch, WatchOptions } from '../../client/txn/watch.js'
 import type { Change } from '../../client/txn/watch-feed.js'
-import { fromUtf8 } from '../../common/encoding/bytes.js'
+import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
 import { checkWatch } from '../../verify/isolation/watch.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
+import { hasV1Txns, v1Keyspace } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimNode } from '../sim-env.js'
 import type { Scene } from './scene.js'
@@ -19,6 +21,8 @@ const file = 'sim/cluster/watcher.ts'
 const behindMsMax = 15_000
 /** The transactions' keys. Others are ingested, and have their own watch (watched-ingests.ts). */
 const prefix = 't'
+/** The same keys in the V1 view, where karst's own client sees them encoded. */
+const encodedRange = { start: encodeBytes(utf8('t')), end: encodeBytes(utf8('u')) }
 const againMs = 200
 
 /**
@@ -47,7 +51,7 @@ export class Watcher {
     const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor: open, deadlineMs: 3_000 })
     // Most runs disable the watch's GC barrier. It advances only three times a minute, so almost nothing would be collected.
     if (this.#random.chance(0.75)) pd.setGcBarrier = () => Promise.reject(new Error('this watcher holds nothing back'))
-    this.#client = new KarstClient({ env, pd, openChannel: open })
+    this.#client = new KarstClient({ env, pd, openChannel: open }, { keyspace: hasV1Txns(world.plan) ? v1Keyspace : 0 })
   }
 
   /** @param begun  called once the watch is sure to receive all later commits */
@@ -107,7 +111,8 @@ export class Watcher {
     const last = this.#delivered.at(-1)
     // Resume from the last change or the resolved timestamp, whichever is later.
     const from: WatchOptions['from'] = last !== undefined && last.commitTs > this.#mark ? last : this.#mark
-    const watch = (this.#watch = this.#client.watch({ prefix, from }))
+    const range = hasV1Txns(this.world.plan) ? encodedRange : { prefix }
+    const watch = (this.#watch = this.#client.watch({ ...range, from }))
     let left = this.#random.below(60)
     for await (const change of watch) {
       this.#onChange(change, watch)
@@ -161,15 +166,17 @@ export class Watcher {
 
   check(all: readonly StoredVersion[], regions: readonly number[]): void {
     const versions = all.filter(({ key }) => key.startsWith(prefix))
+    const plain = (changes: readonly Change[]): readonly Change[] =>
+      hasV1Txns(this.world.plan) ? changes.map(one => ({ ...one, key: decodeBytes(one.key)!.plain })) : changes
     const [finding] = [
       ...this.#earlier.flatMap(({ delivered, fromTs, mark }) =>
         checkWatch(
-          delivered,
+          plain(delivered),
           versions.filter(({ commitTs }) => commitTs <= mark),
           fromTs,
         ),
       ),
-      ...checkWatch(this.#delivered, versions, this.#fromTs),
+      ...checkWatch(plain(this.#delivered), versions, this.#fromTs),
     ]
     if (finding !== undefined)
       throw new OracleFailure('a watch is told each version once, in order', file, finding.text, regions)

@@ -51,7 +51,7 @@ import type { LogOp } from '../../engine/log-records.js'
 import { checkTiling } from './region-audit.js'
 import { RegionChecker } from './region-checker.js'
 import { ReplicaProber } from './replica-prober.js'
-import type { Scene } from './scene.js'
+import type { Gateway, Scene } from './scene.js'
 import { SplitFaults } from './split-faults.js'
 import { StoreHost } from './store-host.js'
 import { Times } from './times.js'
@@ -83,6 +83,7 @@ const stepOf = (op: LogOp, isPd: boolean): string => {
 /** PD, stores and clients on simulated machines, and the network between them. */
 export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly scheduler: Scheduler
+  readonly gateway: Gateway | undefined
   readonly geography: Geography
   readonly links: Links
   readonly network: SimNetwork
@@ -139,7 +140,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     readonly plan: ClusterPlan,
     readonly random: SimRandom,
     readonly trace: Trace,
+    createGateway?: (world: Scene) => Gateway,
   ) {
+    this.gateway = createGateway?.(this)
     this.scheduler = new Scheduler(random.fork('scheduler'))
     this.geography = new Geography(this.scheduler, random.fork('geography'))
     for (const path of plan.geo?.paths ?? []) this.geography.setPath(...path)
@@ -486,7 +489,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       )
     }
     // Fail on contained exceptions. The store survives them by failing one request, which would hide the bug.
-    if (event === 'request.exception' || event === 'store.bad-record') {
+    if (event === 'request.exception' || event === 'gateway.call-failed' || event === 'store.bad-record') {
       this.#failure ??= new OracleFailure(
         'no request fails by an exception or a bad record',
         file,
