@@ -1,73 +1,78 @@
 #include "column_cache.h"
 
+#include <algorithm>
+
 namespace karst::coprocessor {
 namespace {
 
-/** An estimate of the list node, the hash node and the string headers of an entry. */
-constexpr size_t kEntryOverheadBytes = 384;
-
-/** Calls `visit(memory, bytes)` for each part of a block that is in use. `hasWide` comes first, because it decides on the others. */
-template <typename Visit>
-void VisitParts(Cell cell, size_t rows, const Visit& visit) {
-  ColumnBlock& block = *cell.block;
-  const bool isNumber = cell.kind == Kind::kSigned || cell.kind == Kind::kUnsigned || cell.kind == Kind::kReal;
-  visit(&block.hasWide, sizeof block.hasWide);
-  visit(block.nulls, rows);
-  if (isNumber || cell.kind == Kind::kDecimal) visit(block.numbers, rows * sizeof(double));
-  if (!isNumber || block.hasWide != 0) visit(block.words, rows * sizeof(uint64_t));
-}
+/** An estimate of an entry's structures, and of its nodes in the list and the maps. */
+constexpr size_t kEntryOverheadBytes = 768;
 
 }  // namespace
 
-std::string SaveColumns(const std::vector<Cell>& cells, size_t rows) {
-  size_t total = 0;
-  for (const Cell cell : cells) VisitParts(cell, rows, [&total](const void*, size_t bytes) { total += bytes; });
-  std::string saved;
-  saved.reserve(total);
-  for (const Cell cell : cells) {
-    VisitParts(cell, rows, [&saved](const void* part, size_t bytes) { saved.append(static_cast<const char*>(part), bytes); });
-  }
-  return saved;
+ColumnCache::Entry::Entry(std::string shape, ScanOrder order, const std::shared_ptr<WriteTracker>& writes,
+                          CachedBatch cached)
+    : shape(std::move(shape)),
+      batch(std::make_shared<const CachedBatch>(std::move(cached))),
+      watch(writes, order.isReverse ? batch->to : batch->from, order.isReverse ? batch->from : batch->to),
+      bytes(kEntryOverheadBytes + 2 * this->shape.size() + batch->from.size() + batch->to.size() + batch->rows.bytes() +
+            watch.bytes()) {}
+
+bool ColumnCache::Entry::IsValidAt(ReadPoint readAt) const {
+  const uint64_t inBothSnapshots = std::min(batch->readAt.finishedWrites, readAt.finishedWrites);
+  return batch->readAt.ts <= readAt.ts && watch.LastWrite() <= inBothSnapshots;
 }
 
-void RestoreColumns(const std::string& saved, const std::vector<Cell>& cells, size_t rows) {
-  const char* from = saved.data();
-  for (const Cell cell : cells) {
-    VisitParts(cell, rows, [&from](void* part, size_t bytes) {
-      std::memcpy(part, from, bytes);
-      from += bytes;
-    });
-  }
-}
-
-std::shared_ptr<const CachedBatch> ColumnCache::Find(RegionVersion version, const std::string& key, uint64_t readTs) {
+ColumnCache::Found ColumnCache::Find(const std::string& shape, const Slice& position, ReadPoint readAt,
+                                     size_t heapBytesMax) {
   const std::lock_guard lock(mutex_);
-  const auto region = Advance(version) ? regions_.find(version.region) : regions_.end();
-  if (region != regions_.end()) {
-    const auto found = region->second.entries.find(key);
-    if (found != region->second.entries.end() && found->second->batch->readTs <= readTs) {
-      entries_.splice(entries_.begin(), entries_, found->second);
-      figures_.hits++;
-      return found->second->batch;
+  Found found;
+  if (const auto known = shapes_.find(shape); known != shapes_.end()) {
+    Batches& batches = known->second;
+    auto at = FirstFrom(batches, position);
+    if (at != batches.begin()) {
+      const CachedBatch& before = *std::prev(at)->second->batch;
+      found.isInLongScan = before.isLarge && position == before.to;
     }
+    if (at != batches.end() && !batches.key_comp()(position, at->first)) {
+      const Entries::iterator entry = at++->second;
+      const CachedRows& rows = entry->batch->rows;
+      if (entry->IsValidAt(readAt) && rows.HeapBytes(0, rows.size()) <= heapBytesMax) {
+        entries_.splice(entries_.begin(), entries_, entry);
+        figures_.hits++;
+        found.batch = entry->batch;
+        return found;
+      }
+      if (!entry->batch->isLarge && position == entry->batch->from) found.isInLongScan = true;
+    }
+    at = std::find_if(at, batches.end(), [](const auto& next) { return next.second->batch->isLarge; });
+    if (at != batches.end()) found.nextLarge = at->first.ToString();
   }
   figures_.misses++;
-  return nullptr;
+  return found;
 }
 
-void ColumnCache::Insert(RegionVersion version, const std::string& key, std::shared_ptr<const CachedBatch> batch) {
-  const size_t bytes = kEntryOverheadBytes + 2 * key.size() + batch->summary.size() + batch->columns.size() + batch->heap.size();
+void ColumnCache::Insert(const std::string& shape, ScanOrder order, const std::shared_ptr<WriteTracker>& writes,
+                         CachedBatch batch) {
+  // Its watch exists before the replaced ones end, so the range does not inherit the writes around it.
+  Entries added;
+  const auto entry = added.emplace(added.end(), shape, order, writes, std::move(batch));
+  if (entry->bytes > bytesMax_) return;
   const std::lock_guard lock(mutex_);
-  if (bytes > bytesMax_ || !Advance(version)) return;
-  if (const auto region = regions_.find(version.region); region != regions_.end()) {
-    if (const auto known = region->second.entries.find(key); known != region->second.entries.end()) Remove(known->second);
+  std::vector<Entries::iterator> replaced;
+  if (const auto known = shapes_.find(shape); known != shapes_.end()) {
+    Batches& batches = known->second;
+    for (auto at = FirstFrom(batches, entry->batch->from); at != batches.end(); ++at) {
+      if (!order(at->first, entry->batch->to)) break;
+      if (at->second->batch->readAt.finishedWrites > entry->batch->readAt.finishedWrites) return;
+      replaced.push_back(at->second);
+    }
   }
-  for (; figures_.bytes + bytes > bytesMax_; figures_.evictions++) Remove(std::prev(entries_.end()));
-  entries_.push_front({version.region, key, std::move(batch), bytes});
-  Region& region = regions_[version.region];
-  region.index = version.index;
-  region.entries.emplace(key, entries_.begin());
-  figures_.bytes += bytes;
+  for (const Entries::iterator old : replaced) Remove(old);
+  for (; figures_.bytes + entry->bytes > bytesMax_; figures_.evictions++) Remove(std::prev(entries_.end()));
+  shapes_.try_emplace(shape, order).first->second.emplace(entry->batch->from, entry);
+  entries_.splice(entries_.begin(), added);
+  figures_.bytes += entry->bytes;
 }
 
 ColumnCache::Figures ColumnCache::figures() const {
@@ -75,22 +80,17 @@ ColumnCache::Figures ColumnCache::figures() const {
   return figures_;
 }
 
-bool ColumnCache::Advance(RegionVersion version) {
-  const auto region = regions_.find(version.region);
-  if (region == regions_.end() || region->second.index == version.index) return true;
-  if (region->second.index > version.index) return false;
-  for (const auto& [key, entry] : region->second.entries) {
-    figures_.bytes -= entry->bytes;
-    entries_.erase(entry);
-  }
-  regions_.erase(region);
-  return true;
+ColumnCache::Batches::iterator ColumnCache::FirstFrom(Batches& batches, const Slice& position) {
+  const auto after = batches.upper_bound(position);
+  if (after == batches.begin()) return after;
+  const auto before = std::prev(after);
+  return batches.key_comp()(position, before->second->batch->to) ? before : after;
 }
 
 void ColumnCache::Remove(Entries::iterator entry) {
-  const auto region = regions_.find(entry->region);
-  region->second.entries.erase(entry->key);
-  if (region->second.entries.empty()) regions_.erase(region);
+  const auto shape = shapes_.find(entry->shape);
+  shape->second.erase(entry->batch->from);
+  if (shape->second.empty()) shapes_.erase(shape);
   figures_.bytes -= entry->bytes;
   entries_.erase(entry);
 }

@@ -1,32 +1,44 @@
-// Decoded batches of regions that have not changed, shared by all workers of a store.
+// Decoded batches by key range, shared by all workers of a store. docs/design/coprocessor.md has the rules.
 #pragma once
 #include <list>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <unordered_map>
 
-#include "range_scan.h"
+#include "cached_rows.h"
 
 namespace karst::coprocessor {
 
-/** A batch whose scan met no lock and no version above `readTs`. Any read at or above `readTs` gets the same rows. */
+/** Orders the positions of a scan as the scan reaches them. */
+struct ScanOrder {
+  bool isReverse;
+  bool operator()(const Slice& left, const Slice& right) const {
+    return isReverse ? left.compare(right) > 0 : left.compare(right) < 0;
+  }
+};
+
+/** What a scan reads: an engine snapshot, at a timestamp. */
+struct ReadPoint {
+  /** `EngineSnapshot::finishedWrites`. */
+  uint64_t finishedWrites;
+  uint64_t ts;
+};
+
+/** All rows between two positions. The scan met no lock there, and no version above its timestamp. */
 struct CachedBatch {
-  uint64_t readTs = 0;
-  /** The summary as it was returned, and the number of ranges that were finished before the batch. */
-  std::string summary;
-  uint32_t rangesBefore = 0;
-  /** From `SaveColumns`. */
-  std::string columns;
-  std::string heap;
+  std::string from;
+  std::string to;
+  ReadPoint readAt;
+  /** Only large batches have lasting bounds. A small one is absorbed when the batch before it is read again. */
+  bool isLarge;
+  CachedRows rows;
+  /** The scan's statistics, for each row. */
+  double versionsPerRow;
+  double bytesPerRow;
 };
 
-/** The state of a region: its id and its applied index. */
-struct RegionVersion {
-  uint64_t region;
-  uint64_t index;
-};
-
-/** Thread-safe. It keeps one version of each region, and evicts the least recently used batches. */
+/** Thread-safe. It evicts the least recently used batches. */
 class ColumnCache {
  public:
   struct Figures {
@@ -36,40 +48,51 @@ class ColumnCache {
     uint64_t evictions = 0;
   };
 
-  explicit ColumnCache(size_t bytesMax) : bytesMax_(bytesMax) {}
+  struct Found {
+    /** The valid batch that contains the position, if any. The other fields describe a miss. */
+    std::shared_ptr<const CachedBatch> batch;
+    /** The start of the next large batch, valid or not. A scan that ends there keeps the later bounds in place. */
+    std::optional<std::string> nextLarge;
+    /** A large batch ends at the position, or an invalid small one starts there. */
+    bool isInLongScan = false;
+  };
 
-  std::shared_ptr<const CachedBatch> Find(RegionVersion version, const std::string& key, uint64_t readTs);
-  void Insert(RegionVersion version, const std::string& key, std::shared_ptr<const CachedBatch> batch);
+  /** @param largeSteps  a batch is large if its scan took this many steps */
+  ColumnCache(size_t bytesMax, uint32_t largeSteps) : bytesMax_(bytesMax), largeSteps_(largeSteps) {}
+
+  /** @param shape  identifies the engine, the columns and the direction */
+  Found Find(const std::string& shape, const Slice& position, ReadPoint readAt, size_t heapBytesMax);
+  /** Replaces the batches that it overlaps, unless one of them is from a later snapshot. */
+  void Insert(const std::string& shape, ScanOrder order, const std::shared_ptr<WriteTracker>& writes, CachedBatch batch);
+  uint32_t largeSteps() const { return largeSteps_; }
   Figures figures() const;
 
  private:
   struct Entry {
-    uint64_t region;
-    std::string key;
-    std::shared_ptr<const CachedBatch> batch;
-    size_t bytes;
+    Entry(std::string shape, ScanOrder order, const std::shared_ptr<WriteTracker>& writes, CachedBatch cached);
+    bool IsValidAt(ReadPoint readAt) const;
+
+    const std::string shape;
+    const std::shared_ptr<const CachedBatch> batch;
+    const WriteTracker::Watch watch;
+    const size_t bytes;
   };
   using Entries = std::list<Entry>;
-  struct Region {
-    uint64_t index = 0;
-    std::unordered_map<std::string, Entries::iterator> entries;
-  };
+  /** The disjoint batches of one shape, by `from`. */
+  using Batches = std::map<Slice, Entries::iterator, ScanOrder>;
 
-  /** Drops the batches of an older version. @returns false if the cache holds a newer one */
-  bool Advance(RegionVersion version);
+  /** The first batch that ends after the position. */
+  static Batches::iterator FirstFrom(Batches& batches, const Slice& position);
   void Remove(Entries::iterator entry);
 
   const size_t bytesMax_;
+  const uint32_t largeSteps_;
   mutable std::mutex mutex_;
   /** Most recently used first. */
   Entries entries_;
-  /** Only regions that have entries. */
-  std::unordered_map<uint64_t, Region> regions_;
+  /** Only shapes that have batches. */
+  std::unordered_map<std::string, Batches> shapes_;
   Figures figures_;
 };
-
-/** Copies the parts of the column blocks that JavaScript reads. */
-std::string SaveColumns(const std::vector<Cell>& cells, size_t rows);
-void RestoreColumns(const std::string& saved, const std::vector<Cell>& cells, size_t rows);
 
 }  // namespace karst::coprocessor

@@ -139,6 +139,7 @@ inline bool RangeScan::ReadPlainRow(const Slice& key, const Slice& record) {
 
 inline void RangeScan::EndRow() {
   out_.EndRow();
+  if (log_ != nullptr) log_->Add(key_, out_.heapBytes());
   processedBytes_ += key_.size() + value_.size();
   // Long values take time even if few of their columns are copied.
   steps_ += static_cast<uint32_t>(value_.size() >> 9);

@@ -33,6 +33,25 @@ struct Position {
   std::string nextLock;
 };
 
+/** The engine key of each row of a batch, and where its strings end in the heap. */
+struct RowLog {
+  struct Row {
+    uint32_t keyEnd;
+    uint32_t heapEnd;
+  };
+  std::string keys;
+  std::vector<Row> rows;
+
+  void Add(const Slice& key, size_t heapEnd) {
+    keys.append(key.data(), key.size());
+    rows.push_back({static_cast<uint32_t>(keys.size()), static_cast<uint32_t>(heapEnd)});
+  }
+  Slice key(size_t row) const {
+    const size_t start = row == 0 ? 0 : rows[row - 1].keyEnd;
+    return {keys.data() + start, rows[row].keyEnd - start};
+  }
+};
+
 class RangeScan {
  public:
   /** All but the first two describe `stopKey`, and are only reported by a batch without rows. */
@@ -42,6 +61,7 @@ class RangeScan {
 
   /** Reads up to `rowsMax` rows, and advances `position`. The result is void if the source has failed. */
   Status Run(size_t rowsMax, Position* position);
+  void LogRows(RowLog* log) { log_ = log; }
 
   const std::string& stopKey() const { return key_; }
   /** The lock record, the newer commit ts, or the decoder's message. */
@@ -92,6 +112,7 @@ class RangeScan {
   std::optional<Rows> locks_;
 
   Position* position_ = nullptr;
+  RowLog* log_ = nullptr;
   size_t rowsMax_ = 0;
   std::string key_;
   Slice value_;

@@ -9,7 +9,7 @@
 
 #include "../common/modules.h"
 #include "../engine/reader.h"
-#include "column_cache.h"
+#include "batch_reader.h"
 
 namespace karst::coprocessor {
 namespace {
@@ -63,9 +63,9 @@ class Caches {
     return *all;
   }
 
-  int32_t Open(size_t bytesMax) {
+  int32_t Open(size_t bytesMax, uint32_t largeSteps) {
     const std::lock_guard lock(mutex_);
-    open_.emplace(++last_, std::make_shared<ColumnCache>(bytesMax));
+    open_.emplace(++last_, std::make_shared<ColumnCache>(bytesMax, largeSteps));
     return last_;
   }
 
@@ -88,38 +88,6 @@ class Caches {
 
 /** Scans of more ranges are index look-ups, which rarely repeat. */
 constexpr size_t kCachedRangesMax = 16;
-/** A smaller batch is cheap to read again. */
-constexpr size_t kCachedRowsMin = 64;
-
-/** Everything that decides the rows of a batch, but the region's version and the timestamp. */
-std::string CacheKey(const Slice& columns, bool isReverse, const RangeList& ranges, const Position& position) {
-  std::string key(1, isReverse ? 'r' : 'f');
-  const auto append = [&key](const Slice& part) {
-    const uint32_t length = Saturated(part.size());
-    key.append(reinterpret_cast<const char*>(&length), sizeof length).append(part.data(), part.size());
-  };
-  append(columns);
-  for (size_t done = position.rangesDone; done < ranges.size(); done++) {
-    const size_t range = isReverse ? ranges.size() - 1 - done : done;
-    const Slice near = isReverse ? ranges.end(range) : ranges.start(range);
-    append(done == position.rangesDone && !position.key.empty() ? Slice(position.key) : near);
-    append(isReverse ? ranges.start(range) : ranges.end(range));
-  }
-  return key;
-}
-
-/** Writes a cached batch as if it had been scanned. @returns its summary */
-std::string Replay(const CachedBatch& batch, const RowDecoder& decoder, Span heap, uint32_t rangesBefore) {
-  std::string bytes = batch.summary;
-  auto summary = Load<Summary>(bytes.data());
-  RestoreColumns(batch.columns, decoder.cells(), summary.rows);
-  if (!batch.heap.empty()) std::memcpy(heap.data, batch.heap.data(), batch.heap.size());
-  summary.rangesDone += rangesBefore - batch.rangesBefore;
-  // A snapshot may include entries after its version, so the next batch looks for the locks of its own snapshot.
-  summary.locks = Position::kUnknown;
-  std::memcpy(bytes.data(), &summary, sizeof summary);
-  return bytes;
-}
 
 /** RocksDB's thread-local counters cost a tenth of a scan, and nothing reads those of a worker. */
 void StopCounting() { rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable); }
@@ -127,11 +95,11 @@ void StopCounting() { rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable); }
 bool IsBatchSize(int32_t rows, Span heap) { return rows >= 1 && static_cast<size_t>(rows) <= kBatchRows && heap.size <= UINT32_MAX; }
 
 /**
- * scanColumns(engine, snapshot, read, columns, ranges, previous, rowsMax, blocks, heap, cancelled, cache, region, index): fills `blocks`
+ * scanColumns(engine, snapshot, read, columns, ranges, previous, rowsMax, blocks, heap, cancelled, cache): fills `blocks`
  * and `heap` with one batch, and returns its summary. `cancelled` is one byte of shared memory. `cache` may be 0. Reads the disk.
  */
 napi_value ScanColumns(napi_env env, napi_callback_info info) {
-  Args<13> args(env, info);
+  Args<11> args(env, info);
   Reader reader;
   if (Failure failure = ReaderOf(env, args.Int(0), args.Int(1), kFamilyWrite, &reader); !failure.ok()) return Throw(env, failure);
   const Span read = args.Bytes(2);
@@ -147,32 +115,18 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
       !ParsePosition(SliceOf(args.Bytes(5)), &position) || !IsBatchSize(rowsMax, heap) || cancelled.size == 0) {
     return Throw(env, Failure::Of(Code::invalid, "the arguments of scanColumns are malformed"));
   }
-  const uint32_t rangesBefore = position.rangesDone;
-  const bool mayCache = static_cast<size_t>(rowsMax) == kBatchRows && ranges.size() <= kCachedRangesMax;
-  const std::shared_ptr<ColumnCache> cache = mayCache ? Caches::All().Find(args.Int(10)) : nullptr;
-  const RegionVersion version{args.U64(11), args.U64(12)};
-  const uint64_t readTs = ~LoadBig64(request.ts);
-  const std::string key = cache ? CacheKey(SliceOf(args.Bytes(3)), request.Has(ReadRequest::kReverse), ranges, position) : std::string();
-  if (const auto batch = cache ? cache->Find(version, key, readTs) : nullptr; batch && batch->heap.size() <= heap.size) {
-    return BytesOf(env, Replay(*batch, decoder, heap, rangesBefore));
-  }
   static_assert(sizeof(std::atomic<bool>) == 1);
   StopCounting();
   RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data));
-  ColumnWriter out(heap);
-  RangeScan scan(source, request, ranges, decoder, out);
-  const RangeScan::Status status = scan.Run(static_cast<size_t>(rowsMax), &position);
+  BatchReader batches(source, request, ranges, decoder, heap, static_cast<size_t>(rowsMax));
+  const std::shared_ptr<ColumnCache> cache = ranges.size() <= kCachedRangesMax ? Caches::All().Find(args.Int(10)) : nullptr;
+  const BatchResult batch = cache ? batches.ReadThrough(*cache, *reader.engine, *reader.snapshot, SliceOf(args.Bytes(3)), &position)
+                                  : batches.Read(&position);
   int32_t unused = 0;
   if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
-  const Summary summary{status, Saturated(out.rows()), Saturated(out.heapBytes()), scan.hasMetNewer(), scan.steps(), scan.totalVersions(),
-                        Saturated(scan.processedBytes()), position.rangesDone, position.locks};
-  const std::string packed = Packed(summary, {position.key, position.nextLock, scan.stopKey(), scan.stopReason(), scan.rangeEnds()});
-  if (cache && out.rows() >= kCachedRowsMin && !scan.hasMetNewer()) {
-    std::string strings(reinterpret_cast<const char*>(heap.data), std::min(out.heapBytes(), heap.size));
-    CachedBatch batch{readTs, packed, rangesBefore, SaveColumns(decoder.cells(), out.rows()), std::move(strings)};
-    cache->Insert(version, key, std::make_shared<const CachedBatch>(std::move(batch)));
-  }
-  return BytesOf(env, packed);
+  const Summary summary{batch.status, Saturated(batch.rows), Saturated(batch.heapBytes), batch.hasMetNewer, batch.steps,
+                        batch.totalVersions, Saturated(batch.processedBytes), position.rangesDone, position.locks};
+  return BytesOf(env, Packed(summary, {position.key, position.nextLock, batch.stopKey, batch.stopReason, batch.rangeEnds}));
 }
 
 /** decodeColumns(columns, rows, rowsMax, blocks, heap): like scanColumns, for packed rows that another engine has read. */
@@ -228,8 +182,11 @@ napi_value CountVersions(napi_env env, napi_callback_info info) {
   return Number(env, count);
 }
 
-/** columnCacheOpen(bytesMax): returns the id of a new cache. */
-napi_value ColumnCacheOpen(napi_env env, napi_callback_info info) { return Int(env, Caches::All().Open(Args<1>(env, info).U64(0))); }
+/** columnCacheOpen(bytesMax, largeSteps): returns the id of a new cache. */
+napi_value ColumnCacheOpen(napi_env env, napi_callback_info info) {
+  const Args<2> args(env, info);
+  return Int(env, Caches::All().Open(args.U64(0), Saturated(args.U64(1))));
+}
 
 /** columnCacheClose(cache): its memory is freed when no scan uses it any more. */
 napi_value ColumnCacheClose(napi_env env, napi_callback_info info) {

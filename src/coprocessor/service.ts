@@ -186,10 +186,7 @@ export class CoprocessorService implements Coprocessor {
       partsMax: this.#pool.workersMax,
       ranges: packRanges(givenRows === undefined ? ranges : [codec.space]),
       memoryBytesMax: this.#options.settings.taskMemoryBytesMax,
-      cached:
-        snapshot === undefined || skipsCache === true
-          ? undefined
-          : this.#cache.of(pin.region.regionId, pin.visibleIndex),
+      cache: snapshot === undefined || skipsCache === true ? 0 : this.#cache.open(),
     }
     running.cancelTask = this.#pool.submit({
       spec,

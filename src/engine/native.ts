@@ -73,8 +73,6 @@ export interface Addon {
     heap: Uint8Array,
     cancelled: Uint8Array,
     cache: number,
-    region: number,
-    index: number,
   ): Uint8Array
   countVersions(engine: number, snapshot: number, start: Uint8Array, end: Uint8Array): number
   exportOpen(
@@ -97,7 +95,7 @@ export interface Addon {
   ): Promise<Buffer[]>
   exportClose(handle: object): void
   sstRows(file: Uint8Array, bytesMax: number): Promise<Buffer[]>
-  columnCacheOpen(bytesMax: number): number
+  columnCacheOpen(bytesMax: number, largeSteps: number): number
   columnCacheClose(cache: number): void
   columnCacheFigures(cache: number): Uint8Array
   decodeColumns(

@@ -74,9 +74,7 @@ class Slot {
     numbers[13] = spec.pagingSize
     numbers[14] = spec.partsMax ?? 1
     numbers[15] = spec.memoryBytesMax
-    numbers[16] = spec.cached?.cache ?? 0
-    numbers[17] = spec.cached?.regionId ?? 0
-    numbers[18] = spec.cached?.index ?? 0
+    numbers[16] = spec.cache ?? 0
     let count = 0
     timestamps[count++] = at.ts
     for (const ts of resolvedLocks) timestamps[count++] = ts
@@ -111,7 +109,7 @@ class Slot {
       },
       ranges: this.#view(rangesAt, numbers[11]!),
       snapshot: numbers[12] === -1 ? undefined : { path, id: numbers[12]! },
-      cached: { cache: numbers[16]!, regionId: numbers[17]!, index: numbers[18]! },
+      cache: numbers[16]!,
       pagingSize: numbers[13]!,
       partsMax: numbers[14]!,
       memoryBytesMax: numbers[15]!,

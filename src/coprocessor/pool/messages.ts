@@ -5,7 +5,6 @@ import type { KeyError } from '../../common/keys/key-error.js'
 import type { SharedSnapshot } from '../../engine/api.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { Program, Resume } from '../api.js'
-import type { CachedRegion } from '../scan/column-cache.js'
 import type { PageRequest, RowPage } from '../scan/row-pages.js'
 import type { ScannedBatch } from '../scan/scan-log.js'
 
@@ -28,8 +27,8 @@ export interface TaskSpec {
   readonly ranges: Uint8Array
   /** The engine snapshot to scan. Undefined for the in-memory engine. */
   readonly snapshot: SharedSnapshot | undefined
-  /** The region's entry in the column cache. If undefined, the scan bypasses the cache. */
-  readonly cached?: CachedRegion | undefined
+  /** From `ColumnCache.open`. If 0 or undefined, the scan bypasses the cache. */
+  readonly cache?: number | undefined
   readonly pagingSize: number
   /** The most parts that the store would scan at once. */
   readonly partsMax?: number

@@ -142,12 +142,12 @@ export class TaskRun {
   }
 
   #readerOf(scan: Scan): BatchReader {
-    const { snapshot, at, ranges, cached, scanned } = this.#spec
+    const { snapshot, at, ranges, cache, scanned } = this.#spec
     const descending = isDescending(scan)
     if (snapshot === undefined)
       return new PageReader(ranges, descending, request => this.#worker.fetchPage(this.slot, request))
     const engine = this.#worker.engineAt(snapshot.path).handle
-    const read = { engine, snapshot: snapshot.id, at, ranges, descending, cancelled: this.#cancelled, cached }
+    const read = { engine, snapshot: snapshot.id, at, ranges, descending, cancelled: this.#cancelled, cache }
     const reader = new SnapshotReader(read)
     const columns = columnsOf(scan).length
     if (this.#worker.lane === 'short') return new LoggingReader(reader, columns)

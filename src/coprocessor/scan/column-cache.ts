@@ -1,24 +1,18 @@
 import { addon } from '../../engine/native.js'
 
-/** Tells a worker's scan which cache to use, and which state of the region its snapshot has. */
-export interface CachedRegion {
-  readonly cache: number
-  readonly regionId: number
-  readonly index: number
-}
-
 /** A store's handle of its cache of decoded batches (native/coprocessor/column_cache.h). */
 export class ColumnCache {
-  /** The handle of the native cache; 0 until the first scan opens it. */
   #id = 0
 
-  constructor(readonly bytesMax: number) {}
+  /** @param largeSteps  a batch that took fewer steps to read is cached only next to a larger one */
+  constructor(
+    readonly bytesMax: number,
+    readonly largeSteps = 256,
+  ) {}
 
-  /** @param index  the region's applied index */
-  of(regionId: number, index: number): CachedRegion | undefined {
-    return this.bytesMax === 0
-      ? undefined
-      : { cache: (this.#id ||= addon.columnCacheOpen(this.bytesMax)), regionId, index }
+  /** The number by which a worker's scan finds the cache, or 0 if the cache is off. The first call opens it. */
+  open(): number {
+    return this.bytesMax === 0 ? 0 : (this.#id ||= addon.columnCacheOpen(this.bytesMax, this.largeSteps))
   }
 
   metrics(): Record<string, number> {

@@ -5,7 +5,6 @@ import { addon, storageError } from '../../engine/native.js'
 import { blockedRead, packedRows } from '../../mvcc/packed-read.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { BatchMemory } from './batch-memory.js'
-import type { CachedRegion } from './column-cache.js'
 import { rangeAt, rangeCountOf } from './ranges.js'
 import { BlockedError } from './row-source.js'
 import type { BatchReader } from './row-source.js'
@@ -13,7 +12,6 @@ import { BatchStatus, BatchSummary } from './summary.js'
 
 /** The work of one native call, visible rows or not: about a millisecond. */
 const stepsPerBatch = 4_096
-const uncached: CachedRegion = { cache: 0, regionId: 0, index: 0 }
 
 export interface SnapshotRead {
   /** This thread's handle of the engine. */
@@ -25,7 +23,8 @@ export interface SnapshotRead {
   readonly descending: boolean
   /** The cancellation flag: one shared byte, which another thread may set to 1. */
   readonly cancelled: Uint8Array
-  readonly cached?: CachedRegion | undefined
+  /** From `ColumnCache.open`. Without it, the scan bypasses the column cache. */
+  readonly cache?: number | undefined
 }
 
 /** Scans a RocksDB snapshot in native code. */
@@ -62,7 +61,7 @@ export class SnapshotReader implements BatchReader {
   }
 
   read(columns: Uint8Array, rowsMax: number, { blocks, heap }: BatchMemory): BatchSummary {
-    const { engine, snapshot, at, ranges, cancelled, cached: { cache, regionId, index } = uncached } = this.#read
+    const { engine, snapshot, at, ranges, cancelled, cache = 0 } = this.#read
     try {
       this.#previous = addon.scanColumns(
         engine,
@@ -76,8 +75,6 @@ export class SnapshotReader implements BatchReader {
         heap,
         cancelled,
         cache,
-        regionId,
-        index,
       )
     } catch (error) {
       throw storageError(error)

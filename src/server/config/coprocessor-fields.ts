@@ -57,7 +57,7 @@ export const coprocessorFields: readonly Field[] = [
     min: sizes.mib,
     max: 1_024 * sizes.gib,
     mayBeZero: true,
-    doc: 'Memory for the decoded columns of regions that have not changed since a push-down scan read them. 0: no cache.',
+    doc: 'Memory for the decoded columns of rows that have not changed since a push-down scan read them. 0: no cache.',
   },
 ]
 

@@ -51,7 +51,7 @@ async function hitsOf(run: () => Promise<unknown>): Promise<number> {
   return (await regions.metric('coprocessor_column_cache_hits_total')) - before
 }
 
-/** Secondary locks are committed in the background, and each commit changes the region. */
+/** Secondary locks are committed in the background, and each commit invalidates its batch. */
 const warm = (): Promise<unknown> => eventually(async () => (await hitsOf(total)) >= 3)
 
 void t.test('an unchanged region is read from the cache, whatever the constants', async t => {
@@ -82,7 +82,7 @@ void t.test('an unchanged region is read from the cache, whatever the constants'
   t.ok((await regions.metric('coprocessor_column_cache_bytes')) <= 1 << 20)
 })
 
-void t.test('a write invalidates the cache, and snapshots of different age do not share rows', async t => {
+void t.test('a write invalidates its batch, and snapshots of different age do not share rows', async t => {
   await warm()
   const [old, before] = [client.snapshot(), expected]
   t.equal(await total(old), before)
@@ -176,35 +176,32 @@ void t.test('no row is lost or counted twice when regions split and merge betwee
   )
 })
 
-void t.test(
-  'a split ends the cached version, and requests are bounded by the concurrency and the consumer',
-  async t => {
-    t.teardown(() => {
-      observed.reset()
-    })
-    await warm()
-    for (const at of range(1, 10)) await regions.split(keys[300 * at]!)
-    t.equal(await total(), expected)
+void t.test('a split keeps the cached rows, and requests are bounded by the concurrency and the consumer', async t => {
+  t.teardown(() => {
     observed.reset()
-    t.equal(await total(undefined, { concurrency: 3 }), expected)
-    t.same([observed.requests, observed.inFlightMax], [10, 3])
-    observed.reset()
-    t.same(await table.query().orderBy('id').select('id').limit(2).toArray(), [{ id: 0 }, { id: 1 }])
-    t.equal(observed.requests, 1, 'a limit starts with one region')
-    observed.reset()
-    const abort = new AbortController()
-    const pages = table.query().pages({ concurrency: 2, signal: abort.signal })
-    await pages.next()
-    await table.get(client.snapshot(), { id: 1 })
-    t.equal(observed.requests, 2, 'nothing more is read while the consumer waits')
-    abort.abort()
-    await t.rejects(pages.next(), { code: 'Aborted' })
-    observed.reset()
-    for await (const row of table.query().orderBy('id').rows({ concurrency: 2 })) if (row.id === 3) break
-    await table.get(client.snapshot(), { id: 1 })
-    t.equal(observed.requests, 2, 'nor after it has left')
-  },
-)
+  })
+  await warm()
+  for (const at of range(1, 10)) await regions.split(keys[300 * at]!)
+  t.ok((await hitsOf(async () => t.equal(await total(), expected))) >= 10)
+  observed.reset()
+  t.equal(await total(undefined, { concurrency: 3 }), expected)
+  t.same([observed.requests, observed.inFlightMax], [10, 3])
+  observed.reset()
+  t.same(await table.query().orderBy('id').select('id').limit(2).toArray(), [{ id: 0 }, { id: 1 }])
+  t.equal(observed.requests, 1, 'a limit starts with one region')
+  observed.reset()
+  const abort = new AbortController()
+  const pages = table.query().pages({ concurrency: 2, signal: abort.signal })
+  await pages.next()
+  await table.get(client.snapshot(), { id: 1 })
+  t.equal(observed.requests, 2, 'nothing more is read while the consumer waits')
+  abort.abort()
+  await t.rejects(pages.next(), { code: 'Aborted' })
+  observed.reset()
+  for await (const row of table.query().orderBy('id').rows({ concurrency: 2 })) if (row.id === 3) break
+  await table.get(client.snapshot(), { id: 1 })
+  t.equal(observed.requests, 2, 'nor after it has left')
+})
 
 void t.test('a result that exceeds a response is read in smaller pages', async t => {
   const copies = table

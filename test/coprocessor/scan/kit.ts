@@ -7,7 +7,7 @@ import type { Scan, ScanBatch } from '../../../src/coprocessor/plan/scan.js'
 import { BatchMemoryPool } from '../../../src/coprocessor/scan/batch-memory.js'
 import { columnsOf, isDescending } from '../../../src/coprocessor/scan/column-list.js'
 import { PageReader } from '../../../src/coprocessor/scan/page-reader.js'
-import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
+import { normalizeRanges, packRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { readPage } from '../../../src/coprocessor/scan/row-pages.js'
 import { ScanSource } from '../../../src/coprocessor/scan/row-source.js'
 import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
@@ -42,6 +42,8 @@ export interface ScanOptions {
   readonly batchesMax?: number
   /** Runs after the snapshot is taken. */
   readonly meanwhile?: () => void
+  /** From `ColumnCache.open`. */
+  readonly cache?: number
 }
 
 export interface Scanned {
@@ -62,7 +64,7 @@ export class ScanBed {
   readonly engine = openRocksEngine({ path: this.#folder.path })
   readonly #memory = new BatchMemoryPool()
 
-  /** Commits logical keys at timestamp 2. */
+  /** Commits logical keys at timestamp 2, replacing what an earlier call has put there. */
   put(pairs: readonly (readonly [Uint8Array, Uint8Array])[], codec = KeyCodec.unprefixed): void {
     const batch = new BatchWriter()
     for (const [key, value] of pairs) {
@@ -94,6 +96,7 @@ export class ScanBed {
             ranges,
             descending,
             cancelled: new Uint8Array(1),
+            cache: options.cache,
           })
     const source = new ScanSource(scan, new Context(session, host), codec.layout, reader, this.#memory)
     const rows: unknown[][] = []
@@ -124,3 +127,16 @@ export class ScanBed {
 
 export const clientKey = ({ layout }: KeyCodec, key: Uint8Array): Uint8Array =>
   layout.isEncoded ? key : Buffer.concat([layout.prefix, key])
+
+/** What a client requests after a page. */
+export function after(
+  ranges: readonly EngineRange[],
+  resume: Uint8Array | undefined,
+  descending: boolean,
+): readonly EngineRange[] {
+  const cut = ({ start, end }: EngineRange, at: Uint8Array): EngineRange =>
+    descending
+      ? { start, end: Buffer.compare(at, end) < 0 ? at : end }
+      : { start: Buffer.compare(at, start) > 0 ? at : start, end }
+  return resume === undefined ? [] : normalizeRanges(ranges.map(range => cut(range, resume))).ranges
+}

@@ -4,6 +4,7 @@ import type { Random } from '../../../src/common/env.js'
 import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import type { Scan } from '../../../src/coprocessor/plan/scan.js'
+import { ColumnCache } from '../../../src/coprocessor/scan/column-cache.js'
 import { normalizeRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'
 import { fieldType, MysqlType } from '../../../src/coprocessor/types/field-type.js'
@@ -21,11 +22,16 @@ import type { KeyHistory } from '../../mvcc/random-mvcc.js'
 import { seededRandom } from '../../raft/random.js'
 import { seed } from '../../seed.js'
 import { rowKey, rowV2 } from '../tidb-rows.js'
-import { latest, ScanBed } from './kit.js'
+import { after, latest, ScanBed } from './kit.js'
 import type { Scanned } from './kit.js'
 
 const bed = new ScanBed()
-t.teardown(() => bed.close())
+/** It keeps even batches of one row. */
+const columnCache = new ColumnCache(1 << 20, 1)
+t.teardown(() => {
+  columnCache.close()
+  return bed.close()
+})
 
 const scanOf = (descending: boolean): Scan => ({
   kind: 'table',
@@ -84,19 +90,6 @@ function linesOf({ rows, thrown }: Scanned): string[] {
   return [...rows.map(String), ...(thrown === undefined ? [] : [describeKeyError(thrown.keyError)])]
 }
 
-/** What a client requests after a page. */
-function after(
-  ranges: readonly EngineRange[],
-  resume: Uint8Array | undefined,
-  descending: boolean,
-): readonly EngineRange[] {
-  const cut = ({ start, end }: EngineRange, at: Uint8Array): EngineRange =>
-    descending
-      ? { start, end: Buffer.compare(at, end) < 0 ? at : end }
-      : { start: Buffer.compare(at, start) > 0 ? at : start, end }
-  return resume === undefined ? [] : normalizeRanges(ranges.map(range => cut(range, resume))).ranges
-}
-
 void t.test('random histories, ranges and isolation levels, whole and in pages, in both directions', async t => {
   const random = seededRandom(seed)
   const differences: unknown[] = []
@@ -113,20 +106,22 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
       const at = { ...randomReadAt(random, histories), needCommitTs: false }
       const expected = reference(ranges, at, descending)
       // The reference reader drops a page's rows at a conflict, so its pages have one row then.
-      for (const [reader, rowsMax] of [
+      for (const [reader, rowsMax, cache = 0] of [
         ['snapshot', 1_024],
         ['snapshot', 1],
+        ['snapshot', 3, columnCache.open()],
+        ['snapshot', 2, columnCache.open()],
         ['pages', at.isolation === 'RcCheckTs' ? 1 : 3],
       ] as const) {
-        const whole = linesOf(await bed.scan(scanOf(descending), { ranges, at, reader, rowsMax }))
+        const whole = linesOf(await bed.scan(scanOf(descending), { ranges, at, reader, rowsMax, cache }))
         const paged: string[] = []
         for (let rest = ranges; rest.length > 0; ) {
-          const page = await bed.scan(scanOf(descending), { ranges: rest, at, reader, rowsMax, batchesMax: 1 })
+          const page = await bed.scan(scanOf(descending), { ranges: rest, at, reader, rowsMax, cache, batchesMax: 1 })
           paged.push(...linesOf(page))
           rest = page.thrown === undefined ? after(rest, page.source.reader.resume, descending) : []
         }
         if (String(whole) !== String(expected) || String(paged) !== String(expected)) {
-          differences.push({ table, descending, reader, rowsMax, expected, whole, paged })
+          differences.push({ table, descending, reader, rowsMax, cache, expected, whole, paged })
         }
       }
       // A result that may be cached is also the result of any later read.

@@ -11,6 +11,7 @@ import { seededRandom } from '../../raft/random.js'
 import { flushed } from '../helpers.js'
 import { checkedBackup } from './backups.js'
 import type { Backup } from './backups.js'
+import { CachedScans } from './cached-scans.js'
 import * as model from './model.js'
 import type { Rows } from './model.js'
 import { checkReads, readTimes } from './reads.js'
@@ -42,18 +43,22 @@ export async function runPlan({ engines, steps }: Plan, counts: Counts = {}): Pr
   let onError: (error: unknown) => void = () => {}
   const backgroundError = new Promise<never>((_, reject) => (onError = reject))
   const stores = engines.map((shape, id) => new Store(join(folder, String(id)), shape, onError))
-  const cluster = new Cluster(stores, counts)
+  const cachedScans = new CachedScans()
+  const cluster = new Cluster(stores, counts, cachedScans)
   let begun = 0
   try {
     for (const step of steps) {
       begun++
       await Promise.race([backgroundError, cluster.run(step)])
+      cachedScans.check(stores[step.store]!, 'ts' in step ? step.ts : 0)
     }
     await Promise.race([backgroundError, cluster.readAll()])
     return undefined
   } catch (error) {
     return { steps: begun, message: error instanceof Error ? error.message : String(error) }
   } finally {
+    counts['cached batches'] = (counts['cached batches'] ?? 0) + cachedScans.hits
+    cachedScans.close()
     for (const store of stores) store.stop()
     rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
   }
@@ -76,7 +81,11 @@ class Cluster {
   readonly #logs = Array.from({ length: regionCount }, (): Entry[] => [])
   readonly #backups = new Map<number, Backup>()
 
-  constructor(stores: readonly Store[], counts: Counts) {
+  constructor(
+    stores: readonly Store[],
+    counts: Counts,
+    readonly cachedScans: CachedScans,
+  ) {
     this.#stores = stores
     this.#counts = counts
   }
@@ -186,6 +195,7 @@ class Cluster {
   async #transact(leader: Store, txn: Txn, rows: Rows): Promise<void> {
     const { op, region, ts, keys } = txn
     await this.#write(leader, region, prewriteRecords(leader.engine, txn), { rows, lockTs: ts })
+    this.cachedScans.check(leader, ts)
     const after = op === 'commit' ? model.add(rows, rowsOf(keys, ts, ts + 1)) : rows
     await this.#write(leader, region, outcomeRecords(leader.engine, txn), { rows: after })
   }

@@ -1,0 +1,118 @@
+#include "batch_reader.h"
+
+#include <algorithm>
+
+namespace karst::coprocessor {
+namespace {
+
+template <typename Number>
+void Append(std::string* bytes, Number number) {
+  bytes->append(reinterpret_cast<const char*>(&number), sizeof number);
+}
+
+/** The range list of LAYOUT.md. */
+std::string PackRange(const Slice& start, const Slice& end) {
+  constexpr size_t kHeaderBytes = 4 * sizeof(uint32_t);
+  std::string packed;
+  for (const size_t word : {size_t{1}, kHeaderBytes, kHeaderBytes + start.size(), kHeaderBytes + start.size() + end.size()}) {
+    Append(&packed, static_cast<uint32_t>(word));
+  }
+  return packed.append(start.data(), start.size()).append(end.data(), end.size());
+}
+
+/** The tracker's address identifies the engine. It is not reused while a cached batch watches a range. */
+std::string ShapeOf(const Engine& engine, ScanOrder order, const Slice& columns) {
+  std::string shape(1, order.isReverse ? 'r' : 'f');
+  Append(&shape, reinterpret_cast<uintptr_t>(engine.writes().get()));
+  return shape.append(columns.data(), columns.size());
+}
+
+}  // namespace
+
+BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, const EngineSnapshot& snapshot,
+                                     const Slice& columns, Position* position) {
+  const uint32_t rangesDone = position->rangesDone;
+  if (rangesDone >= ranges_.size()) return Read(position);
+  const size_t range = order_.isReverse ? ranges_.size() - 1 - rangesDone : rangesDone;
+  const Slice rangeStart = order_.isReverse ? ranges_.end(range) : ranges_.start(range);
+  const Slice rangeEnd = order_.isReverse ? ranges_.start(range) : ranges_.end(range);
+  const std::string from = position->key.empty() ? rangeStart.ToString() : position->key;
+  if (!order_(from, rangeEnd)) return Read(position);
+
+  const std::string shape = ShapeOf(engine, order_, columns);
+  const ReadPoint readAt{snapshot.finishedWrites, ~LoadBig64(request_.ts)};
+  const ColumnCache::Found found = cache.Find(shape, from, readAt, heap_.size);
+  if (found.batch) return Replay(*found.batch, from, rangeEnd, position);
+
+  RowLog log;
+  const bool isLimited = found.nextLarge && order_(*found.nextLarge, rangeEnd);
+  BatchResult result = isLimited ? ScanUpTo(from, *found.nextLarge, position, &log) : Scan(ranges_, position, &log);
+  if (source_.isOver() || result.hasMetNewer || result.status > RangeScan::kDone) return result;
+
+  // A batch may go on into later ranges. Only its part in the first one is cached.
+  const bool endsRange = position->rangesDone > rangesDone;
+  const Slice to = endsRange ? rangeEnd : Slice(position->key);
+  const size_t rows = endsRange ? Load<uint32_t>(result.rangeEnds.data()) : result.rows;
+  const bool spansRanges = endsRange && rangesDone + 1 < ranges_.size();
+  const bool isLarge = (spansRanges ? rows : result.steps) >= cache.largeSteps();
+  // A small batch is cheap to read again, unless it is a gap in a long scan.
+  const bool isGap = found.isInLongScan || (found.nextLarge && to == *found.nextLarge);
+  if ((isLarge || isGap) && order_(from, to)) {
+    const auto scanned = static_cast<double>(std::max<size_t>(result.rows, 1));
+    cache.Insert(shape, order_, engine.writes(),
+                 {from, to.ToString(), readAt, isLarge, CachedRows(decoder_.cells(), heap_, log, rows),
+                  result.totalVersions / scanned, static_cast<double>(result.processedBytes) / scanned});
+  }
+  return result;
+}
+
+BatchResult BatchReader::Scan(const RangeList& ranges, Position* position, RowLog* log) {
+  ColumnWriter out(heap_);
+  RangeScan scan(source_, request_, ranges, decoder_, out);
+  scan.LogRows(log);
+  const RangeScan::Status status = scan.Run(rowsMax_, position);
+  return {status, out.rows(), out.heapBytes(), scan.hasMetNewer(), scan.steps(), scan.totalVersions(),
+          scan.processedBytes(), scan.stopKey(), scan.stopReason(), scan.rangeEnds()};
+}
+
+BatchResult BatchReader::ScanUpTo(const Slice& from, const Slice& limit, Position* position, RowLog* log) {
+  const std::string packed = order_.isReverse ? PackRange(limit, from) : PackRange(from, limit);
+  RangeList part;
+  part.Parse(packed);
+  // What this scan learns about locks holds only up to the limit, so it has a position of its own.
+  Position inPart;
+  BatchResult result = Scan(part, &inPart, log);
+  position->key = result.status == RangeScan::kDone ? limit.ToString() : inPart.key;
+  if (result.status == RangeScan::kDone) result.status = RangeScan::kMore;
+  result.rangeEnds.clear();
+  return result;
+}
+
+BatchResult BatchReader::Replay(const CachedBatch& batch, const Slice& from, const Slice& rangeEnd, Position* position) {
+  const CachedRows& rows = batch.rows;
+  const bool reachesRangeEnd = !order_(batch.to, rangeEnd);
+  const size_t first = from == batch.from ? 0 : rows.CountBefore(from, order_.isReverse);
+  const size_t available = reachesRangeEnd ? rows.CountBefore(rangeEnd, order_.isReverse) : rows.size();
+  const size_t end = std::min(available, first + rowsMax_);
+  rows.Restore(first, end, decoder_.cells(), heap_);
+
+  BatchResult result;
+  result.rows = end - first;
+  result.heapBytes = rows.HeapBytes(first, end);
+  result.totalVersions = static_cast<uint32_t>(std::llround(batch.versionsPerRow * static_cast<double>(result.rows)));
+  result.processedBytes = static_cast<uint64_t>(std::llround(batch.bytesPerRow * static_cast<double>(result.rows)));
+  result.steps = static_cast<uint32_t>(1 + result.rows + result.heapBytes / 512);
+  if (end < available) {
+    position->key = rows.key(end);
+    if (order_.isReverse) position->key.append(kTimestampBytes + 1, '\xff');
+  } else if (!reachesRangeEnd) {
+    position->key = batch.to;
+  } else {
+    position->key.clear();
+    Append(&result.rangeEnds, static_cast<uint32_t>(result.rows));
+    if (++position->rangesDone == ranges_.size()) result.status = RangeScan::kDone;
+  }
+  return result;
+}
+
+}  // namespace karst::coprocessor
