@@ -7,7 +7,8 @@
 //   npm run compat -- java | python | etcdctl
 //   npm run compat -- tidb [CHECK]
 // It builds the program, starts a playground on free ports, runs every case, and ends with the program's exit code.
-// --faults: three members of PD; a store is killed every 10 s, PD's leader after 5 s and then once a minute; each is started again 3 s later.
+// --faults: three members of PD; a store is killed about every 10 s, PD's leader after 5 s and then about once a minute; each is started
+//   again 3 s later. The pause before the next kill begins when it is ready, so that a quorum is always left.
 // --moves: four stores; regions split, merge, move and change leaders all the time. A run that has not seen each of these fails.
 // Clients get PD's standard address of a default cluster. --api 2: the --grpc-addr ports. --api 1: those, with storage.api-version=1.
 import { execFile, spawn } from 'node:child_process'
@@ -42,12 +43,21 @@ async function leaderOf(pd) {
   return pd.find(({ name }) => members.some(member => member.isLeader && member.name === name))
 }
 
-/** Kills nodes in turn, and starts each again as it was. @returns what ends it, and those that it has started */
+const isReady = ({ statusAddress }) => fetch(`http://${statusAddress}/ready`).then(answer => answer.ok, () => false)
+const restartMsMax = 180_000
+
+/** Kills nodes in turn, and starts each again as it was. @returns what ends it and those that it has started, and says if all came back */
 function killInTurn({ pd, stores }) {
   const own = new Set()
   const over = new AbortController()
   const goesOnAfter = ms => sleep(ms, true, { signal: over.signal }).catch(() => false)
   const downMs = 3_000
+  let haveAllReturned = true
+  const comesBack = async node => {
+    const untilMs = Date.now() + restartMsMax
+    while (await goesOnAfter(200) && !await isReady(node)) if (Date.now() > untilMs) return false
+    return true
+  }
   const strike = async (victim, firstMs, everyMs) => {
     let kills = 0
     while (await goesOnAfter(kills === 0 ? firstMs : everyMs - downMs)) {
@@ -61,6 +71,10 @@ function killInTurn({ pd, stores }) {
       const again = spawn(program, args.filter(arg => arg !== '--in-playground'), { stdio: ['pipe', 'ignore', 'ignore'] })
       own.add(again)
       node.pid = again.pid
+      if (await comesBack(node)) continue
+      console.log(`# failed: the node at ${node.statusAddress} is not ready ${restartMsMax / 1_000} s after its restart`)
+      haveAllReturned = false
+      break
     }
     return kills
   }
@@ -73,6 +87,7 @@ function killInTurn({ pd, stores }) {
       node.stdin.end()
       return new Promise(resolve => { node.once('exit', resolve) })
     }))
+    return haveAllReturned
   }
 }
 
@@ -105,7 +120,6 @@ const wholeMsMax = 30_000
 
 /** The tests of client-rust begin by asking every store, and the first member of PD, once. */
 async function untilWhole({ pd, stores }) {
-  const isReady = ({ statusAddress }) => fetch(`http://${statusAddress}/ready`).then(answer => answer.ok, () => false)
   const untilMs = Date.now() + wholeMsMax
   while (Date.now() < untilMs && (await Promise.all([...pd, ...stores].map(isReady))).includes(false)) await sleep(200)
 }
@@ -132,7 +146,7 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, { withFaults
   const address = api === undefined ? playground.standard : playground.gateway
   await prepare(address)
   const endMoves = withMoves ? await keepMoving(playground) : () => true
-  const endFaults = withFaults ? killInTurn(playground) : () => {}
+  const endFaults = withFaults ? killInTurn(playground) : () => true
   let code = 0
   for (const one of runs(address)) {
     const own = await runWithRetries(one, playground)
@@ -144,7 +158,7 @@ async function judgeOn({ settings = [], prepare = () => {}, runs }, { withFaults
     console.log('# void: the run was too short for each kind of change')
     code ||= 1
   }
-  await endFaults()
+  if (!await endFaults()) code ||= 1
   await playground.stop()
   remove()
   return code

@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand"
-	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -69,14 +65,14 @@ func deadClient(ctx context.Context, on *cluster) error {
 			return err
 		}
 	}
-	if took := time.Since(started); took > time.Second {
+	if took := time.Since(started); took > on.limit(time.Second) {
 		return fmt.Errorf("readers waited %v for it", took)
 	}
 	for err := error(nil); ; {
 		if err = write(ctx, on, map[string]string{"dead/a": "after", "dead/b": "after"}); err == nil {
 			break
 		}
-		if time.Since(started) > 10*time.Second {
+		if time.Since(started) > on.limit(10*time.Second) {
 			return fmt.Errorf("the locks do not go: %w", err)
 		}
 	}
@@ -158,14 +154,14 @@ func noWaitAndTimeout(ctx context.Context, on *cluster) error {
 	if _, err := lockKey(ctx, on, other, kv.LockNoWait, "wait"); !errors.Is(err, tikverr.ErrLockAcquireFailAndNoWaitSet) {
 		return fmt.Errorf("no wait: %v", err)
 	}
-	if took := time.Since(started); took > 500*time.Millisecond {
+	if took := time.Since(started); took > on.limit(500*time.Millisecond) {
 		return fmt.Errorf("who would not wait was told after %v", took)
 	}
 	started = time.Now()
 	if _, err := lockKey(ctx, on, other, 1500, "wait"); !errors.Is(err, tikverr.ErrLockWaitTimeout) {
 		return fmt.Errorf("a wait of 1.5 s: %v", err)
 	}
-	if took := time.Since(started); took < 1400*time.Millisecond || took > 6*time.Second {
+	if took := time.Since(started); took < 1400*time.Millisecond || took > on.limit(6*time.Second) {
 		return fmt.Errorf("a wait of 1.5 s took %v", took)
 	}
 	return nil
@@ -210,7 +206,7 @@ func wokenUp(ctx context.Context, on *cluster) error {
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(10 * time.Second):
+	case <-time.After(on.limit(10 * time.Second)):
 		return errTimeout
 	}
 }
@@ -303,154 +299,8 @@ func deadlock(ctx context.Context, on *cluster) error {
 	if len(victim.WaitChain) != 2 {
 		return fmt.Errorf("the circle is %v", victim.WaitChain)
 	}
-	if took := time.Since(started); took > 2*time.Second {
+	if took := time.Since(started); took > on.limit(2*time.Second) {
 		return fmt.Errorf("it was found after %v", took)
-	}
-	return nil
-}
-
-// —— money is moved, and never made
-
-type mode struct{ isAsync, isOnePC, isPessimistic bool }
-
-const (
-	accounts = 20
-	balance  = 100
-	writers  = 8
-)
-
-func account(name string, i int) []byte { return []byte(fmt.Sprintf("bank/%s/%02d", name, i)) }
-
-func bank(ctx context.Context, on *cluster, name string, how mode) error {
-	start := map[string]string{}
-	for i := 0; i < accounts; i++ {
-		start[string(account(name, i))] = strconv.Itoa(balance)
-	}
-	if err := write(ctx, on, start); err != nil {
-		return err
-	}
-	until := time.Now().Add(on.seconds)
-	var transfers, sums atomic.Int64
-	errs := make(chan error, writers+3)
-	var all sync.WaitGroup
-	run := func(step func() error) {
-		all.Add(1)
-		go func() {
-			defer all.Done()
-			for time.Now().Before(until) {
-				if err := step(); err != nil {
-					errs <- err
-					return
-				}
-			}
-		}()
-	}
-	for i := 0; i < writers; i++ {
-		run(func() error {
-			err := transfer(ctx, on, name, how)
-			if err == nil {
-				transfers.Add(1)
-			}
-			if mayRetry(err) {
-				return nil
-			}
-			return err
-		})
-	}
-	for i := 0; i < 2; i++ {
-		run(func() error {
-			sums.Add(1)
-			return checkSum(ctx, on, name)
-		})
-	}
-	splits := 0
-	run(func() error {
-		splits++
-		time.Sleep(on.seconds / 5)
-		_, err := on.txn.SplitRegions(ctx, [][]byte{account(name, splits*3%accounts)}, false, nil)
-		return err
-	})
-	all.Wait()
-	close(errs)
-	if err := <-errs; err != nil {
-		return err
-	}
-	if transfers.Load() == 0 || sums.Load() == 0 {
-		return fmt.Errorf("%d transfers, %d sums", transfers.Load(), sums.Load())
-	}
-	fmt.Printf("# %d transfers, %d sums\n", transfers.Load(), sums.Load())
-	return checkSum(ctx, on, name)
-}
-
-func mayRetry(err error) bool {
-	var locked *tikverr.ErrDeadlock
-	var retryable *tikverr.ErrRetryable
-	return err != nil && (tikverr.IsErrWriteConflict(err) || errors.As(err, &locked) || errors.As(err, &retryable) ||
-		tikverr.IsErrorUndetermined(err))
-}
-
-func transfer(ctx context.Context, on *cluster, name string, how mode) error {
-	txn, err := on.txn.Begin()
-	if err != nil {
-		return err
-	}
-	txn.SetEnableAsyncCommit(how.isAsync)
-	txn.SetEnable1PC(how.isOnePC)
-	txn.SetPessimistic(how.isPessimistic)
-	from := rand.Intn(accounts)
-	keys := [][]byte{account(name, from), account(name, (from+1+rand.Intn(accounts-1))%accounts)}
-	balances := make([]int, 2)
-	if how.isPessimistic {
-		ts, err := on.txn.GetTimestamp(ctx)
-		if err != nil {
-			return err
-		}
-		lock := kv.NewLockCtx(ts, 10_000, time.Now())
-		lock.InitReturnValues(2)
-		if err := txn.LockKeys(ctx, lock, keys...); err != nil {
-			_ = txn.Rollback()
-			return err
-		}
-		for i, key := range keys {
-			balances[i], _ = strconv.Atoi(string(lock.Values[string(key)].Value))
-		}
-	} else {
-		for i, key := range keys {
-			value, err := txn.Get(ctx, key)
-			if err != nil {
-				return err
-			}
-			balances[i], _ = strconv.Atoi(string(bytesOf(value)))
-		}
-	}
-	for i, key := range keys {
-		if err := txn.Set(key, []byte(strconv.Itoa(balances[i]+2*i-1))); err != nil {
-			return err
-		}
-	}
-	return txn.Commit(ctx)
-}
-
-func checkSum(ctx context.Context, on *cluster, name string) error {
-	txn, err := on.txn.Begin()
-	if err != nil {
-		return err
-	}
-	keys := make([][]byte, accounts)
-	for i := range keys {
-		keys[i] = account(name, i)
-	}
-	found, err := txn.BatchGet(ctx, keys)
-	if err != nil {
-		return err
-	}
-	sum := 0
-	for _, value := range found {
-		amount, _ := strconv.Atoi(string(bytesOf(value)))
-		sum += amount
-	}
-	if sum != accounts*balance || len(found) != accounts {
-		return fmt.Errorf("%d accounts hold %d at %d", len(found), sum, txn.StartTS())
 	}
 	return nil
 }

@@ -37,6 +37,31 @@ type testCase struct {
 
 const caseTimeout = 90 * time.Second
 
+// The longest that a region may be unavailable after its leader is killed. The simulator requires the same.
+const failoverMax = 10 * time.Second
+
+// limit is the time allowed for a step. Under faults, the step may also have to wait for one failover.
+func (on *cluster) limit(usual time.Duration) time.Duration {
+	if on.withFaults {
+		return usual + failoverMax
+	}
+	return usual
+}
+
+// repeatUnderFaults repeats a call that client-go sends only once, while it fails because a node is down.
+func (on *cluster) repeatUnderFaults(ctx context.Context, call func() error) error {
+	for {
+		err := call()
+		if err == nil || !on.withFaults || ctx.Err() != nil || !nodeIsDown.MatchString(err.Error()) {
+			return err
+		}
+		fmt.Println("# again, after:", err)
+		time.Sleep(500 * time.Millisecond)
+	}
+}
+
+var nodeIsDown = regexp.MustCompile("code = (Unavailable|DeadlineExceeded)")
+
 func (on *cluster) open(ctx context.Context, keys string) error {
 	txnOptions := []txnkv.ClientOpt{txnkv.WithAPIVersion(kvrpcpb.APIVersion_V2), txnkv.WithKeyspace("DEFAULT")}
 	rawOptions := []rawkv.ClientOpt{rawkv.WithAPIVersion(kvrpcpb.APIVersion_V2), rawkv.WithKeyspace("DEFAULT")}

@@ -135,7 +135,8 @@ func insertExisting(ctx context.Context, on *cluster) error {
 	return expect(ctx, on, "insert", "1")
 }
 
-// A region with a new leader commits in two phases, until its store has heard from PD.
+// A region with a new leader commits in two phases, until its store has heard from PD. Without faults, that can
+// happen only in the first rounds.
 const fallbacksMax = 10
 
 func commitMode(ctx context.Context, on *cluster, isAsync, isOnePC bool) error {
@@ -158,7 +159,7 @@ func commitMode(ctx context.Context, on *cluster, isAsync, isOnePC bool) error {
 		}
 		committer := transaction.TxnProbe{KVTxn: txn}.GetCommitter()
 		if committer.IsAsyncCommit() != isAsync || committer.IsOnePC() != isOnePC {
-			if fallbacks++; fallbacks > fallbacksMax || round >= fallbacks {
+			if fallbacks++; fallbacks > fallbacksMax || (round >= fallbacks && !on.withFaults) {
 				return fmt.Errorf("round %d fell back: async %v, one phase %v", round, committer.IsAsyncCommit(), committer.IsOnePC())
 			}
 		}
@@ -340,13 +341,9 @@ func destroyRanges(ctx context.Context, on *cluster) error {
 		},
 		"unsafe destroy range": func() error {
 			// The client asks every store once, dead ones too; its caller, TiDB's GC worker, comes again.
-			for {
-				err := on.txn.UnsafeDestroyRange(ctx, []byte("gone/1"), []byte("gone/8"))
-				if err == nil || !on.withFaults || ctx.Err() != nil || !strings.Contains(err.Error(), "code = Unavailable") {
-					return err
-				}
-				time.Sleep(500 * time.Millisecond)
-			}
+			return on.repeatUnderFaults(ctx, func() error {
+				return on.txn.UnsafeDestroyRange(ctx, []byte("gone/1"), []byte("gone/8"))
+			})
 		},
 	}
 	for what, run := range destroy {
@@ -370,7 +367,12 @@ func destroyRanges(ctx context.Context, on *cluster) error {
 	return nil
 }
 
+// PD's client gives each of these calls 3 s, and does not retry them.
 func externalTimestamp(ctx context.Context, on *cluster) error {
+	return on.repeatUnderFaults(ctx, func() error { return raiseExternalTimestamp(ctx, on) })
+}
+
+func raiseExternalTimestamp(ctx context.Context, on *cluster) error {
 	now, err := on.txn.CurrentTimestamp("global")
 	if err != nil {
 		return err
@@ -381,6 +383,8 @@ func externalTimestamp(ctx context.Context, on *cluster) error {
 	}
 	if err := oracle.SetExternalTimestamp(ctx, now-1); err == nil {
 		return errors.New("it went back")
+	} else if !strings.Contains(err.Error(), "should be larger") {
+		return err
 	}
 	if found, err := oracle.GetExternalTimestamp(ctx); err != nil || found != now {
 		return fmt.Errorf("%d, expected %d: %w", found, now, err)
