@@ -14,7 +14,7 @@ cluster.test(
   async t => {
     await zones.pd.setPlacement(zoneRules(['a', 'leader'], ['b', 'voter'], ['c', 'voter']))
     await zones.until('a leads', () => leaders() === 'a', 60_000)
-    for (const other of ['b', 'c']) setRtt('a', other, 1_200)
+    for (const other of ['b', 'c']) setRtt('a', other, 900)
     await zones.until('another zone leads', () => ['b', 'c'].includes(leaders()), 30_000)
     const first = leaders()
     t.equal(await zones.seen(leaders, () => cluster.pause(40_000)), first)

@@ -11,8 +11,11 @@ const silentPollsMax = 2
 const forgottenPolls = 60
 /** Followers send each other nothing, so only a redial at this interval shows that a store with a common region is back. */
 const redialPolls = 20
-/** A leader that is this far from its quorum needs several seconds for each transaction. */
-const remoteMs = 1_000
+/**
+ * A leader that is this far from its quorum has no lease, so a transactional write holds its latches for two round trips.
+ * A few commands on one key then outlast a client's time limit.
+ */
+const remoteMs = 700
 const sampledRegionsMax = 16
 
 /** The parts of StoreShared that `Neighbours` needs. */
