@@ -1,4 +1,5 @@
 import { gcRoundMs } from '../../server/pd/gc-worker.js'
+import { defaultStoreConfig } from '../../store/config.js'
 import { runUnlessCut } from '../cut.js'
 import type { RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
@@ -31,6 +32,7 @@ const convergeMsMax = 90_000
 /** How long the cluster may settle after the last write, and how long it is then observed to be idle. */
 const settleMs = 4_000
 const quietMs = 6_000
+/** Events per ms, process and replica, at the default tick. A group that is awake sends more heartbeats with a shorter one. */
 const quietEventsMax = 0.105
 /** Events per process and GC round. PD scans all stores for locks and replicates the safe point, in some seeds ten times a second. */
 const gcRoundEvents = 4
@@ -274,7 +276,9 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const { gcCheckMs, splitCheckMs } = world.plan.store
   const { gcLifeTimeMs = 0 } = world.plan.pd
   const collecting = gcLifeTimeMs === 0 ? 0 : gcRoundEvents / gcRoundMs(gcLifeTimeMs)
-  if (rate > quietEventsMax + collecting + 1 / gcCheckMs + 1 / splitCheckMs) {
+  const { tickMs } = defaultStoreConfig
+  const heartbeats = (quietEventsMax * tickMs) / Math.min(tickMs, ...(world.plan.ticksMs ?? []))
+  if (rate > heartbeats + collecting + 1 / gcCheckMs + 1 / splitCheckMs) {
     throw new OracleFailure(
       'little happens in quiet times',
       file,
