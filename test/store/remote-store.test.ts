@@ -29,7 +29,8 @@ cluster.test(
 cluster.test('a distant store that transfers a leader is not taken for a hung one', async t => {
   await zones.pd.setPlacement(zoneRules(['a', 'voter'], ['b', 'voter'], ['c', 'voter']))
   await zones.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-  for (const other of ['b', 'c']) setRtt('a', other, 900)
+  // Just near enough to be allowed to lead.
+  for (const other of ['b', 'c']) setRtt('a', other, 690)
   // The client learns the distance from its pings.
   for (let left = 15; left > 0; left--) await zones.client.raw.put('key', 'value')
   const failures: string[] = []
