@@ -17,8 +17,6 @@ import { describeRow, missingValue } from './reads.js'
 import { keysPerRegion, rangeOf, regionCount, tsOf } from './steps.js'
 import type { Store } from './store.js'
 
-/** Up to this many snapshots of each store are kept, so that scans of older states both read and fill the cache. */
-const snapshotsMax = 3
 const scansPerCheck = 6
 const keyCount = regionCount * keysPerRegion
 const columns = encodeColumnList({ kind: 'pairs' }, KeyCodec.unprefixed.layout)
@@ -40,6 +38,9 @@ export class CachedScans {
   /** The highest timestamp that a step has named, in milliseconds. */
   #now = 0
 
+  /** @param snapshotsMax  older snapshots of each store to keep, whose scans both read and fill the cache */
+  constructor(readonly snapshotsMax: number) {}
+
   get hits(): number {
     return this.#cache.metrics()['coprocessor_column_cache_hits_total']!
   }
@@ -55,7 +56,7 @@ export class CachedScans {
       this.#compare(held[age]!, store.safePoint, age)
     }
     // A snapshot keeps garbage from compactions and gives ingested files a sequence number, so often none remains.
-    for (const { snapshot } of held.splice(this.#random.below(2) * snapshotsMax)) snapshot.release()
+    for (const { snapshot } of held.splice(this.#random.below(2) * this.snapshotsMax)) snapshot.release()
     this.#held.set(store, held)
   }
 

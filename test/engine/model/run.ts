@@ -43,7 +43,8 @@ export async function runPlan({ engines, steps }: Plan, counts: Counts = {}): Pr
   let onError: (error: unknown) => void = () => {}
   const backgroundError = new Promise<never>((_, reject) => (onError = reject))
   const stores = engines.map((shape, id) => new Store(join(folder, String(id)), shape, onError))
-  const cachedScans = new CachedScans()
+  // Snapshots change what compactions remove, which hides some bugs. So only a third of the plans keep any.
+  const cachedScans = new CachedScans(engines[0].memtableBytes > 1 << 20 ? 3 : 0)
   const cluster = new Cluster(stores, counts, cachedScans)
   let begun = 0
   try {
