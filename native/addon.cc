@@ -3,9 +3,6 @@
 
 #include <cerrno>
 #include <cstring>
-#ifdef __GLIBC__
-#include <malloc.h>
-#endif
 
 #include "common/env_state.h"
 #include "common/errors.h"
@@ -68,27 +65,11 @@ napi_value Throw(napi_env env, const Failure& failure) {
 
 }  // namespace karst
 
-/**
- * Threads of ours, of RocksDB and of Node each take an arena of glibc's, and what is freed in one serves no other: a store that
- * had been busy kept 100 MB more. Large pieces (answers, messages) go back to the system when they are freed.
- */
-static void SetAllocator() {
-#ifdef __GLIBC__
-  mallopt(M_ARENA_MAX, 2);
-  mallopt(M_MMAP_THRESHOLD, 1 << 20);
-  mallopt(M_TRIM_THRESHOLD, 16 << 20);
-#endif
-}
-
 static Napi::Object Init(Napi::Env env, Napi::Object exports) {
-  SetAllocator();
   karst::InitEnvState(env, exports);
   karst::InitSystem(env, exports);
   karst::InitNotify(env, exports);
   karst::InitTurnClock(env, exports);
-  karst::InitScheduling(env, exports);
-  karst::InitAddressSpace(env, exports);
-  karst::InitHugePages(env, exports);
   karst::InitEngine(env, exports);
   karst::InitScan(env, exports);
   karst::InitRange(env, exports);

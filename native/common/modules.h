@@ -9,9 +9,6 @@ struct EnvState;
 void InitSystem(napi_env env, napi_value exports);
 void InitNotify(napi_env env, napi_value exports);
 void InitTurnClock(napi_env env, napi_value exports);
-void InitScheduling(napi_env env, napi_value exports);
-void InitAddressSpace(napi_env env, napi_value exports);
-void InitHugePages(napi_env env, napi_value exports);
 void InitEngine(napi_env env, napi_value exports);
 void InitScan(napi_env env, napi_value exports);
 /** The environment ends. */

@@ -15,9 +15,6 @@ export interface Addon {
   endWithParent(): void
   turnCpu(): number[]
   threadCpuMs(): number
-  setBatchScheduling(isOn: 0 | 1): void
-  keepHeapContiguous(): void
-  collapseIntoHugePages(): void
   notify(address: string, message: string): number
 
   engineOpen(

@@ -4,8 +4,6 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { keepHeapContiguous } from '../../server/process/address-space.js'
-import { growHeapAs, inlineMore } from '../../server/process/v8-tuning.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -42,7 +40,6 @@ export function register(program: Command): void {
 }
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
-  keepHeapContiguous()
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
     import('../../server/pd/pd-member.js'),
@@ -57,8 +54,6 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   await (await import('../../server/data/space-wait.js')).waitForSpace(settings.name, settings.dataDir)
   const log = createLog(config.log)
   for (const text of values.warnings) log(settings.name, 'warn', 'config.warning', { text })
-  growHeapAs('pd')
-  inlineMore()
   return await runNode({
     log,
     config,

@@ -4,7 +4,6 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { keepHeapContiguous } from '../../server/process/address-space.js'
 import { tuneStoreProcess } from '../../server/process/store-tuning.js'
 import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
@@ -62,7 +61,6 @@ async function runInNode(): Promise<number> {
 }
 
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions, link?: NodeLink): Promise<number> {
-  keepHeapContiguous()
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
     import('../../server/store/store-node.js'),
@@ -79,7 +77,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   await (await import('../../server/data/space-wait.js')).waitForSpace('store', settings.dataDir)
   const log = createLog(config.log)
   for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
-  tuneStoreProcess()
+  tuneStoreProcess(values.number('server.heap-growth-percent'))
   return await runNode({
     log,
     config,
