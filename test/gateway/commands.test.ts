@@ -7,6 +7,7 @@ import { peerId, regionId, storeId, ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/keys/key-error.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { err, ok } from '../../src/common/result.js'
+import type { Result } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import type * as errorpb from '../../src/gateway/generated/errorpb.js'
 import { CommandPri } from '../../src/gateway/generated/kvrpcpb.js'
@@ -19,6 +20,7 @@ import { regionErrorOut } from '../../src/gateway/kv/region-errors.js'
 import { bounded } from '../../src/gateway/kv/tikv-service.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { readCommands } from '../../src/gateway/kv/txn-reading.js'
+import { statusCommands } from '../../src/gateway/kv/txn-status.js'
 import type { PdClient } from '../../src/pd/api.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { noExtras } from '../../src/wire/context.js'
@@ -382,4 +384,24 @@ t.test('stores have their state and last heartbeat, and the removed are left out
     (await GetAllStores({ header: undefined, excludeTombstoneStores }, caller)).stores?.map(store => store.nodeState)
   t.same(await states(false), [NodeState.Preparing, NodeState.Serving, NodeState.Removing, NodeState.Removed])
   t.same(await states(true), [NodeState.Preparing, NodeState.Serving, NodeState.Removing])
+})
+
+t.test('a failure is also a final region error where client-go ignores the error field', async t => {
+  const reason = 'a stored record in region 7 is invalid'
+  const fail = (_request: unknown, respond: (result: Result<never, ServerError>) => void): void => {
+    respond(err({ kind: 'OtherFailure', reason }))
+  }
+  const calls = callsOn({ KvCheckSecondaryLocks: fail, RawScan: fail })
+  const regionError = { message: reason, raftEntryTooLarge: {} }
+  t.strictSame(
+    await statusCommands(calls).KvCheckSecondaryLocks({ context, keys: [key('x', 'a')], startVersion: 9n }, caller),
+    { error: { abort: reason }, regionError },
+    'a response without locks would make the client roll back a committed transaction',
+  )
+  const ranges = [{ startKey: key('r', 'a'), endKey: key('r', 'b') }]
+  t.strictSame(
+    await rawCommands(calls).RawChecksum({ context, algorithm: 0, ranges }, caller),
+    { error: reason, regionError },
+    'the client would take the range as empty',
+  )
 })

@@ -111,6 +111,12 @@ async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0)
   return pairs
 }
 
+/** client-go ignores the error text of RawChecksum, and would take the range as empty. */
+const checksumFailed = (reason: string): Sent<kvrpcpb.RawChecksumResponse> => ({
+  ...inText(reason),
+  ...inRegionError(reason),
+})
+
 /** Hashes each row separately, key first, and combines the hashes in a way that does not depend on their order. */
 async function checksum(
   calls: StoreCalls,
@@ -256,6 +262,6 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
     await calls.send('RawDeleteRange', { context: calls.contextOf(context), start: startKey, end: endKey }, caller)
     return {}
   }),
-  RawChecksum: withRefusals(inText, (request, caller) => checksum(calls, request, caller)),
+  RawChecksum: withRefusals(checksumFailed, (request, caller) => checksum(calls, request, caller)),
   RawCompareAndSwap: withRefusals(inText, (request, caller) => compareAndSwap(calls, request, caller)),
 })
