@@ -13,6 +13,7 @@ import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { campaignTransferContext, entry, message } from '../../src/raft/message.js'
 import { EntryType, MessageType } from '../../src/raft/types.js'
 import type { ConfState, Entry } from '../../src/raft/types.js'
+import { engineKeyOf, sharedKeyspace, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { checkRoutes } from '../../src/sim/cluster/pd-audit.js'
 import { Times } from '../../src/sim/cluster/times.js'
 import { RegionAudit, checkTiling } from '../../src/sim/cluster/region-audit.js'
@@ -383,6 +384,21 @@ t.test('regions', async t => {
         audit.check('c', engineWith([[whole, 7]], rows))
       })
     }
+  })
+  await t.test('raw rows of the V1 view, whose keys start like transactional ones, are compared too', async t => {
+    const withRow = (value: string): MemEngine => {
+      const engine = engineWith([[whole, 7]])
+      const writer = new BatchWriter()
+      writer.put(Cf.Default, engineKeyOf(wireKeyOfText(sharedKeyspace, 'k')), utf8(value))
+      engine.write(writer.finish())
+      return engine
+    }
+    const audit = new RegionAudit()
+    audit.check('a', withRow('1'))
+    audit.check('b', withRow('1'))
+    breaks(t, 'replicas are equal at every applied index', () => {
+      audit.check('c', withRow('2'))
+    })
   })
   await t.test('each epoch has one range and membership; peer ids are used once', async t => {
     const audit = new RegionAudit()

@@ -2,6 +2,7 @@ import { compareBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { epochIsStale, regionsOverlap } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { MemEngine } from '../../engine/mem-engine.js'
@@ -19,7 +20,6 @@ import { hashBytes } from '../trace.js'
 import { visibleHash } from './version-book.js'
 
 const file = 'sim/cluster/region-audit.ts'
-const rawMode = 0x72
 
 /** The column families that hold user data. */
 export const userCfs = [Cf.Default, Cf.Lock, Cf.Write] as const
@@ -120,7 +120,7 @@ export class RegionAudit {
       hash = Math.imul(hash, 31) + cf
       engine.walk(cf, startKey, endKey, (key, value) => {
         // Transactional values are hashed with their commit records.
-        if (cf === Cf.Default && key[0] !== rawMode) return true
+        if (cf === Cf.Default && isTxnValueKey(key.length)) return true
         hash = Math.imul(hash ^ hashBytes(key), 0x01000193) ^ hashBytes(value)
         return true
       })

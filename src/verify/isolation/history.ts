@@ -23,7 +23,7 @@ export interface Call {
   readonly begin: number
   readonly end: number
   readonly requested: unknown
-  /** The value in the response, or that of the request (`asked`) if the response has none. */
+  /** The value in the response, or that of the request (`requested`) if the response has none. */
   readonly answered: unknown
   readonly isPessimistic: boolean
 }
