@@ -5,15 +5,17 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { Action, Assertion, AssertionLevel, Op, WakeUpMode } from '../../gateway/generated/kvrpcpb.js'
+import { Action, Assertion, AssertionLevel, LockResult, Op, WakeUpMode } from '../../gateway/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../gateway/generated/kvrpcpb.js'
 import type { Sent } from '../../gateway/grpc/proto-codec.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { Requests, Responses } from '../../wire/messages.js'
+import { OracleFailure } from '../failure.js'
 import type { ClientKeys } from './client-keys.js'
 import { keyErrorOf, lockOf, nameIn } from './proto-errors.js'
 import type { StoreTools, Translations } from './translation.js'
 
+const file = 'sim/gateway/txn-translations.ts'
 const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck']
 const unreported = { commitTs: [], statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } }
 
@@ -27,6 +29,11 @@ interface WithErrors {
 function errorsOf({ error, errors = [], pairs = [] }: WithErrors, keys: ClientKeys): readonly KeyError[] {
   const all = error === undefined ? [...errors, ...pairs.flatMap(pair => pair.error ?? [])] : [error]
   return all.map(one => keyErrorOf(one, keys))
+}
+
+/** Checks a rule that karst's client does not need, but without which client-go fails, panics or misreads the response. */
+function checkForClientGo(holds: boolean, rule: string): void {
+  if (!holds) throw new OracleFailure('client-go can use every response', file, `it requires that ${rule}`)
 }
 
 const rowsOf = (pairs: readonly kvrpcpb.KvPair[], { fromProto }: ClientKeys): PackedRows =>
@@ -90,11 +97,29 @@ async function prewrite(request: Requests['KvPrewrite'], { call, keys }: StoreTo
     skipConstraintCheck: request.skipConstraintCheck,
     ...{ forUpdateTs, lockTtl, txnSize, minCommitTs, maxCommitTs, tryOnePc },
   })
+  checkForClientGo(
+    (tryOnePc ? response.minCommitTs : response.onePcCommitTs) === 0n || (tryOnePc && response.onePcCommitTs !== 0n),
+    'only a 1PC prewrite commits, and that it has no min_commit_ts after a fallback',
+  )
   return {
     errors: errorsOf(response, keys),
     minCommitTs: response.minCommitTs as Ts,
     onePcCommitTs: response.onePcCommitTs as Ts,
   }
+}
+
+function checkLockResponse(
+  { keys, allowLockWithConflict, returnValues, checkExistence }: Requests['KvPessimisticLock'],
+  { errors, results, values, notFounds }: kvrpcpb.PessimisticLockResponse,
+): void {
+  if (allowLockWithConflict) {
+    const hasFailed = results[0]?.type === LockResult.LockResultFailed
+    return checkForClientGo(hasFailed || errors[0]?.locked === undefined, 'a blocked fair lock has a failed result')
+  }
+  checkForClientGo(results.length === 0, 'an ordinary lock has no results')
+  if (errors.length > 0) return
+  checkForClientGo(!returnValues || values.length === keys.length, 'each locked key has a value')
+  checkForClientGo(!(returnValues || checkExistence) || notFounds.length === keys.length, 'each locked key has a flag')
 }
 
 /** A fair lock has a result for its key. An ordinary one has a list of values and a list of flags. */
@@ -116,6 +141,7 @@ async function lock(
     ...{ forUpdateTs, lockTtl, minCommitTs, returnValues, checkExistence, lockOnlyIfExists },
   })
   const errors = errorsOf(response, keys)
+  checkLockResponse(request, response)
   if (errors.length > 0) return { errors, locked: [] }
   const locked = request.keys.map((_key, at) => {
     const { existence, value, lockedWithConflictTs } = request.allowLockWithConflict
