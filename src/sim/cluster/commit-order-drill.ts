@@ -8,28 +8,19 @@ import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import { physicalOf, ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
-import { defaultStoreConfig } from '../../store/config.js'
 import { wireKeyOf } from '../../verify/transactions/txn-keys.js'
 import type { Requests, Responses } from '../../wire/messages.js'
-import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
-import { lastEventsOf } from '../outcome.js'
 import type { Outcome } from '../outcome.js'
-import { toSettings } from '../program/options.js'
-import { drawProgramPlan } from '../program/plan.js'
 import type { RunOptions } from '../raft-level/run.js'
-import { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
-import { Trace } from '../trace.js'
 import { channelsFrom, connectFrom } from './connect-from.js'
-import { form } from './run.js'
-import { ClusterWorld } from './world.js'
+import { pause, runDrill, sendTo } from './drill.js'
+import type { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/commit-order-drill.ts'
-const rules = {
-  kept: 'a commit is above the versions that it replaces',
-  ends: 'the drill of commit order runs to its end',
-} as const
+const title = 'the drill of commit order'
+const rule = 'a commit is above the versions that it replaces'
 const drillMsMax = 30_000
 /** How far a read at a timestamp that PD has not issued moves max_ts ahead. With 0 the two commit timestamps can be equal. */
 const leads = [0n, 5n]
@@ -38,55 +29,11 @@ const leads = [0n, 5n]
 type Writer = (key: string, interfere: () => Promise<void>) => Promise<Ts>
 type Mode = 'two phases' | 'fallback' | 'async commit' | 'one phase'
 
-export async function runCommitOrderDrill({ seed, print, wallMs }: RunOptions): Promise<Outcome> {
-  const startedAt = wallMs()
-  const random = new SimRandom(seed, 'commit-order-drill')
-  const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: 1 }, undefined))
-  const trace = new Trace(print)
-  const world = new ClusterWorld({ ...calm, store: defaultStoreConfig }, random, trace)
-  const { scheduler } = world
-  const state = { isOver: false, failure: undefined as OracleFailure | undefined }
-  const fail = (error: unknown): void => {
-    state.failure ??= error instanceof OracleFailure ? error : new OracleFailure(rules.ends, file, String(error))
-  }
-  const afterEvent = (): void => {
-    world.afterEvent()
-  }
-  const runUntil = (until: number): Promise<void> =>
-    drive({ scheduler, until, hasPromises: true, afterEvent, isOver: () => state.isOver })
-  try {
-    world.boot()
-    await form(world, runUntil, () => false)
-    scheduler.after(0, () => {
-      void new Drill(world)
-        .run()
-        .catch(fail)
-        .finally(() => {
-          state.isOver = true
-        })
-    })
-    await runUntil(scheduler.now + drillMsMax)
-    if (!state.isOver) fail(`it has not ended after ${drillMsMax} ms`)
-  } catch (error) {
-    fail(error)
-  }
-  const { failure } = state
-  return {
-    seed,
-    level: 'cluster',
-    failure,
-    hash: trace.hash,
-    phase: failure === undefined ? 'done' : 'safety',
-    simulatedMs: scheduler.now,
-    wallMs: wallMs() - startedAt,
-    events: scheduler.events,
-    operations: { ok: 0, fail: 0, info: 0 },
-    faults: {},
-    logged: {},
-    plan: 'the drill of commit order: 3 stores, 1 pd',
-    lastEvents: failure === undefined ? [] : lastEventsOf(trace, failure.regions, 40),
-  }
-}
+export const runCommitOrderDrill = (options: RunOptions): Promise<Outcome> =>
+  runDrill(
+    { stream: 'commit-order-drill', title, file, msMax: drillMsMax, run: world => new Drill(world).run() },
+    options,
+  )
 
 class Drill {
   readonly #world: ClusterWorld
@@ -121,9 +68,7 @@ class Drill {
       const physicalMs = physicalOf(await this.#now())
       if (physicalMs === beforeMs) return physicalMs
       beforeMs = physicalMs
-      await new Promise<void>(resolve => {
-        this.#env.setTimer(100, resolve)
-      })
+      await pause(this.#env, 100)
     }
   }
 
@@ -143,11 +88,7 @@ class Drill {
     const [earlier, latest] = [await valueAt(firstTs), await valueAt(ts(firstTs + 50n))]
     if (earlier === 'first' && latest === 'second') return
     const text = `${key}: "first" was committed at ${firstTs}, then "second" at ${secondTs}`
-    throw new OracleFailure(
-      rules.kept,
-      file,
-      `${text}; the key is "${earlier}" at ${firstTs}, and "${latest}" in the end`,
-    )
+    throw new OracleFailure(rule, file, `${text}; the key is "${earlier}" at ${firstTs}, and "${latest}" in the end`)
   }
 
   /** The client locks the key over the newer version, and takes that version's timestamp as its for-update timestamp. */
@@ -202,16 +143,11 @@ class Drill {
     name: N,
     request: Omit<Requests[N], 'context'>,
   ): Promise<Responses[N]> {
-    const { host, info } = this.#world.infos().find(({ info }) => info.role === 'leader')!
-    const context = { regionId: info.region.regionId, epoch: info.region.epoch, peerId: info.peerId, timeoutMs: 5_000 }
-    const response = await this.#channel(host.address).call(name, { ...request, context } as unknown as Requests[N], {
-      timeoutMs: 5_000,
-    })
-    if (!response.answered) throw new Error(`${name} got no response`)
-    if (!response.result.ok) throw new Error(`${name} failed with ${response.result.error.kind}`)
-    const [error] = response.result.value.errors
+    const leader = this.#world.infos().find(({ info }) => info.role === 'leader')!
+    const response = await sendTo(this.#channel, leader, name, request)
+    const [error] = response.errors
     if (error !== undefined) throw new Error(`${name} failed with ${error.kind}`)
-    return response.result.value
+    return response
   }
 }
 

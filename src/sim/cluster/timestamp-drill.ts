@@ -9,30 +9,24 @@ import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { regionContains } from '../../common/cluster/region.js'
 import { tsNext, tsZero } from '../../common/keys/ts-codec.js'
-import { defaultStoreConfig } from '../../store/config.js'
 import { engineKeyOf, wireKeyOf } from '../../verify/transactions/txn-keys.js'
 import type { PeerInfo, Requests, Responses, RpcName } from '../../wire/messages.js'
-import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
-import { lastEventsOf } from '../outcome.js'
 import type { Outcome } from '../outcome.js'
-import { toSettings } from '../program/options.js'
-import { drawProgramPlan } from '../program/plan.js'
 import type { RunOptions } from '../raft-level/run.js'
-import { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
-import { Trace } from '../trace.js'
 import { channelsFrom, connectFrom } from './connect-from.js'
-import { form } from './run.js'
+import { endsRuleOf, pause, runDrill, sendTo } from './drill.js'
 import type { StoreHost } from './store-host.js'
-import { ClusterWorld } from './world.js'
+import type { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/timestamp-drill.ts'
+const title = 'the drill of timestamps'
 const rules = {
   fresh: 'a store obtains a timestamp after the request has arrived',
   exact: 'a snapshot shows the data at its one timestamp',
   commit: 'a repeated prewrite keeps its commit timestamp',
-  ends: 'the drill of timestamps runs to its end',
+  ends: endsRuleOf(title),
 } as const
 /** How long a link is delayed: less than a store waits for a timestamp from PD. */
 const heldMs = 300
@@ -43,60 +37,8 @@ const keys = ['a', 'z'] as const
 /** A snapshot, or a transaction that only reads. */
 type Reader = Pick<Snapshot, 'get' | 'ts'>
 
-export async function runTimestampDrill({ seed, print, wallMs }: RunOptions): Promise<Outcome> {
-  const startedAt = wallMs()
-  const random = new SimRandom(seed, 'timestamp-drill')
-  const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: 1 }, undefined))
-  const trace = new Trace(print)
-  const world = new ClusterWorld({ ...calm, store: defaultStoreConfig }, random, trace)
-  const { scheduler } = world
-  const state = { isOver: false, failure: undefined as OracleFailure | undefined }
-  const fail = (error: unknown): void => {
-    state.failure ??= error instanceof OracleFailure ? error : new OracleFailure(rules.ends, file, String(error))
-  }
-  const runUntil = (until: number): Promise<void> =>
-    drive({
-      scheduler,
-      until,
-      hasPromises: true,
-      afterEvent: () => {
-        world.afterEvent()
-      },
-      isOver: () => state.isOver,
-    })
-  try {
-    world.boot()
-    await form(world, runUntil, () => false)
-    scheduler.after(0, () => {
-      void new Drill(world)
-        .run()
-        .catch(fail)
-        .finally(() => {
-          state.isOver = true
-        })
-    })
-    await runUntil(scheduler.now + drillMsMax)
-    if (!state.isOver) fail(`it has not ended after ${drillMsMax} ms`)
-  } catch (error) {
-    fail(error)
-  }
-  const { failure } = state
-  return {
-    seed,
-    level: 'cluster',
-    failure,
-    hash: trace.hash,
-    phase: failure === undefined ? 'done' : 'safety',
-    simulatedMs: scheduler.now,
-    wallMs: wallMs() - startedAt,
-    events: scheduler.events,
-    operations: { ok: 0, fail: 0, info: 0 },
-    faults: {},
-    logged: {},
-    plan: 'the drill of timestamps: 3 stores, 1 pd',
-    lastEvents: failure === undefined ? [] : lastEventsOf(trace, failure.regions, 40),
-  }
-}
+export const runTimestampDrill = (options: RunOptions): Promise<Outcome> =>
+  runDrill({ stream: 'timestamp-drill', title, file, msMax: drillMsMax, run: world => new Drill(world).run() }, options)
 
 function check(holds: boolean, rule: keyof typeof rules, text: string): void {
   if (!holds) throw new OracleFailure(rules[rule], file, text)
@@ -127,7 +69,7 @@ class Drill {
   async run(): Promise<void> {
     await this.#write()
     await this.#send('SplitRegion', { keys: [engineKeyOf('m')] })
-    await this.#pause(1_000)
+    await pause(this.#env, 1_000)
     for (const readFrom of ['leader', 'follower'] satisfies ReadFrom[]) {
       const snapshot = (): Reader => this.#far.snapshot(undefined, { readFrom })
       const transaction = (): Reader => {
@@ -162,7 +104,7 @@ class Drill {
     const [earlier, ...later] = [open(), open(), open()]
     this.#hold(this.#pdName, this.#leader.name)
     const reads = [earlier.get('a')]
-    await this.#pause(50)
+    await pause(this.#env, 50)
     const floor = await this.#near.pd.tso(1)
     await Promise.all([...reads, ...later.map(reader => reader.get('a'))])
     for (const { ts } of later)
@@ -174,10 +116,10 @@ class Drill {
   async #lockMeanwhile(reader: Reader): Promise<void> {
     this.#hold(this.#leader.name, this.#pdName)
     const read = reader.get('a')
-    await this.#pause(20)
+    await pause(this.#env, 20)
     const startTs = await this.#near.pd.tso(1)
     const { minCommitTs } = await this.#prewrite(startTs, { secondaries: [] })
-    await this.#pause(heldMs + 20)
+    await pause(this.#env, heldMs + 20)
     await this.#send('KvCommit', { keys: [wireKeyOf('a')], startTs, commitTs: minCommitTs })
     await this.#compare(reader, 'a', read, 'a lock was written while the store waited for PD')
   }
@@ -188,25 +130,25 @@ class Drill {
     const successor = this.#world.storeHosts.find(other => other !== host)!
     this.#hold(name, this.#pdName)
     const read = reader.get('a')
-    await this.#pause(20)
+    await pause(this.#env, 20)
     await this.#send('TransferLeader', { toStoreId: successor.identity!.storeId })
-    await this.#pause(20)
+    await pause(this.#env, 20)
     this.#hold(successor.node.name, name)
     await this.#near.transact(txn => {
       txn.put('a', String(this.#world.nextValue()))
     })
     await this.#compare(reader, 'a', read, 'another leader committed while the store waited for PD')
-    await this.#pause(heldMs)
+    await pause(this.#env, heldMs)
   }
 
   /** The response to the first read is held, and a second read gets a later timestamp first. */
   async #concurrentReads(reader: Reader): Promise<void> {
     this.#holdResponses()
     const first = reader.get('a')
-    await this.#pause(20)
+    await pause(this.#env, 20)
     await this.#write()
     const second = reader.get('z')
-    await this.#pause(20)
+    await pause(this.#env, 20)
     const { ts } = reader
     await this.#compare(reader, 'a', first, 'two first reads ran together')
     await this.#compare(reader, 'z', second, 'two first reads ran together')
@@ -227,7 +169,7 @@ class Drill {
     await this.#prewrite(startTs, {})
     this.#holdResponses()
     const read = reader.get('a')
-    await this.#pause(20)
+    await pause(this.#env, 20)
     await this.#send('KvCommit', { keys: [wireKeyOf('a')], startTs, commitTs: await this.#near.pd.tso(1) })
     await this.#compare(reader, 'a', read, 'the first read was retried after a lock')
   }
@@ -245,7 +187,7 @@ class Drill {
         `a commit that began after ${floor + 1n} was issued has the timestamp ${commitTs}`,
       )
     }
-    await this.#pause(50)
+    await pause(this.#env, 50)
     const startTs = await this.#near.pd.tso(1)
     const prewrite = (): Promise<Responses['KvPrewrite']> =>
       this.#prewrite(startTs, { secondaries: [], obtainsTs: true })
@@ -269,7 +211,7 @@ class Drill {
     await this.#near.transact(txn => {
       for (const key of keys) txn.put(key, value)
     })
-    await this.#pause(20)
+    await pause(this.#env, 20)
   }
 
   #prewrite(startTs: Ts, more: Partial<Requests['KvPrewrite']>): Promise<Responses['KvPrewrite']> {
@@ -304,20 +246,8 @@ class Drill {
   }
 
   /** Sends a request to the leader of `a`. */
-  async #send<N extends RpcName>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> {
-    const {
-      host,
-      info: {
-        region: { regionId, epoch },
-        peerId,
-      },
-    } = this.#leader
-    const context = { regionId, epoch, peerId, timeoutMs: 5_000 }
-    const response = await this.#channel(host.address).call(name, { ...request, context } as unknown as Requests[N], {
-      timeoutMs: 5_000,
-    })
-    if (response.answered && response.result.ok) return response.result.value
-    throw new Error(`${name} failed`)
+  #send<N extends RpcName>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> {
+    return sendTo(this.#channel, this.#leader, name, request)
   }
 
   get #leader(): { readonly host: StoreHost; readonly name: string; readonly info: PeerInfo } {
@@ -332,10 +262,5 @@ class Drill {
   }
   #holdResponses(): void {
     for (const { node } of this.#world.storeHosts) this.#hold(node.name, 'far')
-  }
-  #pause(ms: number): Promise<void> {
-    return new Promise(resolve => {
-      this.#env.setTimer(ms, resolve)
-    })
   }
 }
