@@ -59,6 +59,31 @@ for (const [name, more] of Object.entries(unlocked)) {
   }
 }
 
+for (const [name, secondaries] of [
+  ['two phases', undefined],
+  ['async commit', [key('index')]],
+] as const) {
+  t.test(`TiDB's contended update, with a fair lock and an unlocked index key, needs no PD: ${name}`, t => {
+    const stores = new TxnStores()
+    stores.protocol = 'kvproto'
+    const startTs = stores.now()
+    const rival = stores.prewriteOf(stores.now(), [put('row', 'first'), put('index', 'first')], { tryOnePc: true })
+    const firstTs = stores.must('KvPrewrite', { ...rival, minCommitTs: tsNext(stores.now()) }).onePcCommitTs
+    const { locked } = stores.must(
+      'KvPessimisticLock',
+      stores.lockOf(startTs, 'row', 0, { allowLockWithConflict: true }),
+    )
+    t.equal(locked[0]!.lockedWithConflictTs, firstTs)
+    // TiDB repeats the statement at a new timestamp, and keeps the lock.
+    const forUpdateTs = stores.now()
+    const row = put('row', 'second', { pessimisticAction: 'DoPessimisticCheck', expectedForUpdateTs: firstTs })
+    const request = stores.prewriteOf(startTs, [row, put('index', 'second')], { forUpdateTs, secondaries })
+    stores.timestampMs = 60_000
+    t.same(stores.must('KvPrewrite', request).errors, [])
+    t.end()
+  })
+}
+
 t.test('a one-phase commit does not wait', t => {
   const race = new Race(50)
   const { stores, firstTs } = race
