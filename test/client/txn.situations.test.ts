@@ -1,9 +1,13 @@
 /** Situations that have gone wrong in databases of this kind, each with what is right. */
+import { KarstClient } from '../../src/client/client.js'
 import { TimeoutError } from '../../src/client/errors.js'
 import { LockTimeoutError } from '../../src/client/txn/errors.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import { ts, tsLogicalBits } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { Row } from '../../src/common/encoding/rows.js'
+import type { RpcChannel } from '../../src/transport/api.js'
+import type { Requests, Responses } from '../../src/wire/messages.js'
 import { rounds } from '../long.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
@@ -217,6 +221,37 @@ test('readers pass a transaction that takes long, the younger one and then the o
   for (const name of names) t.same(await commit(commitTs, name), [])
   t.same((await healthy.snapshot(younger).batchGet(names)).map(text), ['before', 'before'])
   t.same((await healthy.snapshot().batchGet(names)).map(text), ['after', 'after'])
+})
+
+test('after a fallback to two phases, the commit is at or above every calculated timestamp', async t => {
+  let aheadTs = ts(0n)
+  // The primary key's region falls back. The other one reports a timestamp that is 50 ms ahead of PD.
+  const rewriting = (inner: RpcChannel): RpcChannel => ({
+    address: inner.address,
+    get isConnected() {
+      return inner.isConnected
+    },
+    close: () => {},
+    call: inner.call.bind(inner),
+    send(name, request, options, done) {
+      if (name !== 'KvPrewrite') return inner.send(name, request, options, done)
+      if ((request as Requests['KvPrewrite']).secondaries?.length === 1)
+        return inner.send(name, { ...request, maxCommitTs: ts(1n) }, options, done)
+      inner.send(name, request, options, response => {
+        if (!response.answered || !response.result.ok) return done(response)
+        const { value } = response.result
+        aheadTs = ts((value as Responses['KvPrewrite']).minCommitTs + (50n << tsLogicalBits))
+        done({ ...response, result: { ok: true, value: { ...value, minCommitTs: aheadTs } } })
+      })
+    },
+  })
+  const env = cluster.machine()
+  const { pd, channel } = cluster.connection(env)
+  const txn = new KarstClient({ env, pd, openChannel: address => rewriting(channel(address)) }).begin()
+  for (const name of ['fallback', 'stays async']) txn.put(name, 'new')
+  const commitTs = await txn.commit()
+  t.ok(aheadTs > txn.startTs!)
+  t.ok(commitTs >= aheadTs, 'a reader in between would pass the lock of a committed transaction')
 })
 
 test('a read at a future timestamp is refused, and does not move other timestamps', async t => {

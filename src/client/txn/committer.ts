@@ -328,7 +328,7 @@ export class Committer {
     for (;;) {
       let together: readonly Uint8Array[] = [primary]
       try {
-        const commitTs = await this.#calls.timestamp(deadline)
+        const commitTs = await this.#commitTs(deadline)
         const {
           errors: [error],
         } = await this.#calls.ask(
@@ -359,6 +359,18 @@ export class Committer {
         this.#rollBack()
         throw error
       }
+    }
+  }
+
+  /**
+   * A commit timestamp from PD. After a fallback, some keys have async-commit locks, whose timestamps can be ahead of PD. A reader
+   * passes a lock that is above its own timestamp, so the commit must not be below any of them.
+   */
+  async #commitTs(deadline: Deadline): Promise<Ts> {
+    for (;;) {
+      const now = await this.#calls.timestamp(deadline)
+      if (now >= this.#asyncCommitTs) return now
+      await this.#calls.pause(1, deadline, 'PD has not reached the timestamp that a store calculated')
     }
   }
 

@@ -20,11 +20,8 @@ export const commit: Action<CommitRequest, undefined> = {
   reads: ({ keys, startTs }) => keys.map(key => readLock(key, startTs)),
   latestTs: ({ startTs, commitTs }) => laterTs(startTs, commitTs),
   run({ startTs, commitTs }, views, changes) {
-    for (const view of views) {
-      const error = commitKey(view, startTs, commitTs, changes)
-      if (error !== undefined) return err([error])
-    }
-    return ok(undefined)
+    const error = commitKeys(views, startTs, commitTs, changes)
+    return error === undefined ? ok(undefined) : err([error])
   },
 }
 
@@ -40,16 +37,39 @@ export const commitAll: Action<readonly CommitRequest[], undefined> = {
   run(requests, views, changes) {
     let at = 0
     for (const { keys, startTs, commitTs } of requests) {
-      for (const end = at + keys.length; at < end; at++) {
-        const error = commitKey(views[at]!, startTs, commitTs, changes)
-        if (error !== undefined) return err([error])
-      }
+      const error = commitKeys(views.slice(at, at + keys.length), startTs, commitTs, changes)
+      if (error !== undefined) return err([error])
+      at += keys.length
     }
     return ok(undefined)
   },
 }
 
-export function commitKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Changes): KeyError | undefined {
+/**
+ * Commits keys of one transaction. Only a commit that includes the primary lock can be too early. Any other records a decision that
+ * cannot be changed, so a refusal would leave its keys locked for ever.
+ */
+export function commitKeys(
+  views: readonly KeyView[],
+  startTs: Ts,
+  commitTs: Ts,
+  changes: Changes,
+): KeyError | undefined {
+  const hasPrimary = views.some(({ key, lock }) => lock?.startTs === startTs && equalBytes(key, lock.primary))
+  for (const view of views) {
+    const error = commitKey(view, startTs, commitTs, hasPrimary, changes)
+    if (error !== undefined) return error
+  }
+  return undefined
+}
+
+function commitKey(
+  view: KeyView,
+  startTs: Ts,
+  commitTs: Ts,
+  mayRefuse: boolean,
+  changes: Changes,
+): KeyError | undefined {
   const { key, lock } = view
   if (commitTs <= startTs) {
     return abort('InvalidTxnTso', startTs, key, `commitTs ${commitTs} is not above startTs`)
@@ -58,14 +78,17 @@ export function commitKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Cha
     return view.commitRecord().kind === 'committed' ? undefined : { kind: 'TxnLockNotFound', startTs, commitTs, key }
   }
   const minCommitTs = minCommitTsOf(key, lock)
-  if (commitTs < minCommitTs) return { kind: 'CommitTsExpired', startTs, attemptedCommitTs: commitTs, key, minCommitTs }
+  const isEarly = commitTs < minCommitTs
+  if (isEarly && mayRefuse) return { kind: 'CommitTsExpired', startTs, attemptedCommitTs: commitTs, key, minCommitTs }
   if (lock.type === LockType.Pessimistic) {
     // The key was locked but never prewritten, and the request to unlock it was lost.
     changes.unlock(view, startTs, tsZero)
     return undefined
   }
-  changes.putWrite(view, commitTs, writeOf(lock, commitTs))
-  changes.unlock(view, startTs, commitTs)
+  // With a 0.4.0 store, the primary key may have committed at or below a version of this key. Keep both versions, in order.
+  const writtenTs = isEarly && commitTs <= view.newestCommitTs ? minCommitTs : commitTs
+  changes.putWrite(view, writtenTs, writeOf(lock, writtenTs))
+  changes.unlock(view, startTs, writtenTs)
   return undefined
 }
 

@@ -50,10 +50,22 @@ export const prewrite: Action<PrewriteRequest, PrewriteOutcome> = {
       if (lock.useOnePc) commitAtOnce(keys[at]!, lock, commitTs, changes)
       else changes.putLock(keys[at]!, lock)
     }
-    const isCommitted = request.tryOnePc && commitTs !== tsZero
-    return ok(resultOf(request, commitTs, isCommitted ? tsZero : awaitedTsOf(request, keys)))
+    if (request.tryOnePc && commitTs !== tsZero) return ok(resultOf(request, commitTs, tsZero))
+    const unreportedTs = isAsyncCommit(request) && commitTs === tsZero ? earlierCommitTs(checked.value) : tsZero
+    return ok(resultOf(request, commitTs, laterTs(awaitedTsOf(request, keys), unreportedTs)))
   },
 }
+
+export const isAsyncCommit = ({ secondaries, tryOnePc }: PrewriteRequest): boolean =>
+  secondaries !== undefined && !tryOnePc
+
+/** The latest timestamp in the async-commit locks that earlier attempts wrote. The client does not learn it from a fallback. */
+const earlierCommitTs = (checked: readonly Prewritable[]): Ts =>
+  checked.reduce(
+    (latest, found) =>
+      found.kind === 'done' && found.lock.useAsyncCommit ? laterTs(latest, found.lock.minCommitTs) : latest,
+    tsZero,
+  )
 
 /**
  * The newest version of the keys that a commit timestamp from PD might not exceed, or 0. A calculated commit timestamp can be ahead of
@@ -92,7 +104,7 @@ function supersededIn(mutations: readonly Mutation[]): ReadonlySet<number> | und
 
 /** The response for a transaction that is or will be committed at `commitTs`. With 0, the client commits in two phases. */
 const resultOf = (request: PrewriteRequest, commitTs: Ts, awaitedTs: Ts): PrewriteOutcome => ({
-  minCommitTs: request.secondaries !== undefined && !request.tryOnePc ? commitTs : tsZero,
+  minCommitTs: isAsyncCommit(request) ? commitTs : tsZero,
   onePcCommitTs: request.tryOnePc ? commitTs : tsZero,
   awaitedTs,
 })

@@ -7,7 +7,7 @@ import type { KeyView } from '../../mvcc/key-view.js'
 import { LockType } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
 import { rollbackKey } from './cleanup.js'
-import { commitKey } from './commit.js'
+import { commitKeys } from './commit.js'
 import { readLock, readVersions } from './decide.js'
 import type { Action } from './decide.js'
 
@@ -52,7 +52,7 @@ function resolveKey(view: KeyView, startTs: Ts, commitTs: Ts, changes: Changes):
     changes.unlock(view, startTs, tsZero)
     return undefined
   }
-  return commitKey(view, startTs, commitTs, changes)
+  return commitKeys([view], startTs, commitTs, changes)
 }
 
 /** Pairs the locks that a scan found with the transaction outcomes that the client supplied. */

@@ -1,6 +1,6 @@
 import { ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
-import { tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { PrewriteRequest } from '../../mvcc/commands.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
@@ -10,7 +10,7 @@ import type { LockedKey } from '../actions/acquire-pessimistic-lock.js'
 import { commit } from '../actions/commit.js'
 import type { Action } from '../actions/decide.js'
 import { flush } from '../actions/flush.js'
-import { prewrite } from '../actions/prewrite.js'
+import { isAsyncCommit, prewrite } from '../actions/prewrite.js'
 import type { PrewriteOutcome } from '../actions/prewrite.js'
 import type { Commits } from '../commit/commits.js'
 import { checkKeys } from '../limits.js'
@@ -65,20 +65,31 @@ export class WriteRequests {
       if (onePcCommitTs === tsZero) this.#commits.prewritten.add(request, maxTs)
       return { minCommitTs, onePcCommitTs }
     })
-    const untilMs = deadlineOf(request.context, rpc)
-    this.#write(prewrite, request, rpc, this.#afterPd(untilMs, done), isCalculated ? adapt : undefined)
+    this.#write(prewrite, request, rpc, this.#afterPd(request, rpc, done), isCalculated ? adapt : undefined)
   }
 
   /**
    * Holds a prewrite's response until PD has reached its `awaitedTs`. The client requests its commit timestamp after the response.
    * The locks are written first, so that no newer version can prolong the wait. A failure is therefore `Undetermined`.
+   *
+   * A kvproto async commit falls back only by exceeding its maxCommitTs, which bounds the transaction's async-commit locks in all
+   * regions. So it also waits for that timestamp: a reader would pass a lock that is above the commit, and miss the key.
    */
-  #afterPd(untilMs: number, done: Done<PrewriteOutcome>): Done<PrewriteOutcome> {
+  #afterPd(
+    request: Requests['KvPrewrite'],
+    rpc: RpcHandlerContext,
+    done: Done<PrewriteOutcome>,
+  ): Done<PrewriteOutcome> {
     return result => {
-      const awaitedTs = result.ok && result.value.ok ? result.value.value.awaitedTs : tsZero
+      if (!result.ok || !result.value.ok) return done(result)
+      const outcome = result.value.value
+      const isOverBound = rpc.protocol === 'kvproto' && isAsyncCommit(request) && outcome.minCommitTs === tsZero
+      const awaitedTs = isOverBound ? laterTs(outcome.awaitedTs, request.maxCommitTs) : outcome.awaitedTs
       if (awaitedTs === tsZero) return done(result)
-      this.#timestamps.whenReached(awaitedTs, untilMs, isReached => {
+      this.#timestamps.whenReached(awaitedTs, deadlineOf(request.context, rpc), isReached => {
         if (isReached) return done(result)
+        // After a fallback the locks decide nothing, and client-go must not conclude that the transaction may have committed.
+        if (isOverBound) return done(err({ kind: 'MaxTimestampNotSynced' }))
         const reason = `the keys are prewritten, but PD is not known to have reached their version at ${awaitedTs}: repeat the prewrite`
         done(err({ kind: 'Undetermined', reason }))
       })
