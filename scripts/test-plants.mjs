@@ -9,6 +9,8 @@ import { plantedFiles } from './plants.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const testMsMax = 600_000
+/** @type {Map<string, string | undefined>} How each test fares without a bug. */
+const cleanFailures = new Map()
 
 /**
  * @param {string} dist  a build
@@ -37,5 +39,6 @@ export function huntInTest(plant, folder) {
   const rule = failureOf(folder, plant.test)
   const where = { level: 'test', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
   if (rule === undefined) return { status: 'not found', ...where }
-  return { status: 'found', seed: 1, rule, cleanRule: failureOf(join(root, 'dist'), plant.test), ...where }
+  if (!cleanFailures.has(plant.test)) cleanFailures.set(plant.test, failureOf(join(root, 'dist'), plant.test))
+  return { status: 'found', seed: 1, rule, cleanRule: cleanFailures.get(plant.test), ...where }
 }

@@ -16,6 +16,10 @@ export interface Aggregation {
   readonly memory: TaskMemory
 }
 
+/** The group of each selected row. It is filled and used within one step, so all executors share it. */
+const ids = new Int32Array(batchRowsMax)
+const zeros = new Int32Array(batchRowsMax)
+
 const schemaOf = ({ aggregates, keys }: Aggregation): FieldType[] => [
   ...aggregates.flatMap(({ outputs }) => outputs),
   ...keys.map(key => key.type),
@@ -25,7 +29,6 @@ const newGroups = ({ aggregates, keys, memory }: Aggregation): Groups => new Gro
 /** Reads all its input, then produces the groups. Without keys, all rows are in group 0. */
 export class HashAggregationExecutor implements Executor {
   readonly schema: readonly FieldType[]
-  readonly #ids = new Int32Array(batchRowsMax)
   readonly #groups: Groups
   readonly #groupIds: GroupIds
   #isInputEnded = false
@@ -47,8 +50,8 @@ export class HashAggregationExecutor implements Executor {
     }
     if (rows.selection.count === 0) return noRows
     const keys = this.aggregation.keys.map(key => key.evaluate(rows.batch, rows.selection))
-    this.#groupIds.assign(keys, rows.selection, this.#ids)
-    this.#groups.add(rows, keys, this.#ids)
+    this.#groupIds.assign(keys, rows.selection, ids)
+    this.#groups.add(rows, keys, keys.length === 0 ? zeros : ids)
     return noRows
   }
 }
@@ -56,7 +59,6 @@ export class HashAggregationExecutor implements Executor {
 /** Produces each group once the next one has started. */
 export class StreamAggregationExecutor implements Executor {
   readonly schema: readonly FieldType[]
-  readonly #ids = new Int32Array(batchRowsMax)
   readonly #runs: Runs
   /** Holds at most one group between calls. */
   #open: Groups
@@ -102,7 +104,7 @@ export class StreamAggregationExecutor implements Executor {
     from: number,
     to: number,
   ): void {
-    for (let at = from, group = this.#open.count - 1; at < to; at++) this.#ids[at - from] = group += starts[at]!
-    this.#open.add({ batch, selection: { rows: selection.rows.subarray(from), count: to - from } }, keys, this.#ids)
+    for (let at = from, group = this.#open.count - 1; at < to; at++) ids[at - from] = group += starts[at]!
+    this.#open.add({ batch, selection: { rows: selection.rows.subarray(from), count: to - from } }, keys, ids)
   }
 }

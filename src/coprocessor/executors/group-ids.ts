@@ -69,10 +69,12 @@ class Dictionary {
   }
 }
 
+/** Used only within one call of `assign`. */
+const laterColumnIds = new Int32Array(batchRowsMax)
+
 /** Numbers groups from 0, in order of first appearance. Each key column has its own ids, which are combined pair by pair. */
 export class GroupIds {
   readonly #columns: readonly { hashKey: (value: unknown) => HashKey; values: Dictionary; prefixes: Dictionary }[]
-  readonly #columnIds = new Int32Array(batchRowsMax)
 
   constructor(operands: readonly Operand[], held: HeldValues) {
     this.#columns = operands.map(({ type, kind }) => ({
@@ -86,7 +88,7 @@ export class GroupIds {
   assign(keys: readonly Vector<unknown>[], selection: Selection, ids: Int32Array): void {
     this.#columns.forEach(({ hashKey, values: dictionary, prefixes }, column) => {
       const { values, nulls } = keys[column]!
-      const columnIds = column === 0 ? ids : this.#columnIds
+      const columnIds = column === 0 ? ids : laterColumnIds
       if (values instanceof Float64Array) assignNumbers(dictionary, values, nulls, selection, columnIds)
       else assignValues(dictionary, hashKey, keys[column]!, selection, columnIds)
       if (column > 0) for (let at = 0; at < selection.count; at++) ids[at] = prefixes.idOfPair(ids[at]!, columnIds[at]!)
