@@ -15,13 +15,17 @@ const cleanFailures = new Map()
 /**
  * @param {string} dist  a build
  * @param {string} test
- * @returns {string | undefined} the first assertion that fails
+ * @returns {string | undefined} the name of the first test that fails
  */
 function failureOf(dist, test) {
-  const env = { ...process.env, KARST_ADDON: join(root, 'build/Release/karst.node'), TAP_BAIL: '1' }
+  const env = { ...process.env, KARST_ADDON: join(root, 'build/Release/karst.node'), TAP_BAIL: '1', TAP_TIMEOUT: String(testMsMax / 1_000) }
   const options = { env, timeout: testMsMax, maxBuffer: 1 << 28 }
-  const { status, stdout } = spawnSync(process.execPath, [join(dist, 'test', `${test}.test.js`)], options)
-  return status === 0 ? undefined : (/^not ok \d+ - (.*?)( # .*)?$/m.exec(stdout.toString())?.[1] ?? 'the test file fails')
+  const { status, stdout, stderr } = spawnSync(process.execPath, [join(dist, 'test', `${test}.test.js`)], options)
+  if (status === 0) return undefined
+  const output = stdout.toString()
+  const failedAt = output.search(/^ *not ok /m)
+  if (failedAt < 0) throw new Error(`${test} ended without a failed assertion: ${stderr.toString()}`)
+  return [...output.slice(0, failedAt).matchAll(/# Subtest: (.*)/g)].at(-1)?.[1] ?? test
 }
 
 /**
