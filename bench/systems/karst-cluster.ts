@@ -84,7 +84,7 @@ export class KarstCluster {
   static async open(options: KarstOptions): Promise<KarstCluster> {
     const { folder, keyspace, environment = {}, program, runtime, flags = [], pdFlags = [] } = options
     const isOwn = options.pd.length === 0
-    const own = { folder, stores: ownStores, environment, program, runtime, flags, pdFlags }
+    const own = { folder, stores: ownStores, environment, program, runtime, flags, pdFlags, mapsSources: false }
     const processes = isOwn ? await ProcessCluster.start(own) : undefined
     const pd = processes ? [processes.pd.address] : options.pd
     const connection = openConnection({

@@ -49,6 +49,8 @@ export interface ProcessClusterOptions {
   readonly program?: string | undefined
   /** The Node.js binary that runs it. Default: that of this process. */
   readonly runtime?: string | undefined
+  /** false: stack traces name the built files, as in the packages. Source maps cost each thread memory and start-up time. */
+  readonly mapsSources?: boolean
 }
 
 /** Extra settings for one start of one process. */
@@ -82,7 +84,8 @@ export class ProcessCluster {
     readonly relays: Relays,
     readonly hosts: Hosts | undefined,
     readonly zones: ZonePlan | undefined,
-    readonly runtime: string,
+    /** The Node.js binary and its flags. */
+    readonly runtime: readonly string[],
   ) {
     process.on('exit', this.#endAll)
   }
@@ -164,7 +167,7 @@ export class ProcessCluster {
       relays,
       hosts,
       zones,
-      options.runtime ?? process.execPath,
+      [options.runtime ?? process.execPath, ...(options.mapsSources === false ? [] : ['--enable-source-maps'])],
     )
   }
 
@@ -197,8 +200,7 @@ export class ProcessCluster {
     // standard input closes, which happens however this process ends.
     const [command, ...args] = [
       ...(this.hosts?.enter(hostOf(node.address)) ?? []),
-      this.runtime,
-      '--enable-source-maps',
+      ...this.runtime,
       this.program,
       ...node.args,
       '--stop-with-stdin',
