@@ -18,6 +18,8 @@ export interface LeaderLockLimits {
   /** 0 disables in-memory locks: all locks go through Raft. */
   readonly regionBytesMax: number
   readonly storeBytesMax: number
+  /** The age at which a lock is replicated, so that it survives a failover. Absent: `earlySaveMs`. */
+  readonly savedAfterMs?: number
 }
 /** The memory limits of in-memory pessimistic locks, as in TiKV. */
 export const defaultLeaderLockLimits: LeaderLockLimits = { regionBytesMax: 512 << 10, storeBytesMax: 100 << 20 }
@@ -45,8 +47,9 @@ export interface Unsaved {
 
 /** The estimated memory of a held lock: its map entry, two typed arrays and the key as a string. */
 const heldBytes = (engineKey: Uint8Array, record: Uint8Array): number => 200 + 3 * engineKey.length + record.length
-/** A short transaction has prewritten its keys within this time. A lock that is held longer is replicated, to survive a failover. */
-export const savedAfterMs = 20
+/** Stores set a higher age. With this one, the simulator's short transactions meet the replication of their locks. */
+const earlySaveMs = 20
+const checkMsMax = 100
 const saveAgainMs = 1_000
 /** After a transfer, split or merge is announced, a region takes no in-memory locks until it happens, or for at most this long. */
 const closedMs = 5_000
@@ -73,6 +76,15 @@ export class LeaderLocks implements RegionObserver {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  get #savedAfterMs(): number {
+    return this.#limits.savedAfterMs ?? earlySaveMs
+  }
+
+  /** The interval at which to call `due` while any lock is held. */
+  get checkMs(): number {
+    return Math.min(this.#savedAfterMs, checkMsMax)
   }
 
   onLeading(region: Region, term: Term): void {
@@ -210,7 +222,7 @@ export class LeaderLocks implements RegionObserver {
     led.locks.set(name, {
       engineKey: copyBytes(engineKey),
       record: copyBytes(record),
-      dueMs: this.#clock.monotonicMs() + savedAfterMs,
+      dueMs: this.#clock.monotonicMs() + this.#savedAfterMs,
     })
     this.#holding.add(led)
     this.#count(led, heldBytes(engineKey, record))

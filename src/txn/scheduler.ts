@@ -27,7 +27,6 @@ import { decide } from './actions/decide.js'
 import type { Action, Decision, Outcome } from './actions/decide.js'
 import { Latches } from './latches.js'
 import type { Latch } from './latches.js'
-import { savedAfterMs } from './leader-locks.js'
 import type { LeaderLocks, Unsaved } from './leader-locks.js'
 import { OverloadQueue } from './overload-queue.js'
 import { RangeDeletes } from './range-deletes.js'
@@ -247,7 +246,7 @@ export class Scheduler {
     const { env, locks } = this.#ports
     if (this.#isSaving || locks.bytes === 0) return
     this.#isSaving = true
-    env.setTimer(savedAfterMs, () => {
+    env.setTimer(locks.checkMs, () => {
       this.#isSaving = false
       for (const unsaved of locks.due()) this.#save(unsaved, () => {})
       this.#saveSoon()

@@ -6,6 +6,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsNext } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { MessageType } from '../../src/raft/types.js'
+import { defaultLeaderLockLimits } from '../../src/txn/leader-locks.js'
 import type { Machine } from '../store/kit.js'
 import { key, put, TxnStores } from './stores.js'
 
@@ -65,6 +66,25 @@ t.test('a lock that is held for longer than a short transaction takes survives i
   t.match(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'b')).errors, [
     { kind: 'Locked', lock: { lockVersion: startTs } },
   ])
+  t.end()
+})
+
+t.test('a lock costs no Raft entry until it reaches the configured age, which can change at run time', t => {
+  const limits = { ...defaultLeaderLockLimits, savedAfterMs: 1_000 }
+  const stores = new TxnStores(3, {}, undefined, limits)
+  const { cluster } = stores
+  const before = logEnd(stores)
+  const startTs = lockAll(stores)
+  cluster.world.runFor(900)
+  t.equal(logEnd(stores), before)
+  cluster.world.runFor(250)
+  t.same(inEngine(cluster.leader()!), names)
+  stores.must('KvPessimisticRollback', { keys: names.map(key), startTs, forUpdateTs: startTs })
+  t.same(inEngine(cluster.leader()!), [])
+  limits.savedAfterMs = 20
+  lockAll(stores)
+  cluster.world.runFor(150)
+  t.same(inEngine(cluster.leader()!), names)
   t.end()
 })
 

@@ -281,9 +281,18 @@ const txnFields: readonly Field[] = [
     kind: 'boolean',
     default: true,
     doc:
-      "Keep pessimistic locks in the leader's memory and replicate only those held for more than 20 ms, which speeds up short " +
-      'transactions. A leader crash loses newer locks; a transaction whose key was then locked or changed fails at commit. false: ' +
-      'replicate each lock before granting it.',
+      "Keep new pessimistic locks in the leader's memory, which saves a Raft round for each. A leader crash loses them; a transaction " +
+      'whose key was then locked or changed fails at commit. false: replicate each lock before granting it.',
+  },
+  {
+    key: 'pessimistic-txn.replicate-after',
+    kind: 'duration',
+    default: second,
+    min: 1,
+    max: 60 * minute,
+    doc:
+      'The age at which an in-memory lock is replicated, so that it survives a leader crash. Keep it above the duration of most ' +
+      'transactions. Locks are always replicated before a leader transfer, split or merge.',
   },
 ]
 
@@ -484,6 +493,7 @@ const liveKeys = new Set([
   'gc.check-interval',
   'resolved-ts.advance-ts-interval',
   'pessimistic-txn.in-memory',
+  'pessimistic-txn.replicate-after',
   'raftstore.lazy-append-interval',
   'raftstore.proposals-pending-max',
   'raftstore.apply-pending-size-limit',
@@ -634,9 +644,12 @@ export function storeSettings(values: ConfigValues): StoreSettings {
       thresholdMs: values.number('server.slow-log-threshold'),
       isRedacted: values.boolean('security.redact-info-log'),
     },
-    leaderLocks: values.boolean('pessimistic-txn.in-memory')
-      ? { ...defaultLeaderLockLimits, storeBytesMax: values.number('pessimistic-txn.in-memory-instance-size-limit') }
-      : { regionBytesMax: 0, storeBytesMax: 0 },
+    leaderLocks: {
+      ...(values.boolean('pessimistic-txn.in-memory')
+        ? { ...defaultLeaderLockLimits, storeBytesMax: values.number('pessimistic-txn.in-memory-instance-size-limit') }
+        : { regionBytesMax: 0, storeBytesMax: 0 }),
+      savedAfterMs: values.number('pessimistic-txn.replicate-after'),
+    },
   }
 }
 
