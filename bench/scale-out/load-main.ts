@@ -3,7 +3,6 @@ import { build } from 'hdr-histogram-js'
 import type { KarstClient } from '../../src/client/client.js'
 import { openConnection } from '../../src/server/connection.js'
 import { commandTls } from '../../src/server/network/command-tls.js'
-import { keepHeapContiguous } from '../../src/server/process/address-space.js'
 import { noLog } from '../../src/server/process/logging.js'
 import { inParallel } from '../harness/processes.js'
 import { clientTarget, valueMaker } from '../systems/client-target.js'
@@ -11,7 +10,6 @@ import { keyOf } from '../workloads/workloads.js'
 import type { LoadCommand, LoadCounts, LoadJob } from './clients.js'
 import { workloadOf } from './rows.js'
 
-keepHeapContiguous()
 const [pd = '', seed = '1', valueBytes = '256'] = process.argv.slice(2)
 const fill = { batchKeys: 200, lanes: 4 }
 const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))

@@ -11,7 +11,6 @@ import { mustLoadConfig } from '../../src/server/config/load.js'
 import { storeSchema, storeSettings } from '../../src/server/config/store-schema.js'
 import { openStoreOnDisk } from '../../src/server/data/storage.js'
 import { openClusterSecret } from '../../src/server/network/cluster-secret.js'
-import { keepHeapContiguous } from '../../src/server/process/address-space.js'
 import { createLog } from '../../src/server/process/logging.js'
 import { runNode } from '../../src/server/process/run-node.js'
 import { tuneStoreProcess } from '../../src/server/process/store-tuning.js'
@@ -64,7 +63,6 @@ process.on('disconnect', () => process.exit(1))
 process.on('message', ({ name, args }: ProbeCall) => {
   process.send!({ value: (probes[name] as (...all: readonly unknown[]) => unknown)(...args) })
 })
-keepHeapContiguous()
 tuneStoreProcess()
 stalls.enable()
 // The monitor records nothing before its first sample, and would miss the stall of opening the engine.

@@ -1,6 +1,5 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { growHeapAs } from '../../server/process/v8-tuning.js'
 import { caseMsMax, resultOf, isBalanced } from './cases.js'
 import type { CaseResult, ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
@@ -39,7 +38,6 @@ export function measureScale(
   { seed, stores, regions, storeLimit }: ModelSize,
   storesAdded = Math.ceil(stores / 100),
 ): ScaleResult {
-  growHeapAs('pd')
   const model = new PdModel(seed, { storeLimit })
   let spentMs = { beats: 0, tick: 0, other: 0 }
   model.meter = (work, run) => {
