@@ -21,6 +21,7 @@ import { bounded } from '../../src/gateway/kv/tikv-service.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { readCommands } from '../../src/gateway/kv/txn-reading.js'
 import { statusCommands } from '../../src/gateway/kv/txn-status.js'
+import { writeCommands } from '../../src/gateway/kv/txn-writing.js'
 import type { PdClient } from '../../src/pd/api.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { noExtras } from '../../src/wire/context.js'
@@ -391,12 +392,18 @@ t.test('a failure is also a final region error where client-go ignores the error
   const fail = (_request: unknown, respond: (result: Result<never, ServerError>) => void): void => {
     respond(err({ kind: 'OtherFailure', reason }))
   }
-  const calls = callsOn({ KvCheckSecondaryLocks: fail, RawScan: fail })
+  const calls = callsOn({ KvCheckSecondaryLocks: fail, KvCommit: fail, RawScan: fail })
   const regionError = { message: reason, raftEntryTooLarge: {} }
   t.strictSame(
     await statusCommands(calls).KvCheckSecondaryLocks({ context, keys: [key('x', 'a')], startVersion: 9n }, caller),
     { error: { abort: reason }, regionError },
     'a response without locks would make the client roll back a committed transaction',
+  )
+  const commit = { context, keys: [key('x', 'a')], startVersion: 9n, commitVersion: 10n }
+  t.strictSame(
+    await writeCommands(calls).KvCommit(commit, caller),
+    { error: { abort: reason }, regionError },
+    'a key error alone would turn an undetermined commit into a failed one',
   )
   const ranges = [{ startKey: key('r', 'a'), endKey: key('r', 'b') }]
   t.strictSame(

@@ -238,6 +238,15 @@ export const inKeyErrors = (reason: string): { readonly errors: readonly Sent<kv
 export const inText = (reason: string): { readonly error: string } => ({ error: reason })
 export const inRegionError = (reason: string): WithRegionError => ({ regionError: finalOut(reason) })
 
+/**
+ * For a command whose key error misleads client-go. It ignores that of CheckSecondaryLocks, and would roll back a committed
+ * transaction. It takes that of a Commit as proof of failure, even if an earlier attempt got no response and has committed.
+ */
+export const inBothErrors = (reason: string): ReturnType<typeof inKeyError> & WithRegionError => ({
+  ...inKeyError(reason),
+  ...inRegionError(reason),
+})
+
 /** Wraps a command so that a refusal becomes part of its response. An undetermined outcome fails the call instead. */
 export function withRefusals<Request, Response, Refusal>(
   refuse: (reason: string) => Refusal,

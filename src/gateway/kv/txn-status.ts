@@ -7,7 +7,7 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
-import { withRefusals, inKeyError, inRegionError } from './store-calls.js'
+import { withRefusals, inBothErrors, inKeyError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, readTsOf } from '../keys/txn-keys.js'
 
@@ -15,15 +15,6 @@ type Status = Pick<
   UnaryCalls<TikvService>,
   'KvTxnHeartBeat' | 'KvCheckTxnStatus' | 'KvCheckSecondaryLocks' | 'KvResolveLock' | 'BroadcastTxnStatus'
 >
-
-/**
- * client-go ignores the key error of CheckSecondaryLocks. It would take the missing locks as proof that the transaction
- * failed, and roll back one that is committed.
- */
-const secondariesFailed = (reason: string): Sent<kvrpcpb.CheckSecondaryLocksResponse> => ({
-  ...inKeyError(reason),
-  ...inRegionError(reason),
-})
 
 /** The commands that extend a transaction's TTL, check its status and resolve its locks. */
 export const statusCommands = (calls: StoreCalls): Status => ({
@@ -49,7 +40,7 @@ export const statusCommands = (calls: StoreCalls): Status => ({
     },
   ),
   KvCheckTxnStatus: withRefusals(inKeyError, (request, caller) => checkTxnStatus(calls, request, caller)),
-  KvCheckSecondaryLocks: withRefusals(secondariesFailed, async ({ context, keys, startVersion }, caller) => {
+  KvCheckSecondaryLocks: withRefusals(inBothErrors, async ({ context, keys, startVersion }, caller) => {
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts }
     const {
@@ -57,7 +48,7 @@ export const statusCommands = (calls: StoreCalls): Status => ({
       locks,
       commitTs,
     } = await calls.send('KvCheckSecondaryLocks', request, caller)
-    return error === undefined ? { locks: locks.map(lockOut), commitTs } : secondariesFailed(describeKeyError(error))
+    return error === undefined ? { locks: locks.map(lockOut), commitTs } : inBothErrors(describeKeyError(error))
   }),
   KvResolveLock: withRefusals(inKeyError, async ({ context, startVersion, commitVersion, txnInfos, keys }, caller) => {
     checkTxnKeys(context, keys)

@@ -13,7 +13,7 @@ import { lockErrorsOut, waitTagOf } from './lock-waits.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
-import { withRefusals, inKeyError, inKeyErrors } from './store-calls.js'
+import { withRefusals, inBothErrors, inKeyError, inKeyErrors } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, inSizedBatches } from '../keys/txn-keys.js'
 
@@ -207,7 +207,7 @@ async function lock(
 export const writeCommands = (calls: StoreCalls): Writes => ({
   KvPrewrite: withRefusals(inKeyErrors, (request, caller) => prewrite(calls, request, caller)),
   KvFlush: withRefusals(inKeyErrors, (request, caller) => flush(calls, request, caller)),
-  KvCommit: withRefusals(inKeyError, async ({ context, keys, startVersion, commitVersion }, caller) => {
+  KvCommit: withRefusals(inBothErrors, async ({ context, keys, startVersion, commitVersion }, caller) => {
     checkTxnKeys(context, keys)
     const request = {
       context: calls.contextOf(context),
