@@ -57,6 +57,8 @@ const stall = {
    * get less, even together.
    */
   laggingBytesMax: 64 << 10,
+  /** Beyond this lag the limit grows with its square, or an entry of 8 MiB would block its region for a minute. */
+  longLagMs: 150,
   gain: 1.5,
 } as const
 
@@ -166,7 +168,9 @@ export class SendWindow {
     const hasSpace = !isFull || (isUrgent && this.#urgentInFlight < this.#bytes / 2)
     if (isUrgent && hasSpace && !this.#isShared) return 0
     const perMs = this.#bytesPerMs
-    const burstBytes = Math.max(Math.min(this.#bytes, windowLimits.initialBytes), (perMs * this.#base.targetMs) / 2)
+    // A sender whose timers run very late sends at once what it has earned meanwhile.
+    const burstMs = this.#base.targetMs / 2 + (this.lagMs > stall.longLagMs ? this.lagMs : 0)
+    const burstBytes = Math.max(Math.min(this.#bytes, windowLimits.initialBytes), perMs * burstMs)
     const earnedBytes = (nowMs - this.#creditAtMs) * perMs
     this.#credit = Math.min(burstBytes, this.#credit + earnedBytes)
     this.#urgentCredit = Math.min(Math.max(burstBytes, sharing.urgentBurstBytes), this.#urgentCredit + earnedBytes)
@@ -266,7 +270,7 @@ export class SendWindow {
     const isQueued = queueMs > base.targetMs
     // A large window has more samples, so its lowest one would let it overlook congestion that makes small windows back off.
     const delayMs = this.#isShared ? base.latestMs - base.ms : queueMs
-    const isLagging = !isLone && this.lagMs > base.targetMs && this.#bytes <= stall.laggingBytesMax
+    const isLagging = !isLone && this.lagMs > base.targetMs && this.#bytes <= this.#loneLaggingBytesMax
     const stallMs = Math.max(this.#stallMs, isLagging ? this.lagMs : 0)
     const isCongested = isQueued && (isLone || delayMs > base.targetMs + sharing.extraMs + stallMs)
     const isStalling = !isLone && stallMs > base.targetMs
@@ -301,7 +305,11 @@ export class SendWindow {
 
   get #laggingBytesMax(): number {
     const busyPaths = 1 + this.siblings().filter(other => other.#inFlight > other.#urgentInFlight).length
-    return stall.laggingBytesMax / busyPaths ** 2
+    return this.#loneLaggingBytesMax / busyPaths ** 2
+  }
+
+  get #loneLaggingBytesMax(): number {
+    return stall.laggingBytesMax * Math.max(1, this.lagMs / stall.longLagMs) ** 2
   }
 
   /** Stalls hide a queue from this path, but not from the others. While they back off, it sends no faster than they do. */

@@ -38,6 +38,15 @@ void t.test('the first transfer on a link that may be shared is not held back by
   }
 })
 
+void t.test('a sender with iterations of 400 ms delivers the largest entries within the settling time', async t => {
+  const pair = await Pair.start(near)
+  pair.paths.to(storeId(2)).shareAmong(4)
+  pair.pass(3_000)
+  pair.near.node.iterationMs = 400
+  const tookMs = pair.delayOf(append(1, 1, data))
+  t.ok(tookMs < 15_000, `${Math.round(tookMs)} ms`)
+})
+
 for (const zone of ['a', 'b'] as const)
   void t.test(`a slow store in zone ${zone} does not take the link from the healthy ones`, async t => {
     const mesh = await Mesh.start(8, { rttMs: 60, mbitPerSecond: 8, queueMs: 1_000 })
