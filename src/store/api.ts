@@ -373,6 +373,8 @@ export interface StorePd {
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void
   /** The stores in PD's latest heartbeat response, except tombstones. Sends no request; empty before the first response. */
   storeIds(): readonly StoreId[]
+  /** Whether the latest request to PD got no response. */
+  readonly isUnreachable?: boolean
 }
 
 /** CRC-32C. @param before  the checksum of the preceding bytes; 0 at the start */

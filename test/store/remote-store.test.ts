@@ -47,3 +47,24 @@ cluster.test('a distant store that transfers a leader is not taken for a hung on
   }
   t.same(failures, [])
 })
+
+/** Cuts these stores off from every member of PD, for a minute. @returns the zones that led meanwhile */
+async function withoutPd(isCut: (zone: string) => boolean): Promise<string> {
+  const { links, storeHosts, pdHosts } = cluster.world
+  for (const { node } of storeHosts.filter(({ zone }) => isCut(zone)))
+    for (const pd of pdHosts) links.cut(pd.node.name, node.name)
+  return await zones.seen(leaders, async () => {
+    await cluster.pause(60_000)
+    links.healPartitions()
+    await cluster.pause(30_000)
+  })
+}
+
+cluster.test('a store that alone cannot reach PD gives up its leaders, but an outage of PD moves none', async t => {
+  for (const other of ['b', 'c']) setRtt('a', other, 2)
+  await cluster.pause(30_000)
+  const first = leaders()
+  t.equal(await withoutPd(() => true), first)
+  await withoutPd(zone => zone === first)
+  t.not(leaders(), first)
+})

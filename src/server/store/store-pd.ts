@@ -285,6 +285,10 @@ export class StorePdAdapter implements StorePd {
     )
   }
 
+  get isUnreachable(): boolean {
+    return this.#awaySinceMs !== undefined
+  }
+
   /** Warns when an outage begins and then periodically, because heartbeats fail many times a second. */
   #isAway(request: string, error: unknown): void {
     const { env } = this.#options

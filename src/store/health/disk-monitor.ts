@@ -8,6 +8,7 @@ import type { Turn } from '../turn.js'
 import { DiskState } from './disk-states.js'
 import type { DiskWatch } from './disk-watch.js'
 import { LeaderEviction } from './leader-eviction.js'
+import { PdContact } from './pd-contact.js'
 
 type Shared = Pick<
   StoreShared,
@@ -56,6 +57,7 @@ interface DiskMonitorPorts {
 export class DiskMonitor {
   readonly #ports: DiskMonitorPorts
   readonly #eviction: LeaderEviction
+  readonly #pd = new PdContact()
   /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
@@ -82,11 +84,12 @@ export class DiskMonitor {
     // A sync that is overdue counts only while it lasts. It warns leaders whose own syncs are about to count as hung.
     const isSlow = this.#checkSlow(stats, isHung) || shared.counters.diskHungMs > 0
     const isRemote = this.#checkRemote()
+    this.#pd.poll(shared.deps.pd.isUnreachable === true, shared.config.storeHeartbeatMs)
     this.#slowForMs = isSlow ? this.#slowForMs + storeLimits.pollMs : 0
     if (isHung) shared.disks.own = DiskState.Hung
     else if (disk.isCritical) shared.disks.own = DiskState.Exhausted
     else if (disk.isFull) shared.disks.own = DiskState.Full
-    else shared.disks.own = isSlow || isRemote ? DiskState.Slow : DiskState.Healthy
+    else shared.disks.own = isSlow || isRemote || this.#pd.isDegraded ? DiskState.Slow : DiskState.Healthy
     shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
     this.#eviction.poll(this.#evictionState)
     if (shared.disks.own !== DiskState.Healthy) this.#failOrphanedWrites()
@@ -102,7 +105,7 @@ export class DiskMonitor {
     if (shared.counters.diskHungMs >= longHungMs) return DiskState.Hung
     if (disk.isCritical) return DiskState.Exhausted
     if (disk.isFull) return DiskState.Full
-    if (this.#wasRemote) return DiskState.Slow
+    if (this.#wasRemote || this.#pd.evictsLeaders) return DiskState.Slow
     return this.#slowForMs > evictAfterMs && this.#slowMsLeft > slowHoldMs / 2 ? DiskState.Slow : DiskState.Healthy
   }
 

@@ -6,7 +6,7 @@ import type { Message } from '../../raft/types.js'
 /** The condition of a store's disk, from best to worst. The numbers are part of the protocol between stores. */
 export const DiskState = {
   Healthy: 0,
-  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums. */
+  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums, or cannot reach PD. */
   Slow: 1,
   /** The free space is below the reserve, so the store rejects client writes that store a value. */
   Full: 2,
