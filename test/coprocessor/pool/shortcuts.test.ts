@@ -199,6 +199,27 @@ const inPool = (spec: TaskSpec): Promise<unknown> =>
     })
   })
 
+void t.test('a lock blocks a read, unless the read lists its transaction as resolved or committed', async t => {
+  const codec = KeyCodec.unprefixed
+  const spec: TaskSpec = {
+    program: { format: 'tipb', type: RequestType.dag, bytes: dagRequest(columns, [], [0]).finish() },
+    at: latest,
+    layout: codec.layout,
+    ranges: packRanges([{ start: engineKey(codec, 6_499), end: engineKey(codec, 6_502) }]),
+    snapshot: snapshots[2]!.shared,
+    pagingSize: 0,
+    memoryBytesMax: 64 << 20,
+  }
+  const found = new Set<string>()
+  for (const locks of [{}, { resolvedLocks: [ts(60n)] }, { resolvedLocks: [ts(7n)], committedLocks: [ts(60n)] }]) {
+    const one = { ...spec, at: { ...latest, ...locks } }
+    const response = textOf(await inPool(one))
+    t.equal(response, textOf(reference(one)))
+    found.add(response)
+  }
+  t.equal(found.size, 3)
+})
+
 void t.test('random requests at several snapshots, more at a time than a worker has slots', async t => {
   const specs = Array.from({ length: rounds(200, 1_000) }, randomSpec)
   const found = await Promise.all(specs.map(inPool))
