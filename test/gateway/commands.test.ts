@@ -123,6 +123,25 @@ t.test('a scan is as long as it was asked for, unless the region ends', async t 
   )
 })
 
+t.test('a reverse raw scan of a region that has moved out of the keyspace is left for the store to reject', async t => {
+  const starts: Uint8Array[] = []
+  const { RawScan } = rawCommands(
+    callsOn({
+      ...pagedStore(0),
+      RawScan: ({ start }, respond) => {
+        starts.push(start)
+        respond(err({ kind: 'EpochNotMatch', currentRegions: [] }))
+      },
+    }),
+  )
+  const endKey = key('r', 'a')
+  for (const startKey of [key('r', 'z'), new Uint8Array()]) {
+    const request = { context, startKey, endKey, limit: 1, keyOnly: false, reverse: true, cf: '' }
+    t.ok((await RawScan(request, caller)).regionError?.epochNotMatch)
+  }
+  t.same(starts, [endKey, endKey])
+})
+
 t.test('a sample is every nth row, whatever the page size', async t => {
   const { KvScan } = readCommands(callsOn(pagedStore(20)))
   t.equal(namesOf((await KvScan({ ...scanRequest, sampleStep: 4 }, caller)).pairs), '0 4 8 12 16')

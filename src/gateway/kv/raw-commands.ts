@@ -2,7 +2,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { limits } from '../../common/flow/limits.js'
 import { PackedKeys } from '../../common/encoding/packed-keys.js'
-import { ceilWireKey, engineKeyOf } from '../../rawkv/codec.js'
+import { ceilWireKey, engineKeyOf, spaceEnd } from '../../rawkv/codec.js'
 import type { PackedRows } from '../../common/encoding/rows.js'
 import { isUnstorableEmptyKey, ttlSecondsMax } from '../../rawkv/limits.js'
 import type { RawPair } from '../../wire/messages.js'
@@ -83,7 +83,10 @@ async function* pagesOf(
   let [start, end] = reverse ? [bounds.endKey, bounds.startKey] : [bounds.startKey, bounds.endKey]
   if (reverse) {
     const { startKey } = await calls.region(context, caller)
-    if (compareBytes(engineKeyOf(start), startKey) < 0) start = ceilWireKey(startKey)
+    // After a split the region may lie behind the range, even outside the keyspace. The store then reports a region error.
+    const upper = end.length > 0 ? end : spaceEnd(start)
+    const isBehind = upper !== undefined && compareBytes(startKey, engineKeyOf(upper)) >= 0
+    if (!isBehind && compareBytes(engineKeyOf(start), startKey) < 0) start = ceilWireKey(startKey)
   }
   for (let left = limit; left > 0; ) {
     calls.checkTime(context, caller)
