@@ -55,6 +55,8 @@ BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, c
   const size_t rows = endsRange ? Load<uint32_t>(result.rangeEnds.data()) : result.rows;
   const bool spansRanges = endsRange && rangesDone + 1 < ranges_.size();
   const bool isLarge = (spansRanges ? rows : result.steps) >= cache.largeSteps();
+  // The engine remembers a long run of deleted rows, and one jump over it costs less than a replay of its batches.
+  if (isLarge && rows == 0) return result;
   // A small batch is cheap to read again, unless it is a gap in a long scan.
   const bool isGap = found.isInLongScan || (found.nextLarge && to == *found.nextLarge);
   if ((isLarge || isGap) && order_(from, to)) {

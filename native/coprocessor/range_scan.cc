@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "../mvcc/key_positions.h"
+
 namespace karst::coprocessor {
 namespace {
 
@@ -10,7 +12,6 @@ constexpr int kVersionStepsMax = 8;
 constexpr size_t kPrefetchBytes = 512;
 
 Slice WithoutTs(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
-std::string AboveVersions(const Slice& engineKey) { return engineKey.ToString().append(kTimestampBytes + 1, '\xff'); }
 
 /** Neighbouring keys nearly always differ in their last two groups, which saves a call. */
 bool IsSameKey(const Slice& left, const Slice& right) {
@@ -42,14 +43,23 @@ Slice RangeList::Bound(size_t at) const {
 RangeScan::RangeScan(RecordSource& source, const ReadRequest& request, const RangeList& ranges, RowDecoder& decoder, ColumnWriter& out)
     : source_(source), request_(request), ranges_(ranges), decoder_(decoder), out_(out), isReverse_(request.Has(ReadRequest::kReverse)),
       low_(ranges.start(0).ToString()), high_(ranges.end(ranges.size() - 1).ToString()), reader_(source, request),
-      writes_(source, kFamilyWrite, low_, high_) {}
+      writes_(source, kFamilyWrite, low_, high_, request.ts) {}
 
-std::string RangeScan::PositionBefore(const Slice& engineKey) const { return isReverse_ ? AboveVersions(engineKey) : engineKey.ToString(); }
-std::string RangeScan::PositionAfter(const Slice& engineKey) const { return isReverse_ ? engineKey.ToString() : AboveVersions(engineKey); }
+std::string RangeScan::PositionBefore(const Slice& engineKey) const { return isReverse_ ? PastVersions(engineKey) : engineKey.ToString(); }
+std::string RangeScan::PositionAfter(const Slice& engineKey) const { return isReverse_ ? engineKey.ToString() : PastVersions(engineKey); }
 
 RangeScan::Status RangeScan::Run(size_t rowsMax, Position* position) {
   position_ = position;
   rowsMax_ = rowsMax;
+  const Status status = ScanRanges();
+  writes_.Remember();
+  if (locks_) locks_->Remember();
+  source_.engine().scans().CountSteps(source_.steps());
+  return status;
+}
+
+RangeScan::Status RangeScan::ScanRanges() {
+  Position* const position = position_;
   for (; position->rangesDone < ranges_.size(); position->rangesDone++, position->key.clear()) {
     if (steps_ >= request_.keysMax || source_.isOver()) return kMore;
     const size_t range = isReverse_ ? ranges_.size() - 1 - position->rangesDone : position->rangesDone;
@@ -82,6 +92,7 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
     if (hasVersions) key_.assign(written.data(), written.size());
     else key_ = position_->nextLock;
     const bool isFull = out_.rows() == rowsMax_ || steps_ >= request_.keysMax;
+    if (isFull) writes_.Suspend();
     steps_ += isPaused && hasVersions ? request_.keysMax : 1;
     if (const auto status = isFull ? kMore : ReadKey(hasVersions, mayBeLocked)) {
       position_->key = PositionBefore(key_);
@@ -113,7 +124,9 @@ void RangeScan::ReadPlainRows(const Slice& to) {
     }
     return moves;
   });
-  if (out_.rows() > rowsBefore) SkipVersions();
+  if (out_.rows() == rowsBefore) return;
+  writes_.EndRun();
+  SkipVersions();
 }
 
 /** @param key  is followed by the version's timestamp */
@@ -154,8 +167,7 @@ void RangeScan::SeekTo(const Slice& from) {
   }
   isPositioned_ = true;
   steps_ += 2;
-  if (isReverse_) writes_.SeekBelow(from);
-  else writes_.Seek(from);
+  writes_.Start(from, isReverse_);
 }
 
 /** Finds the next key that may be locked. Every commit leaves a tombstone in CF lock, so iterating it is the last resort. */
@@ -165,10 +177,9 @@ void RangeScan::FindLock(const Slice& from) {
   const std::string& high = isReverse_ ? near : high_;
   std::vector<std::string> keys;
   if (low < high && (locks_ || source_.FindLocks(low, high, isReverse_, 1, &keys) == LiveLocks::Answer::kUnknown)) {
-    if (!locks_) locks_.emplace(source_, kFamilyLock, low_, high_);
+    if (!locks_) locks_.emplace(source_, kFamilyLock, low_, high_, kTsMax);
     locks_->ForgetHidden();
-    if (isReverse_) locks_->SeekBelow(from);
-    else locks_->Seek(from);
+    locks_->Start(from, isReverse_);
     keys.clear();
     if (locks_->valid()) keys.push_back(locks_->key().ToString());
     else if (!locks_->stoppedAt().empty()) keys.push_back(locks_->stoppedAt());
@@ -190,9 +201,12 @@ std::optional<RangeScan::Status> RangeScan::ReadKey(bool hasVersions, bool mayBe
   if (met == KeyReader::Met::kCommitted) {
     found = reader_.ReadLock(key_, lock_);
     value_ = reader_.value();
+    writes_.EndRun();
   } else if (hasVersions && (writes_.stoppedAt().empty() || IsVersionOf(writes_, key_))) {
     if (writes_.key().size() <= kTimestampBytes) return Stop(kCorrupt, "the key is not a transactional key");
     found = isReverse_ ? ReadBackward() : ReadForward();
+    if (found == KeyReader::kNothing) writes_.PassEmpty(key_, reader_.newestTs());
+    else writes_.EndRun();
   }
   if (found == KeyReader::kNewer) return Stop(kNewer, Slice(reader_.commitTs(), kTimestampBytes));
   if (found == KeyReader::kValue) {
@@ -243,7 +257,7 @@ KeyReader::Found RangeScan::ReadBackward() {
   if (TakeShortValue(record_)) return KeyReader::kValue;
   if (!versions_) versions_.emplace(source_);
   steps_ += 2;
-  versions_->Seek(key_ + std::string(kTsMax, kTimestampBytes));
+  reader_.SeekNewest(*versions_, key_);
   if (IsVersionOf(*versions_, key_) && IsNewer(VersionTs(*versions_), request_.ts)) hasMetNewer_ = true;
   const KeyReader::Found found = reader_.ReadVersions(*versions_, key_);
   value_ = reader_.value();
@@ -254,8 +268,9 @@ void RangeScan::SkipVersions() {
   for (int steps = 0; IsVersionOf(writes_, key_); steps++) {
     if (steps < kVersionStepsMax) isReverse_ ? writes_.Previous() : writes_.Next();
     else if (isReverse_) writes_.SeekBelow(key_);
-    else writes_.Seek(AboveVersions(key_));
+    else writes_.Seek(PastVersions(key_));
   }
+  writes_.Skip();
 }
 
 }  // namespace karst::coprocessor

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "../mvcc/mvcc_reader.h"
+#include "../mvcc/skipping_rows.h"
 #include "row_decoder.h"
 
 namespace karst::coprocessor {
@@ -75,6 +76,7 @@ class RangeScan {
   uint64_t processedBytes() const { return processedBytes_; }
 
  private:
+  Status ScanRanges();
   /** Each returns a status if the batch ends. */
   std::optional<Status> ScanRange(const Slice& from, const Slice& to);
   std::optional<Status> ReadKey(bool hasVersions, bool mayBeLocked);
@@ -105,11 +107,11 @@ class RangeScan {
   const std::string high_;
   KeyReader reader_;
   /** On the first version, in scan order, of the next key. */
-  Rows writes_;
+  SkippingRows writes_;
   bool isPositioned_ = false;
   /** For the versions of one key, in a reverse scan. */
   std::optional<Rows> versions_;
-  std::optional<Rows> locks_;
+  std::optional<SkippingRows> locks_;
 
   Position* position_ = nullptr;
   RowLog* log_ = nullptr;

@@ -117,7 +117,7 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
   }
   static_assert(sizeof(std::atomic<bool>) == 1);
   StopCounting();
-  RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data));
+  RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data), reader.snapshot.get());
   BatchReader batches(source, request, ranges, decoder, heap, static_cast<size_t>(rowsMax));
   const std::shared_ptr<ColumnCache> cache = ranges.size() <= kCachedRangesMax ? Caches::All().Find(args.Int(10)) : nullptr;
   const BatchResult batch = cache ? batches.ReadThrough(*cache, *reader.engine, *reader.snapshot, SliceOf(args.Bytes(3)), &position)

@@ -25,6 +25,7 @@
 #include "range_tombstones.h"
 #include "stager.h"
 #include "table_files.h"
+#include "../mvcc/empty_ranges.h"
 #include "../mvcc/version_notes.h"
 #include "../mvcc/versions.h"
 #include "write_batch.h"
@@ -181,6 +182,8 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   std::unique_ptr<Engine> engine(new Engine());
   engine->scale_ = options.scale;
   engine->versions_ = std::make_shared<Versions>();
+  engine->scans_ = std::make_shared<ScanMemory>(*engine->versions_, options.scale);
+  engine->writes_->SetListener(engine->scans_.get());
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
   engine->rows_ = std::make_unique<RowCache>(rowBytes - rowBytes / kNewestVersionsPart);

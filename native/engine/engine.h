@@ -92,6 +92,7 @@ class Healer {
   std::thread thread_;
 };
 
+class ScanMemory;
 class Versions;
 
 class Engine {
@@ -132,6 +133,8 @@ class Engine {
   /** Of CF lock. Whoever changes it says so there. */
   LiveLocks& locks() const { return locks_; }
   void FillLocks() const { locks_.Fill(db_.get(), families_[kFamilyLock]); }
+  /** The ranges that scans have found empty. It listens to `writes`. */
+  ScanMemory& scans() const { return *scans_; }
   /** Up to where old versions may go, and what compactions have found of them. */
   Versions& versions() const { return *versions_; }
 
@@ -167,6 +170,7 @@ class Engine {
   std::unique_ptr<RowCache> newestVersions_;
   mutable LiveLocks locks_;
   std::shared_ptr<Versions> versions_;
+  std::shared_ptr<ScanMemory> scans_;
   bool isUnbound_ = false;
   bool readsFromCache_ = true;
   std::atomic<uint32_t> ingests_{0};

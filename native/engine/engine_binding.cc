@@ -12,6 +12,7 @@
 #include "engine.h"
 #include "../common/env_state.h"
 #include "../common/modules.h"
+#include "../mvcc/empty_ranges.h"
 #include "read_pool.h"
 #include "reader.h"
 #include "stager.h"
@@ -288,7 +289,8 @@ napi_value Damages(napi_env env, napi_callback_info info) {
 }
 
 /** engineStats(handle): [diskBytes, memtableBytes, pendingCompactionBytes, stalled, references, snapshots, rangeTombstones,
- *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files, then the five TableCounters, isCompacting, fileListings] */
+ *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files, then the five TableCounters, isCompacting, fileListings,
+ *  scanSteps, then the three EmptyRanges::Figures] */
 napi_value Stats(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   EngineSession* session = nullptr;
@@ -296,7 +298,7 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   const OnLoop timer(session);
   Engine* engine = session->engine();
   const char* const properties[] = {"rocksdb.cur-size-all-mem-tables", "rocksdb.estimate-pending-compaction-bytes"};
-  double values[18] = {static_cast<double>(engine->files().DiskBytes())};
+  double values[22] = {static_cast<double>(engine->files().DiskBytes())};
   for (size_t i = 0; i < 2; i++) {
     for (auto* family : engine->families()) {
       uint64_t value = 0;
@@ -326,9 +328,12 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   if (automatic == 0) engine->db()->GetIntProperty("rocksdb.num-running-compactions", &automatic);
   values[16] = compactions.isTidying || compactions.pending > 0 || automatic > 0 ? 1 : 0;
   values[17] = static_cast<double>(engine->files().listings());
+  const EmptyRanges::Figures empty = engine->scans().figures();
+  at = 18;
+  for (const uint64_t count : {engine->scans().steps(), empty.ranges, empty.bytes, empty.jumps}) values[at++] = static_cast<double>(count);
   napi_value result = nullptr;
-  napi_create_array_with_length(env, 18, &result);
-  for (uint32_t i = 0; i < 18; i++) napi_set_element(env, result, i, Number(env, values[i]));
+  napi_create_array_with_length(env, 22, &result);
+  for (uint32_t i = 0; i < 22; i++) napi_set_element(env, result, i, Number(env, values[i]));
   return result;
 }
 

@@ -106,7 +106,7 @@ void ReadPool::Run(ColdRead& read) {
       read.failure = KeysOf(reinterpret_cast<const uint8_t*>(read.first.data()), read.first.size(), read.count, &keys);
       if (read.failure.ok()) read.failure = ReadMany(*engine_, options, family, keys, read.limits.bytesMax, sink, &read.length);
     } else if (read.kind == ColdRead::kRecords) {
-      read.failure = ReadRecords(*engine_, options, read.first, &read.cancelled, sink, &read.length);
+      read.failure = ReadRecords(*engine_, options, read.snapshot.get(), read.first, &read.cancelled, sink, &read.length);
     } else {
       RangeIterator range;
       range.start = read.first;

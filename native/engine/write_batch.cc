@@ -136,7 +136,7 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
     if (isLock && !isLockSkipped.empty() && isLockSkipped[lockRecords++]) continue;
     if (cf != kFamilyRaft) {
       if (op == kDeleteRange) written->Range(key, value);
-      else written->Key(key);
+      else written->Key(static_cast<size_t>(cf), op == kPut, key);
     }
     if (op == kPut) {
       if (isLock) locks->Put(key);

@@ -15,12 +15,14 @@ WriteTracker::Writing::~Writing() {
   tracker_.finished_.store(running.empty() ? tracker_.begun_ : running.front() - 1, std::memory_order_release);
 }
 
-void WriteTracker::Writing::Key(const Slice& key) {
-  if (hasMarkedAll_) return;
-  const std::lock_guard lock(tracker_.mutex_);
-  Begin();
-  Mark(tracker_.SegmentOf(key)->second);
-  hasMarkedAll_ = tracker_.segments_.size() == 1;
+void WriteTracker::Writing::Key(size_t family, bool isPut, const Slice& key) {
+  if (!hasMarkedAll_) {
+    const std::lock_guard lock(tracker_.mutex_);
+    Begin();
+    Mark(tracker_.SegmentOf(key)->second);
+    hasMarkedAll_ = tracker_.segments_.size() == 1;
+  }
+  tracker_.listener_->OnKey(number_, family, isPut, key);
 }
 
 void WriteTracker::Writing::Range(const Slice& start, const Slice& end) {
@@ -30,6 +32,7 @@ void WriteTracker::Writing::Range(const Slice& start, const Slice& end) {
     if (!end.empty() && end.compare(at->first) <= 0) break;
     Mark(at->second);
   }
+  tracker_.listener_->OnRange(number_, start, end);
 }
 
 void WriteTracker::Writing::Begin() {

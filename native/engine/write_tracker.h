@@ -12,6 +12,15 @@
 
 namespace karst {
 
+/** Receives each key and range with the number of its write, on the writing thread, before RocksDB changes it. */
+class WriteListener {
+ public:
+  virtual ~WriteListener() = default;
+  virtual void OnKey(uint64_t write, size_t family, bool isPut, const rocksdb::Slice& key) = 0;
+  /** [start, end) may change in any family; an empty end is no bound. */
+  virtual void OnRange(uint64_t write, const rocksdb::Slice& start, const rocksdb::Slice& end) = 0;
+};
+
 /**
  * Numbers the writes of CF default, CF lock and CF write. The bounds of the watched ranges divide the key space into
  * segments, and each segment has the number of the last write that began to change it. A new segment inherits the
@@ -40,7 +49,7 @@ class WriteTracker {
     Writing(const Writing&) = delete;
     ~Writing();
 
-    void Key(const rocksdb::Slice& key);
+    void Key(size_t family, bool isPut, const rocksdb::Slice& key);
     /** [start, end); an empty end is no bound. */
     void Range(const rocksdb::Slice& start, const rocksdb::Slice& end);
 
@@ -75,6 +84,9 @@ class WriteTracker {
     Segments::iterator high_;
   };
 
+  /** Call it before the first write. The listener must outlive the last one. */
+  void SetListener(WriteListener* listener) { listener_ = listener; }
+
   /** All writes up to this number have finished, so a snapshot that is taken afterwards includes them. */
   uint64_t finished() const { return finished_.load(std::memory_order_acquire); }
 
@@ -84,6 +96,7 @@ class WriteTracker {
   Segments::iterator AddBound(const rocksdb::Slice& key);
   void RemoveBound(Segments::iterator segment);
 
+  WriteListener* listener_ = nullptr;
   std::mutex mutex_;
   /** The first segment starts at the empty key, and is never removed. */
   Segments segments_{{std::string(), Segment{0, 1}}};

@@ -29,7 +29,7 @@ napi_value RecordsRead(napi_env env, napi_callback_info info) {
   const Slice request(reinterpret_cast<const char*>(state.arena), requestBytes);
   const Sink sink{state.arena + requestBytes, state.arenaBytes - requestBytes, &state.spill};
   int32_t answer = 0;
-  Failure failure = ReadRecords(*reader.engine, reader.options, request, nullptr, sink, &answer);
+  Failure failure = ReadRecords(*reader.engine, reader.options, reader.snapshot.get(), request, nullptr, sink, &answer);
   return failure.ok() ? Int(env, answer) : Throw(env, failure);
 }
 

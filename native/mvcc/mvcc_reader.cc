@@ -59,7 +59,7 @@ KeyReader::Found KeyReader::ReadCached(const NewestVersions& newest, const Slice
 }
 
 void KeyReader::SeekNewest(Rows& rows, const Slice& engineKey, NewestVersions& newest) {
-  rows.Seek(VersionKey(engineKey, kTsMax));
+  SeekNewest(rows, engineKey);
   if (IsVersionOf(rows, engineKey)) newest.Offer(engineKey, VersionTs(rows), rows.value());
 }
 
@@ -68,7 +68,10 @@ void KeyReader::SeekVersions(Rows& rows, const Slice& engineKey) {
 }
 
 KeyReader::Found KeyReader::ReadVersions(Rows& rows, const Slice& engineKey) {
-  for (int steps = 0; IsVersionOf(rows, engineKey) && IsNewer(VersionTs(rows), request_.ts); steps++) {
+  newestTs_ = 0;
+  for (int steps = 0; IsVersionOf(rows, engineKey); steps++) {
+    if (steps == 0) newestTs_ = TsAt(VersionTs(rows));
+    if (!IsNewer(VersionTs(rows), request_.ts)) break;
     if (request_.isolation == ReadRequest::kCommittedCheckTs) {
       commitTs_ = VersionTs(rows);
       return kNewer;
@@ -84,6 +87,7 @@ KeyReader::Found KeyReader::ReadVersions(Rows& rows, const Slice& engineKey) {
     }
     totalVersions++;
     const char* fence = record.gcFence();
+    if (fence != nullptr) newestTs_ = std::max(newestTs_, TsAt(fence));
     if (fence != nullptr && !IsTsZero(fence) && !IsNewer(fence, request_.ts)) return kNothing;
     if (record.type() == WriteRecord::kDelete) return kNothing;
     if (record.type() == WriteRecord::kPut) {
@@ -200,13 +204,13 @@ void GetKeys(RecordSource& source, NewestVersions& newest, const ReadRequest& re
 
 }  // namespace
 
-Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, const Slice& data, const std::atomic<bool>* cancelled,
-                    const Sink& sink, int32_t* answer) {
+Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, const EngineSnapshot* snapshot, const Slice& data,
+                    const std::atomic<bool>* cancelled, const Sink& sink, int32_t* answer) {
   ReadRequest request;
   if (!request.Parse(reinterpret_cast<const uint8_t*>(data.data()), data.size())) {
     return Failure::Of(Code::invalid, "not a request of records");
   }
-  RecordSource source(engine, options, cancelled);
+  RecordSource source(engine, options, cancelled, snapshot);
   NewestVersions newest(engine, options);
   if (request.kind == ReadRequest::kGet) GetKeys(source, newest, request, sink, answer);
   else if (request.kind == ReadRequest::kScan) ScanRows(source, request, sink, answer);

@@ -36,6 +36,7 @@ class KeyReader {
   Found ReadCached(const NewestVersions& newest, const Slice& engineKey);
   /** Seeks a key's newest version, and offers it to the cache. */
   void SeekNewest(Rows& rows, const Slice& engineKey, NewestVersions& newest);
+  void SeekNewest(Rows& rows, const Slice& engineKey) { rows.Seek(VersionKey(engineKey, kTsMax)); }
   /** Where `rows` must stand for ReadVersions when it does not come by itself. */
   void SeekVersions(Rows& rows, const Slice& engineKey);
   /** @param rows  on the newest version of the key, or where SeekVersions left it; moves on among its versions, or just behind */
@@ -44,6 +45,8 @@ class KeyReader {
   /** Both are good until `rows` moves or the next read. */
   const Slice& value() const { return value_; }
   const char* commitTs() const { return commitTs_; }
+  /** After ReadVersions from the newest version: the highest commit timestamp or GC fence that it met, or 0. */
+  uint64_t newestTs() const { return newestTs_; }
   /** Records whose content was looked at. */
   uint32_t totalVersions = 0;
 
@@ -58,6 +61,7 @@ class KeyReader {
   const ReadRequest& request_;
   Slice value_;
   const char* commitTs_ = nullptr;
+  uint64_t newestTs_ = 0;
   rocksdb::PinnableSlice pinned_;
   std::string versionKey_;
 };
@@ -99,8 +103,8 @@ class RowsAnswer {
 };
 
 /** One packed read (get, scan, prefetch) at the snapshot of `options`. @param answer  its length, kSpilled or kCold */
-Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, const Slice& request, const std::atomic<bool>* cancelled,
-                    const Sink& sink, int32_t* answer);
+Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, const EngineSnapshot* snapshot, const Slice& request,
+                    const std::atomic<bool>* cancelled, const Sink& sink, int32_t* answer);
 
 void ScanRows(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
 void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& request, const Sink& sink, int32_t* answer);

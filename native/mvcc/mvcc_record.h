@@ -18,6 +18,7 @@ inline bool IsNewer(const char* left, const char* right) { return std::memcmp(le
 inline bool IsSameTs(const char* left, const char* right) { return Load<uint64_t>(left) == Load<uint64_t>(right); }
 inline bool IsTsZero(const char* ts) { return Load<uint64_t>(ts) == UINT64_MAX; }
 inline bool IsTsMax(const char* ts) { return Load<uint64_t>(ts) == 0; }
+inline uint64_t TsAt(const char* ts) { return ~__builtin_bswap64(Load<uint64_t>(ts)); }
 /** The bytes of the greatest timestamp: all versions of a key stand at or behind them. */
 constexpr char kTsMax[kTimestampBytes] = {};
 

@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <optional>
 
+#include "key_positions.h"
 #include "mvcc_reader.h"
+#include "skipping_rows.h"
 
 namespace karst {
 namespace {
@@ -16,13 +18,6 @@ constexpr size_t kLocksAtOnce = 64;
 constexpr size_t kLockBytesAtOnce = 1u << 20;
 /** Versions of a key that a walk steps over before it jumps. */
 constexpr int kStepsBeforeSeek = 8;
-
-/** The least key above all versions of this one. */
-std::string AfterVersions(const Slice& engineKey) {
-  std::string key(engineKey.data(), engineKey.size());
-  key.append(kTimestampBytes + 1, '\xff');
-  return key;
-}
 
 Slice EngineKeyOf(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
 
@@ -35,7 +30,7 @@ class Scan {
  public:
   Scan(RecordSource& source, const ReadRequest& request, const Slice& start, const Slice& end, const Sink& sink)
       : source_(source), request_(request), isReverse_(request.Has(ReadRequest::kReverse)), farEnd_((isReverse_ ? start : end).ToString()),
-        reader_(source, request), keys_(source, kFamilyWrite, start.ToString(), end.ToString()), answer_(sink),
+        reader_(source, request), keys_(source, kFamilyWrite, start.ToString(), end.ToString(), request.ts), answer_(sink),
         from_((isReverse_ ? end : start).ToString()) {}
 
   int32_t Run();
@@ -50,8 +45,9 @@ class Scan {
 
   bool Walk(bool isBounded);
   bool FindLocks();
+  bool WalkLocks(SkippingRows& rows, const std::string& low, const std::string& high);
   bool LookAtLocks(const std::vector<std::string>& keys, bool hasMore);
-  bool CollectLocks(Rows& rows, bool isDownwards);
+  bool CollectLocks(SkippingRows& rows, const std::string& from, bool isDownwards);
   KeyReader::Found Read(const HeldLock* lock, bool hasVersions);
   bool Take(KeyReader::Found found, const HeldLock* lock);
   void Leave();
@@ -63,12 +59,15 @@ class Scan {
     source_.FailRecord("not a key of records", key);
     return true;
   }
-  int32_t Finish(uint32_t flags) { return answer_.Finish(flags, 0, reader_.totalVersions, resume_); }
+  int32_t Finish(uint32_t flags) {
+    keys_.Remember();
+    return answer_.Finish(flags, 0, reader_.totalVersions, resume_);
+  }
 
   /** Where somebody goes on who is through with the key: upwards at this place, downwards below it. */
-  std::string Behind(const Slice& engineKey) const { return isReverse_ ? engineKey.ToString() : AfterVersions(engineKey); }
+  std::string Behind(const Slice& engineKey) const { return isReverse_ ? engineKey.ToString() : PastVersions(engineKey); }
   /** Where somebody goes on who has the key still before him. */
-  std::string Before(const Slice& engineKey) const { return isReverse_ ? AfterVersions(engineKey) : engineKey.ToString(); }
+  std::string Before(const Slice& engineKey) const { return isReverse_ ? PastVersions(engineKey) : engineKey.ToString(); }
   /** Where he stands who comes to the key that is being read. */
   std::string Here() const { return previousKey_.empty() ? from_ : Behind(previousKey_); }
   bool IsInside(const Slice& engineKey) const {
@@ -81,7 +80,7 @@ class Scan {
   const std::string farEnd_;
   KeyReader reader_;
   /** Stands on a version of the next key: upwards the newest, downwards the oldest. */
-  Rows keys_;
+  SkippingRows keys_;
   /** Downwards the versions of a key are read apart from the walk. */
   std::optional<Rows> versions_;
   RowsAnswer answer_;
@@ -134,8 +133,7 @@ int32_t Scan::Run() {
  */
 bool Scan::Walk(bool isBounded) {
   keys_.ForgetHidden();
-  if (isReverse_) keys_.SeekBelow(from_);
-  else keys_.Seek(from_);
+  keys_.Start(from_, isReverse_);
   // A page that began among the deleted versions of one key gets behind them, or nobody ever would.
   while (!keys_.stoppedAt().empty() && Before(EngineKeyOf(keys_.stoppedAt())) == from_) keys_.GoOn();
   previousKey_.clear();
@@ -144,6 +142,8 @@ bool Scan::Walk(bool isBounded) {
   const HeldLock* lock = locks_.data();
   const HeldLock* const locksEnd = lock + locks_.size();
   for (uint32_t looked = 0;; looked++) {
+    // The first walk may have jumped over an empty range that is gone by now, and the second one must get as far.
+    while (isBounded && !keys_.stoppedAt().empty() && IsInside(EngineKeyOf(keys_.stoppedAt()))) keys_.GoOn();
     const bool isThere = keys_.valid() && (!isBounded || IsInside(EngineKeyOf(keys_.key())));
     if (!isBounded && (!isThere || looked == kKeysAtOnce)) {
       isAtFarEnd_ = !isThere && keys_.stoppedAt().empty();
@@ -174,14 +174,16 @@ KeyReader::Found Scan::Read(const HeldLock* lock, bool hasVersions) {
   if (lock != nullptr) {
     if (!DecodeKey(engineKey_, &userKey_)) Damaged(engineKey_);
     const KeyReader::Met met = reader_.Meet(userKey_, lock->record);
+    if (met != KeyReader::Met::kPass) keys_.EndRun();
     if (met == KeyReader::Met::kBlocks) return KeyReader::kLocked;
     if (met == KeyReader::Met::kCommitted) return reader_.ReadLock(engineKey_, lock->record);
   }
   if (!hasVersions) return KeyReader::kNothing;
-  if (!isReverse_) return reader_.ReadVersions(keys_, engineKey_);
-  if (!versions_) versions_.emplace(source_);
-  reader_.SeekVersions(*versions_, engineKey_);
-  return reader_.ReadVersions(*versions_, engineKey_);
+  if (isReverse_) reader_.SeekNewest(versions_ ? *versions_ : versions_.emplace(source_), engineKey_);
+  const KeyReader::Found found = reader_.ReadVersions(versions_ ? *versions_ : keys_, engineKey_);
+  if (found == KeyReader::kNothing) keys_.PassEmpty(engineKey_, reader_.newestTs());
+  else keys_.EndRun();
+  return found;
 }
 
 /** @returns the page is over */
@@ -205,13 +207,14 @@ void Scan::Leave() {
   for (int steps = 0; IsVersionOf(keys_, engineKey_); steps++) {
     if (steps == kStepsBeforeSeek) {
       if (isReverse_) keys_.SeekBelow(engineKey_);
-      else keys_.Seek(AfterVersions(engineKey_));
+      else keys_.Seek(PastVersions(engineKey_));
     } else if (isReverse_) {
       keys_.Previous();
     } else {
       keys_.Next();
     }
   }
+  keys_.Skip();
 }
 
 /** @param keys  that may be locked. @returns whether the keys that were read must be read again */
@@ -235,15 +238,16 @@ bool Scan::LookAtLocks(const std::vector<std::string>& keys, bool hasMore) {
 }
 
 /** @returns false: there are more, from the last one on, or from where `rows` stopped */
-bool Scan::CollectLocks(Rows& rows, bool isDownwards) {
+bool Scan::CollectLocks(SkippingRows& rows, const std::string& from, bool isDownwards) {
   locks_.clear();
   rows.ForgetHidden();
-  if (isDownwards) rows.SeekBelow(Slice());
-  else rows.Seek(Slice());
-  for (size_t bytes = 0; rows.valid(); isDownwards ? rows.Previous() : rows.Next()) {
+  rows.Start(from, isDownwards);
+  for (size_t bytes = 0; rows.valid(); rows.Skip()) {
+    rows.EndRun();
     if (locks_.size() == kLocksAtOnce || bytes > kLockBytesAtOnce) return false;
     locks_.push_back({rows.key().ToString(), rows.value().ToString()});
     bytes += rows.key().size() + rows.value().size();
+    isDownwards ? rows.Previous() : rows.Next();
   }
   return rows.stoppedAt().empty();
 }
@@ -260,13 +264,19 @@ bool Scan::FindLocks() {
   std::vector<std::string> keys;
   const LiveLocks::Answer known = source_.FindLocks(low, high, isReverse_, kLocksAtOnce, &keys);
   if (known != LiveLocks::Answer::kUnknown) return LookAtLocks(keys, known == LiveLocks::Answer::kMore);
-  Rows rows(source_, kFamilyLock, low, high);
+  SkippingRows rows(source_, kFamilyLock, low, high, kTsMax);
+  const bool isReadAgain = WalkLocks(rows, low, high);
+  rows.Remember();
+  return isReadAgain;
+}
+
+bool Scan::WalkLocks(SkippingRows& rows, const std::string& low, const std::string& high) {
   // Deleted rows of a memtable cost ten times as much on the way down.
-  if (isReverse_ && CollectLocks(rows, false)) {
+  if (isReverse_ && CollectLocks(rows, low, false)) {
     std::reverse(locks_.begin(), locks_.end());
     return !locks_.empty();
   }
-  if (CollectLocks(rows, isReverse_)) return !locks_.empty();
+  if (CollectLocks(rows, isReverse_ ? high : low, isReverse_)) return !locks_.empty();
   isTired_ = !rows.stoppedAt().empty();
   isAtFarEnd_ = false;
   seen_ = isTired_ ? Before(rows.stoppedAt()) : Behind(locks_.back().engineKey);
@@ -284,6 +294,7 @@ void ScanRows(RecordSource& source, const ReadRequest& request, const Sink& sink
   }
   if (!end.empty() && start.compare(end) >= 0) *answer = RowsAnswer(sink).Finish(0, 0, 0, Slice());
   else *answer = Scan(source, request, start, end, sink).Run();
+  source.engine().scans().CountSteps(source.steps());
 }
 
 }  // namespace karst

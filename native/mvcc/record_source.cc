@@ -15,6 +15,11 @@ constexpr uint64_t kHiddenMax = 64u << 10;
 /** How much of a key or record an error message shows. */
 constexpr size_t kShownBytes = 64;
 
+/** A read from the caches alone is also Incomplete when it misses a block, and only the message tells the two apart. */
+bool HasSkippedTooMany(const rocksdb::Status& status) {
+  return status.getState() != nullptr && rocksdb::Slice(status.getState()).starts_with("Too many internal keys");
+}
+
 }  // namespace
 
 bool RecordSource::Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value) {
@@ -66,11 +71,11 @@ Failure RecordSource::Outcome(int32_t* answer) const {
   return {};
 }
 
-Rows::Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high)
-    : source_(source), isBounded_(true), low_(low), high_(high), lowSlice_(low_), highSlice_(high_) {
+Rows::Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high, uint64_t pauseSteps)
+    : source_(source), isBounded_(true), pauseSteps_(pauseSteps), low_(low), high_(high), lowSlice_(low_), highSlice_(high_) {
   rocksdb::ReadOptions options = source.options_;
   options.total_order_seek = true;
-  options.max_skippable_internal_keys = kHiddenStep;
+  options.max_skippable_internal_keys = pauseSteps_ > 0 ? pauseSteps_ : kHiddenStep;
   if (!low_.empty()) options.iterate_lower_bound = &lowSlice_;
   if (!high_.empty()) options.iterate_upper_bound = &highSlice_;
   it_ = NewCheckedIterator(source.engine_.db(), options, source.engine_.families()[family]);
@@ -118,6 +123,8 @@ void Rows::Walk(const std::function<uint32_t(rocksdb::Iterator&)>& walk) {
   if (source_.Spend(steps)) Settle(true);
 }
 
+bool Rows::hasPassedMany() const { return hidden_ >= source_.engine_.Scaled(kHiddenMax); }
+
 void Rows::GoOn() {
   const std::string at = stoppedAt_;
   if (isUpwards_) it_->Seek(at);
@@ -136,12 +143,14 @@ void Rows::Settle(bool isUpwards) {
     const rocksdb::Status status = it_->status();
     if (status.ok()) return;
     std::string at;
-    if (!status.IsIncomplete() || source_.isHot_ || !it_->GetProperty("rocksdb.iterator.internal-key", &at).ok()) {
+    const bool mayContinue = status.IsIncomplete() && (!source_.isHot_ || HasSkippedTooMany(status));
+    if (!mayContinue || !it_->GetProperty("rocksdb.iterator.internal-key", &at).ok()) {
       return source_.Fail(status);
     }
-    if (!source_.Spend(kHiddenStep)) return;
-    hidden_ += kHiddenStep;
-    if (isBounded_ && hidden_ >= kHiddenMax) {
+    const uint64_t passed = pauseSteps_ > 0 ? pauseSteps_ : kHiddenStep;
+    if (!source_.Spend(static_cast<uint32_t>(passed))) return;
+    hidden_ += passed;
+    if (pauseSteps_ > 0 || (isBounded_ && hasPassedMany())) {
       stoppedAt_ = at;
       return;
     }

@@ -21,8 +21,15 @@ namespace karst {
 class RecordSource {
  public:
   /** @param options  with the snapshot; cache tier: only a bounded amount of work is done, too much of it is kCold */
-  RecordSource(const Engine& engine, const rocksdb::ReadOptions& options, const std::atomic<bool>* cancelled)
-      : engine_(engine), options_(options), cancelled_(cancelled), isHot_(options.read_tier == rocksdb::kBlockCacheTier) {}
+  RecordSource(const Engine& engine, const rocksdb::ReadOptions& options, const std::atomic<bool>* cancelled,
+               const EngineSnapshot* snapshot = nullptr)
+      : engine_(engine), options_(options), cancelled_(cancelled), isHot_(options.read_tier == rocksdb::kBlockCacheTier),
+        snapshot_(options.read_tier == rocksdb::kPersistedTier ? nullptr : snapshot) {}
+
+  const Engine& engine() const { return engine_; }
+  /** The snapshot of the options. Without it, scans do not use the engine's empty ranges. */
+  const EngineSnapshot* snapshot() const { return snapshot_; }
+  uint64_t steps() const { return steps_; }
 
   /** @returns false: there is no such row, or the read is over */
   bool Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value);
@@ -49,6 +56,7 @@ class RecordSource {
   const rocksdb::ReadOptions options_;
   const std::atomic<bool>* cancelled_;
   const bool isHot_;
+  const EngineSnapshot* const snapshot_;
   uint64_t steps_ = 0;
   rocksdb::Status status_;
   /** The message of FailRecord, if that ended the read. */
@@ -61,7 +69,7 @@ constexpr uint32_t kSeekSteps = 8;
 class Rows {
  public:
   /** [low, high); empty: no bound. */
-  Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high);
+  Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high) : Rows(source, family, low, high, 0) {}
   /** Of CF write, one key's versions at a time: files and memtables that do not have the key are not looked into. */
   explicit Rows(RecordSource& source);
   Rows(const Rows&) = delete;
@@ -85,10 +93,19 @@ class Rows {
   /** So many deleted rows lay in the way that it stopped among them, at this key; empty otherwise. */
   const std::string& stoppedAt() const { return stoppedAt_; }
 
+ protected:
+  /** @param pauseSteps  unless 0, it stops after every so many deleted rows */
+  Rows(RecordSource& source, size_t family, const std::string& low, const std::string& high, uint64_t pauseSteps);
+  /** Whether the walk has passed so many deleted rows that its caller should get a response. */
+  bool hasPassedMany() const;
+  const std::string& low() const { return low_; }
+  const std::string& high() const { return high_; }
+
  private:
   void Settle(bool isUpwards);
   RecordSource& source_;
   const bool isBounded_;
+  const uint64_t pauseSteps_ = 0;
   const std::string low_;
   const std::string high_;
   rocksdb::Slice lowSlice_;

@@ -153,6 +153,10 @@ export interface EngineStats {
   readonly isCompacting?: boolean
   /** How often the engine has listed the files of a column family. That blocks flushes and compactions for a moment. */
   readonly fileListings?: number
+  /** The work of native MVCC scans: one step for each record or tombstone that they pass, and eight for a seek. */
+  readonly scanSteps?: number
+  /** The ranges that scans remember as empty, their memory, and how often a scan has jumped over some. */
+  readonly emptyRanges?: { readonly count: number; readonly bytes: number; readonly jumps: number }
   /** How long engine calls have blocked the event loop. Undefined for the in-memory engine. */
   readonly calls: EngineCalls | undefined
 }

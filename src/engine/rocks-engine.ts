@@ -307,6 +307,10 @@ export class RocksEngine implements Engine {
         largestCompaction,
         compacting,
         fileListings,
+        scanSteps,
+        emptyRanges,
+        emptyRangeBytes,
+        emptyRangeJumps,
       ] = addon.engineStats(this.#handle)
       return {
         diskBytes: diskBytes!,
@@ -320,6 +324,8 @@ export class RocksEngine implements Engine {
         rangeCompactions: { pending: pending!, failed: failed! },
         isCompacting: compacting !== 0,
         fileListings: fileListings!,
+        scanSteps: scanSteps!,
+        emptyRanges: { count: emptyRanges!, bytes: emptyRangeBytes!, jumps: emptyRangeJumps! },
         tableBytes: {
           flushed: flushed!,
           ingested: ingested!,

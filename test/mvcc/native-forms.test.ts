@@ -148,21 +148,22 @@ t.test('a page does not iterate over twenty thousand released locks', t =>
   }),
 )
 
-t.test('a long run of deleted rows ends a page, and the next page continues', t =>
-  withEngine(async engine => {
-    const count = 90_000
-    putAll(engine, count)
-    each(engine, count - 1, (batch, _, engineKey) => {
-      batch.del(Cf.Write, versionKey(engineKey, ts(10n)))
-    })
-    await flushed(engine)
-    for (const isReverse of [false, true]) {
+t.test('a long run of deleted rows ends a page, and the next page continues', async t => {
+  // Each direction has its own engine, because a second scan would jump over the run.
+  for (const isReverse of [false, true])
+    await withEngine(async engine => {
+      const count = 90_000
+      putAll(engine, count)
+      each(engine, count - 1, (batch, _, engineKey) => {
+        batch.del(Cf.Write, versionKey(engineKey, ts(10n)))
+      })
+      await flushed(engine)
       const read: ScanRead = { ...(parseRead('scan ts=30') as ScanRead), isReverse }
       t.equal(hot(engine, { ...read, end: encodeBytes(nameOf(count - 1)) }), 'cold')
       t.same(await allPages(engine, read), { rows: 1, pages: 2 })
-    }
-  }),
-)
+      t.same(await allPages(engine, read), { rows: 1, pages: 1 })
+    })
+})
 
 t.test('one key may have any number of deleted versions', t =>
   withEngine(async engine => {

@@ -19,6 +19,7 @@ import type { Random } from '../../src/common/env.js'
 import { flushed, temporaryFolder } from '../engine/helpers.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
+import { ChangingKeys, holdManyLocks } from './changing-keys.js'
 import { randomGet, randomHistories, randomKey, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
 import type { HistoryRecord, KeyHistory } from './random-mvcc.js'
 import { engineWith } from './stored.js'
@@ -94,6 +95,26 @@ function differs<T>(
 }
 
 /**
+ * A scan that jumps over an empty range examines fewer keys than the reference, so its page may end later. It is
+ * compared without a limit on keys, and its position by the rows that follow.
+ */
+function scanDiffers(engine: RocksEngine, reference: EngineReader, scan: ScanRead): string | undefined {
+  const found = differs(engine, reference, packedRows(scan), describeRows)
+  if (found === undefined) return undefined
+  const jumps = engine.stats().emptyRanges!.jumps
+  const whole = { ...scan, keysMax: Number.MAX_SAFE_INTEGER }
+  const rowsOf = (page: RowsResult): string =>
+    describeRows({ ...page, resume: undefined, statistics: { ...page.statistics, totalVersions: 0 } })
+  const withRest = (page: RowsResult): string => {
+    if (page.resume === undefined) return rowsOf(page)
+    const rest = { ...whole, [scan.isReverse ? 'end' : 'start']: page.resume }
+    return `${rowsOf(page)}\nthen ${rowsOf(packedRows(rest).reference(reference))}`
+  }
+  engine.records.read(packedRows(scan).request())
+  return engine.stats().emptyRanges!.jumps === jumps ? found : differs(engine, reference, packedRows(whole), withRest)
+}
+
+/**
  * Where one history stands among all others of an engine: eight bytes in front of each key, which are nine in front of an engine key.
  * So reads find neighbours on both sides, and none of them may be seen.
  */
@@ -142,9 +163,9 @@ function write(engine: RocksEngine, records: readonly HistoryRecord[], isThere: 
   engine.write(batch.finish())
 }
 
-async function withEngine(run: (engine: RocksEngine) => void | Promise<void>): Promise<void> {
+async function withEngine(run: (engine: RocksEngine) => void | Promise<void>, scale = 1): Promise<void> {
   const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: folder.path })
+  const engine = openRocksEngine({ path: folder.path, scale })
   try {
     await run(engine)
   } finally {
@@ -173,7 +194,10 @@ function tryHistory(engine: RocksEngine, seed: number): string | undefined {
   const reference = engineWith(records)
   for (let i = 0; i < 6; i++) {
     const read = room.read(i % 3 === 0 ? randomGet(random, written) : randomScan(random, written))
-    const found = differs(engine, reference, packedRows(read), describeRows)
+    const found =
+      read.kind === 'scan'
+        ? scanDiffers(engine, reference, read)
+        : differs(engine, reference, packedRows(read), describeRows)
     if (found !== undefined) return `${describeRead(read)}\n${found}`
   }
   const reads = randomPrefetch(random, written).map(read => ({ ...read, engineKey: encodeBytes(room.key(read.key)) }))
@@ -216,10 +240,26 @@ void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_
         const isWide = random.below(2) === 0
         const keysMax = random.below(2) === 0 ? read.keysMax : 100 + random.below(600)
         const scan = { ...read, keysMax, start: isWide ? emptyBytes : start, end: isWide ? emptyBytes : end }
-        const found = differs(engine, reference, packedRows(scan), describeRows)
+        const found = scanDiffers(engine, reference, scan)
         if (found !== undefined) t.fail(`--seed=${seed}: ${describeRead(scan)}\n${found}`)
       }
     })
   }
   t.pass()
+})
+
+void t.test('scans of old and new snapshots while mostly deleted keys change', { timeout: 24 * 3_600_000 }, async t => {
+  // A larger scale lowers the length from which a range is remembered, and the limits on memory.
+  for (const scale of [1, 16, 1_024]) {
+    for (const walksLocks of [false, true]) {
+      await withEngine(async engine => {
+        if (walksLocks) holdManyLocks(engine)
+        for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 1_500) && t.passing(); seed++) {
+          const found = await new ChangingKeys(engine, seed).run()
+          if (found !== undefined) t.fail(`--seed=${seed}, scale ${scale}, ${found}`)
+        }
+        t.ok(engine.stats().emptyRanges!.jumps > 0, `scale ${scale}: ${engine.stats().emptyRanges!.jumps} jumps`)
+      }, scale)
+    }
+  }
 })

@@ -9,6 +9,9 @@ import { packedRows } from '../../../src/mvcc/packed-read.js'
 import type { RowsResult } from '../../../src/mvcc/packed-read.js'
 import { getRead } from '../../../src/mvcc/read.js'
 import type { GetRead, ReadAt, ScanRead } from '../../../src/mvcc/read.js'
+import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
+import { scanColumns } from '../../mvcc/column-scan.js'
+import type { RocksSnapshot } from '../../mvcc/column-scan.js'
 import { awaited } from '../helpers.js'
 import { find } from './model.js'
 import type { Found, Rows } from './model.js'
@@ -24,7 +27,8 @@ export interface Expected {
 export interface ReplicaReader {
   readonly name: string
   readonly region: number
-  readonly records: RecordReader
+  readonly engine: RocksEngine
+  readonly snapshot: RocksSnapshot
   readonly expected: Expected
 }
 
@@ -44,14 +48,16 @@ export function describeFound(region: number, found: readonly Found[]): string {
 }
 
 /** Runs a read, and compares its rows, as texts of `describeRow`, with those of the model. */
-export async function compare(what: string, expected: string, read: () => Promise<string[]>): Promise<void> {
-  const actual = await read().then(
-    rows => `[${rows.join(' ')}]`,
-    (error: unknown) => {
-      if (isBadRecord(error) && error.message.includes('no value in CF default')) return missingValue
-      throw error
-    },
-  )
+export async function compare(what: string, expected: string, read: () => string[] | Promise<string[]>): Promise<void> {
+  const actual = await Promise.resolve()
+    .then(read)
+    .then(
+      rows => `[${rows.join(' ')}]`,
+      (error: unknown) => {
+        if (isBadRecord(error) && error.message.includes('no value in CF default')) return missingValue
+        throw error
+      },
+    )
   if (actual !== expected) throw new Error(`${what} found ${actual}, and the model has ${expected}`)
 }
 
@@ -60,9 +66,10 @@ export function readTimes({ versions }: Rows, safePoint: number): number[] {
   return [...new Set([safePoint, ...versions.map(({ commitTs }) => commitTs).filter(ts => ts > safePoint), Infinity])]
 }
 
-/** Reads all keys at `ts`, and scans a range in both directions. */
+/** Reads all keys at `ts`, and scans a range in both directions, as a transaction and as the coprocessor do. */
 export async function checkReads(replica: ReplicaReader, ts: number, random: Random): Promise<void> {
-  const { name, region, records, expected } = replica
+  const { name, region, engine, snapshot, expected } = replica
+  const { records } = snapshot
   const at: ReadAt = {
     ts: ts === Infinity ? tsMax : tsOf(ts),
     isolation: 'SI',
@@ -105,6 +112,14 @@ export async function checkReads(replica: ReplicaReader, ts: number, random: Ran
     await check(isReverse ? 'a reverse scan' : 'a scan', wanted, () =>
       scanAll(records, { ...scan, kind: 'scan' }, random),
     )
+    // The coprocessor does not return commit timestamps.
+    const found = wanted.flatMap(key => visible.filter(one => one.key === key)).map(one => ({ ...one, commitTs: 0 }))
+    const columns = { at, ranges: [rangeOf(region, from, to)], isReverse, rowsMax: limits.rowsMax }
+    const what = `a ${isReverse ? 'reverse ' : ''}coprocessor scan at ${ts} on ${name}`
+    await compare(what, describeFound(region, found), () => {
+      const { rows, error } = scanColumns(engine, snapshot, columns)
+      return [...rows.map(({ key, value }) => describeRow(key, 0, value)), ...(error === undefined ? [] : [error.kind])]
+    })
   }
 }
 

@@ -2,6 +2,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Random } from '../../../src/common/env.js'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { PackedRows } from '../../../src/common/encoding/rows.js'
 import { Cf } from '../../../src/engine/api.js'
@@ -19,7 +20,7 @@ import type { Expected } from './reads.js'
 import { entriesOf, keyOf, rangeOf, regionCount, tsOf, valueOf } from './steps.js'
 import type { Changes, Plan, Proposal, Step } from './steps.js'
 import { deleteRows, Store } from './store.js'
-import type { Entry } from './store.js'
+import type { Entry, Pin } from './store.js'
 import { outcomeRecords, prewriteRecords } from './transactions.js'
 import type { Txn } from './transactions.js'
 
@@ -52,8 +53,11 @@ export async function runPlan({ engines, steps }: Plan, counts: Counts = {}): Pr
       begun++
       await Promise.race([backgroundError, cluster.run(step)])
       cachedScans.check(stores[step.store]!, 'ts' in step ? step.ts : 0)
+      if ('region' in step) await Promise.race([backgroundError, cluster.readBetween(step.store, step.region)])
     }
     await Promise.race([backgroundError, cluster.readAll()])
+    for (const { engine } of stores)
+      counts['jumps over empty ranges'] = (counts['jumps over empty ranges'] ?? 0) + engine.stats().emptyRanges!.jumps
     return undefined
   } catch (error) {
     return { steps: begun, message: error instanceof Error ? error.message : String(error) }
@@ -81,6 +85,7 @@ class Cluster {
   /** The committed entries of each region. */
   readonly #logs = Array.from({ length: regionCount }, (): Entry[] => [])
   readonly #backups = new Map<number, Backup>()
+  readonly #random = seededRandom(0)
 
   constructor(
     stores: readonly Store[],
@@ -138,15 +143,44 @@ class Cluster {
   /** Compares a replica with the model at its applied index: at three timestamps, or without a seed at all of them. */
   async #read(store: Store, region: number, seed?: number): Promise<void> {
     if (!store.servesReads(region)) return
-    const expected = this.#expected(region, store.replicas[region]!.visibleIndex)
     const random = seededRandom(seed ?? 0)
-    const all = readTimes(expected.rows, store.safePoint)
-    const times = seed === undefined ? all : new Set([all[0]!, all[random.below(all.length)]!, Infinity])
-    const name = `store ${this.#stores.indexOf(store)}`
-    for (const ts of times) {
-      this.#count('reads')
-      await checkReads({ name, region, records: store.engine.records, expected }, ts, random)
+    await this.#check(store, this.#pin(store, region), random, all =>
+      seed === undefined ? all : new Set([all[0]!, all[random.below(all.length)]!, Infinity]),
+    )
+  }
+
+  /**
+   * Scans remember empty ranges, so they must also run between the writes. A snapshot that is read some steps late
+   * stands for a scan that races with these steps. It may find ranges from newer snapshots, and leave its own for them.
+   */
+  async readBetween(id: number, region: number): Promise<void> {
+    const [store, random] = [this.#stores[id]!, this.#random]
+    const oneTime = (all: number[]): number[] => [random.below(2) === 0 ? Infinity : all[random.below(all.length)]!]
+    const action = random.below(6)
+    if (action === 0 && store.pin !== undefined) {
+      const { pin } = store
+      store.pin = undefined
+      this.#count('late reads')
+      await this.#check(store, pin, random, oneTime)
     }
+    if (!store.servesReads(region)) return
+    if (action <= 2) await this.#check(store, this.#pin(store, region), random, oneTime)
+    else if (action === 3 && this.cachedScans.snapshotsMax > 0) store.pin ??= this.#pin(store, region)
+  }
+
+  #pin(store: Store, region: number): Pin {
+    const expected = this.#expected(region, store.replicas[region]!.visibleIndex)
+    return { snapshot: store.engine.snapshot(), region, expected }
+  }
+
+  /** Releases the snapshot afterwards. */
+  async #check(store: Store, pin: Pin, random: Random, choose: (times: number[]) => Iterable<number>): Promise<void> {
+    const name = `store ${this.#stores.indexOf(store)}`
+    for (const ts of choose(readTimes(pin.expected.rows, store.safePoint))) {
+      this.#count('reads')
+      await checkReads({ name, engine: store.engine, ...pin }, ts, random)
+    }
+    pin.snapshot.release()
   }
 
   async #leader(store: Store, region: number): Promise<Store> {

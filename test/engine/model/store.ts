@@ -9,6 +9,7 @@ import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
 import { rowFamilies } from '../../../src/store/apply/applier.js'
 import type { KeyHistory } from '../../../src/store/ingest/ingest-entry.js'
+import type { RocksSnapshot } from '../../mvcc/column-scan.js'
 import { awaited, crashRocks, flushed, ingest, sealed, submitted } from '../helpers.js'
 import { Process } from './process.js'
 import type { Replica } from './process.js'
@@ -25,6 +26,13 @@ export interface IngestCommand {
 export interface Entry {
   readonly command: Uint8Array | IngestCommand
   /** The model's state after the entry. */
+  readonly expected: Expected
+}
+
+/** An engine snapshot that is read some steps after it was taken. */
+export interface Pin {
+  readonly snapshot: RocksSnapshot
+  readonly region: number
   readonly expected: Expected
 }
 
@@ -49,6 +57,8 @@ export class Store {
   readonly #ingested = new Array<number>(regionCount).fill(0)
   /** It survives a crash, because a store keeps it in its Raft log. */
   safePoint = 0
+  /** It ends where a store ends a pinned read, or would have waited for it. */
+  pin: Pin | undefined
   engine: RocksEngine
   process: Process
 
@@ -71,6 +81,7 @@ export class Store {
 
   /** Closes the engine without a flush. */
   stop(): void {
+    this.unpin()
     this.process.stop()
     this.engine.ingestFiles.close()
     crashRocks(this.engine)
@@ -88,7 +99,13 @@ export class Store {
   }
 
   learnSafePoint(ts: number): void {
+    if (ts > this.safePoint) this.unpin()
     this.safePoint = Math.max(this.safePoint, ts)
+  }
+
+  unpin(): void {
+    this.pin?.snapshot.release()
+    this.pin = undefined
   }
 
   servesReads(region: number): boolean {
@@ -116,6 +133,7 @@ export class Store {
   }
 
   async #ingest({ files, history }: IngestCommand): Promise<void> {
+    if (this.safePoint > 0) this.unpin()
     const staged = await this.stage(files)
     await this.process.ingest(staged, history)
     for (const file of staged) this.engine.ingestFiles.remove(file)
@@ -140,6 +158,7 @@ export class Store {
   /** The steps of src/store/gc/cleared-ranges.ts. */
   async dropFiles(region: number, crashes: boolean): Promise<void> {
     const range = rangeOf(region)
+    this.unpin()
     await flushed(this.engine)
     await promisify(this.engine.dropFilesLater.bind(this.engine))(range.start, range.end)
     if (crashes) this.crash()
@@ -156,6 +175,7 @@ export class Store {
     })
     const staged = await sealed(this.engine.stage(range.start, range.end), batches)
     this.learnSafePoint(sender.safePoint)
+    if (this.safePoint > 0) this.unpin()
     await this.leave(region)
     await flushed(this.engine)
     await ingest(staged)
