@@ -418,7 +418,8 @@ t.test('a failure is also a final region error where client-go ignores the error
     { error: { abort: reason }, regionError },
     'a response without locks would make the client roll back a committed transaction',
   )
-  const commit = { context, keys: [key('x', 'a')], startVersion: 9n, commitVersion: 10n }
+  const unset = { commitRole: 0, primaryKey: new Uint8Array(), useAsyncCommit: false, isTxnFile: false }
+  const commit = { ...unset, context, keys: [key('x', 'a')], startVersion: 9n, commitVersion: 10n }
   t.strictSame(
     await writeCommands(calls).KvCommit(commit, caller),
     { error: { abort: reason }, regionError },
