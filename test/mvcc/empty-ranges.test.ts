@@ -257,6 +257,16 @@ void t.test('the column cache does not replay a run of deleted rows batch by bat
   snapshot.release()
 })
 
+void t.test('rows that a GC fence hides stay visible below the fence', async t => {
+  const queue = new Queue(engineFor(t), forms[0]!)
+  const put = newWrite(WriteType.Put, ts(1n), utf8('job'), unknownChange, 0n)
+  const fenced = encodeWrite({ ...put, hasOverlappedRollback: true, gcFence: ts(9n) })
+  queue.change(numbers(0, 100), (batch, key) => batch.put(Cf.Write, versionKey(key, ts(2n)), fenced))
+  t.same(queue.head(9).ids, [])
+  t.equal(queue.engine.stats().emptyRanges!.count, 1)
+  t.same(queue.head(8).ids, numbers(0, 5))
+})
+
 void t.test('the memory is bounded', async t => {
   const engine = engineFor(t)
   const queue = new Queue(engine, forms[0]!)
