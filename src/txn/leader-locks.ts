@@ -189,10 +189,17 @@ export class LeaderLocks implements RegionObserver {
     if (fresh !== acquired.length || (bytes > 0 && !this.#hasCapacity(led, bytes))) return false
     for (const { key, value } of modifies) {
       const name = textKey(key)
+      const replaced = led.locks.get(name)
       this.#drop(led, name)
-      if (value !== undefined) this.#put(led, name, key, value)
+      if (value !== undefined) this.#put(led, name, key, value, this.#dueMsOf(replaced))
     }
     return true
+  }
+
+  /** A changed lock keeps its age, or heartbeats could keep it in memory for good. The change delays it by at most `earlySaveMs`. */
+  #dueMsOf(replaced: Held | undefined): number {
+    const nowMs = this.#clock.monotonicMs()
+    return Math.min(nowMs + this.#savedAfterMs, Math.max(replaced?.dueMs ?? Infinity, nowMs + earlySaveMs))
   }
 
   #hasCapacity(led: Leadership, bytes: number): boolean {
@@ -218,12 +225,8 @@ export class LeaderLocks implements RegionObserver {
     for (const [name, { engineKey }] of led.locks) if (isWithin(engineKey, start, end)) this.#drop(led, name)
   }
 
-  #put(led: Leadership, name: string, engineKey: Uint8Array, record: Uint8Array): void {
-    led.locks.set(name, {
-      engineKey: copyBytes(engineKey),
-      record: copyBytes(record),
-      dueMs: this.#clock.monotonicMs() + this.#savedAfterMs,
-    })
+  #put(led: Leadership, name: string, engineKey: Uint8Array, record: Uint8Array, dueMs: number): void {
+    led.locks.set(name, { engineKey: copyBytes(engineKey), record: copyBytes(record), dueMs })
     this.#holding.add(led)
     this.#count(led, heldBytes(engineKey, record))
   }

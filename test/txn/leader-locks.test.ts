@@ -88,6 +88,19 @@ t.test('a lock costs no Raft entry until it reaches the configured age, which ca
   t.end()
 })
 
+t.test('heartbeats and locking again do not postpone the replication of a lock', t => {
+  const stores = new TxnStores(3, {}, undefined, { ...defaultLeaderLockLimits, savedAfterMs: 1_000 })
+  const { cluster } = stores
+  const startTs = lockAll(stores)
+  cluster.world.runFor(900)
+  stores.must('KvTxnHeartBeat', { primary: key('a'), startTs, adviseLockTtl: 99_000n, minCommitTs: tsNext(startTs) })
+  lockAll(stores, { startTs, forUpdateTs: stores.now(), keys: [{ key: key('b'), shouldNotExist: false }] })
+  t.same(inEngine(cluster.leader()!), [])
+  cluster.world.runFor(250)
+  t.same(inEngine(cluster.leader()!), names)
+  t.end()
+})
+
 t.test('prewrite and commit find them, and leave nothing behind', t => {
   const stores = new TxnStores()
   const startTs = lockAll(stores)
