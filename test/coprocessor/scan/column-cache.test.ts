@@ -154,6 +154,19 @@ for (const descending of [false, true]) {
     t.ok((await table.pagedMisses()) <= 1)
     t.equal(await table.misses(), 0, 'a scan without pages shares the batches')
   })
+
+  // The binary protocol's Query takes any bytes as bounds.
+  void t.test(`${direction}: a bound between the versions of a row does not affect other scans`, async t => {
+    for (const side of ['start', 'end']) {
+      const table = new Table(t, descending)
+      table.write([500 * stride])
+      const range = { ...table.range(), [side]: versionKey(table.key(500 * stride), ts(2n)) }
+      await bed.scan(table.scan, { ranges: [range], cache: table.cache.open() })
+      const { rows } = await bed.scan(table.scan, { ranges: [table.range()], cache: table.cache.open() })
+      t.equal(rows.length, rowCount, `as the ${side} of a range`)
+      t.equal(await table.misses(), 0)
+    }
+  })
 }
 
 void t.test('repeated inserts leave no trail of small batches', async t => {
