@@ -222,6 +222,8 @@ void t.test('a lock blocks a read, unless the read lists its transaction as reso
 
 void t.test('random requests at several snapshots, more at a time than a worker has slots', async t => {
   const specs = Array.from({ length: rounds(200, 1_000) }, randomSpec)
+  // The first scan of deleted rows ends its batches at other rows than later scans, which jump over them.
+  for (const spec of specs) reference(spec)
   const found = await Promise.all(specs.map(inPool))
   const differing = specs.flatMap((spec, at) => (textOf(found[at]) === textOf(reference(spec)) ? [] : [at]))
   t.same(differing, [])
