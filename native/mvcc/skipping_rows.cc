@@ -95,6 +95,7 @@ void SkippingRows::BeginRun(std::string position) {
 
 /** @param position  the scan has passed everything before it */
 bool SkippingRows::JumpFrom(const Slice& position) {
+  if (ranges_ == nullptr) return false;
   lookupSteps_ = source_.steps();
   std::optional<EmptyRanges::Jump> jump = ranges_->Find(position, isReverse_, read_);
   if (!jump) return false;
