@@ -46,6 +46,8 @@ export class Keeper {
   readonly #calls: TxnCalls
   /** Each holder, and the time of its last heartbeat. */
   readonly #kept = new Map<LockHolder, number>()
+  /** The holders whose heartbeat is in flight. A second one would only lengthen the queue at a slow primary key. */
+  readonly #beating = new Set<LockHolder>()
   #timer: Timer | undefined
   #isClosed = false
 
@@ -76,11 +78,14 @@ export class Keeper {
       if (idleSinceMs !== undefined && nowMs - idleSinceMs >= user.idleMsMax) {
         this.#kept.delete(txn)
         user.onForgotten()
-      } else if (nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
+      } else if (!this.#beating.has(txn) && nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
         this.#kept.set(txn, nowMs)
-        this.#heartbeat(txn).catch((error: unknown) => {
-          ignore(error, 'the next heartbeat comes soon')
-        })
+        this.#beating.add(txn)
+        this.#heartbeat(txn)
+          .catch((error: unknown) => {
+            ignore(error, 'the next heartbeat comes soon')
+          })
+          .finally(() => this.#beating.delete(txn))
       }
     }
     if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(checkMs, this.#check)
