@@ -26,7 +26,7 @@ const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/co
 const worldly = ['engine/rocks-ingest-files.ts', 
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
   'server/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
-  'engine/native', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
+  'engine/native', 'engine/log-codec', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [
   [/\bDate\b(?!:)/, 'Date'], [/\bperformance\b/, 'performance'], [/\bMath\.random\b/, 'Math.random'],

@@ -1,6 +1,7 @@
 // The exported functions for backup files. Their work runs on other threads, and they return promises.
 #include <sys/resource.h>
 #include <unistd.h>
+#include <zstd.h>
 
 #include <algorithm>
 #include <functional>
@@ -225,6 +226,31 @@ napi_value SstRows(napi_env env, napi_callback_info info) {
   });
 }
 
+/** zstdCompress(bytes): resolves with one frame, as the only result. */
+napi_value ZstdCompress(napi_env env, napi_callback_info info) {
+  const Args<1> args(env, info);
+  return AsyncCall::Start(env, [plain = StringOf(args.Bytes(0))](std::vector<std::string>* results) {
+    std::string& frame = results->emplace_back(ZSTD_compressBound(plain.size()), '\0');
+    const size_t size = ZSTD_compress(frame.data(), frame.size(), plain.data(), plain.size(), 1);
+    if (ZSTD_isError(size) != 0) return Failure::Of(Code::invalid, ZSTD_getErrorName(size));
+    frame.resize(size);
+    frame.shrink_to_fit();
+    return Failure();
+  });
+}
+
+/** zstdDecompress(frames, bytesMax): resolves with their contents, as the only result. It allocates `bytesMax`. */
+napi_value ZstdDecompress(napi_env env, napi_callback_info info) {
+  const Args<2> args(env, info);
+  return AsyncCall::Start(env, [frames = StringOf(args.Bytes(0)), bytesMax = args.U64(1)](std::vector<std::string>* results) {
+    std::string& plain = results->emplace_back(bytesMax, '\0');
+    const size_t size = ZSTD_decompress(plain.data(), plain.size(), frames.data(), frames.size());
+    if (ZSTD_isError(size) != 0) return Failure::Of(Code::invalid, ZSTD_getErrorName(size));
+    plain.resize(size);
+    return Failure();
+  });
+}
+
 }  // namespace
 }  // namespace karst::exporting
 
@@ -233,4 +259,6 @@ void karst::InitExport(napi_env env, napi_value exports) {
   Export<exporting::ExportStep>(env, exports, "exportStep");
   Export<exporting::ExportClose>(env, exports, "exportClose");
   Export<exporting::SstRows>(env, exports, "sstRows");
+  Export<exporting::ZstdCompress>(env, exports, "zstdCompress");
+  Export<exporting::ZstdDecompress>(env, exports, "zstdDecompress");
 }

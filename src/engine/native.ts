@@ -92,6 +92,8 @@ export interface Addon {
   ): Promise<Buffer[]>
   exportClose(handle: object): void
   sstRows(file: Uint8Array, bytesMax: number): Promise<Buffer[]>
+  zstdCompress(plain: Uint8Array): Promise<Buffer[]>
+  zstdDecompress(frames: Uint8Array, bytesMax: number): Promise<Buffer[]>
   columnCacheOpen(bytesMax: number, largeSteps: number): number
   columnCacheClose(cache: number): void
   columnCacheFigures(cache: number): Uint8Array

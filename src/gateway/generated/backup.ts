@@ -103,3 +103,81 @@ export interface BackupResponse {
   readonly files: readonly File[]
   readonly apiVersion: number
 }
+
+export interface UnsupportedEncryption {
+
+}
+
+export interface StreamBackupTaskSecurityConfig {
+  readonly plaintextDataKey: UnsupportedEncryption | undefined
+  readonly masterKeyConfig: UnsupportedEncryption | undefined
+}
+
+export interface StreamBackupTaskInfo {
+  readonly storage: StorageBackend | undefined
+  readonly startTs: bigint
+  readonly endTs: bigint
+  readonly name: string
+  readonly tableFilter: readonly string[]
+  readonly compressionType: number
+  readonly securityConfig: StreamBackupTaskSecurityConfig | undefined
+}
+
+export interface StreamBackupError {
+  readonly happenAt: bigint
+  readonly errorCode: string
+  readonly errorMessage: string
+  readonly storeId: bigint
+}
+
+export const FileType = { Delete: 0, Put: 1 } as const
+
+export const MetaVersion = { V1: 0, V2: 1 } as const
+
+export interface DataFileInfo {
+  readonly sha256: Uint8Array
+  readonly path: string
+  readonly numberOfEntries: bigint
+  readonly minTs: bigint
+  readonly maxTs: bigint
+  readonly resolvedTs: bigint
+  readonly regionId: bigint
+  readonly startKey: Uint8Array
+  readonly endKey: Uint8Array
+  readonly cf: string
+  readonly type: number
+  readonly isMeta: boolean
+  readonly tableId: bigint
+  readonly length: bigint
+  readonly minBeginTsInDefaultCf: bigint
+  readonly rangeOffset: bigint
+  readonly rangeLength: bigint
+  readonly compressionType: number
+  readonly fileEncryptionInfo: UnsupportedEncryption | undefined
+}
+
+export interface DataFileGroup {
+  readonly path: string
+  readonly dataFilesInfo: readonly DataFileInfo[]
+  readonly minTs: bigint
+  readonly maxTs: bigint
+  readonly minResolvedTs: bigint
+  readonly length: bigint
+}
+
+export interface Destruction {
+  readonly startKey: Uint8Array
+  readonly endKey: Uint8Array
+  readonly ts: bigint
+}
+
+export interface Metadata {
+  readonly files: readonly DataFileInfo[]
+  readonly storeId: bigint
+  readonly resolvedTs: bigint
+  readonly maxTs: bigint
+  readonly minTs: bigint
+  readonly fileGroups: readonly DataFileGroup[]
+  readonly metaVersion: number
+  readonly destructions: readonly Destruction[]
+}
