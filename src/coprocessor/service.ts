@@ -1,3 +1,4 @@
+import { InFlightSet } from '../common/flow/in-flight.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { failed, reportException } from '../common/containment.js'
 import type { Env, Timer } from '../common/env.js'
@@ -47,7 +48,7 @@ export class CoprocessorService implements Coprocessor {
   readonly #pool: WorkerPool
   readonly #cache: ColumnCache
   readonly #metrics = new CoprocessorMetrics()
-  readonly #running = new Set<Running>()
+  readonly #running = new InFlightSet<Running>()
   #deadlineTimer: Timer | undefined
   #deadlineAtMs = Infinity
   #isClosed = false

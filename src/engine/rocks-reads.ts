@@ -1,3 +1,4 @@
+import { InFlightMap } from '../common/flow/in-flight.js'
 import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/encoding/byte-slab.js'
 import { StorageError } from '../common/errors.js'
@@ -39,7 +40,7 @@ type Settle = (answer: Uint8Array | undefined, error: StorageError | undefined, 
 export class RocksReads {
   readonly #slab = new ByteSlab()
   readonly #handle: number
-  readonly #pending = new Map<number, Settle>()
+  readonly #pending = new InFlightMap<number, Settle>()
 
   constructor(handle: number) {
     this.#handle = handle

@@ -1,3 +1,4 @@
+import { InFlightMap } from '../common/flow/in-flight.js'
 import { assert } from '../common/assert.js'
 import { hashBytes } from '../common/encoding/bytes.js'
 
@@ -14,7 +15,7 @@ export interface Latch {
  * deadlock. Keys with the same hash share a queue, which is safe and only rarely causes a needless wait.
  */
 export class Latches {
-  readonly #queues = new Map<number, Latch[]>()
+  readonly #queues = new InFlightMap<number, Latch[]>()
   readonly #ready: Latch[] = []
   #isRunning = false
 

@@ -1,3 +1,4 @@
+import { InFlightSet } from '../../common/flow/in-flight.js'
 import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
 import { Quota } from '../../common/flow/quota.js'
@@ -75,7 +76,7 @@ export class WorkerPool {
   readonly #short: Lane
   readonly #long: Lane
   /** The tasks whose outcome is still wanted. */
-  readonly #jobs = new Set<Job>()
+  readonly #jobs = new InFlightSet<Job>()
   /** The oversized jobs. The first runs, and the others wait for it. */
   readonly #oversized = new Set<Job>()
   readonly #stopping = new Set<Promise<void>>()

@@ -1,4 +1,5 @@
 /** The server side of HTTP/2, on the addon's libnghttp2 (native/http2). */
+import { InFlightMap } from '../../common/flow/in-flight.js'
 import type { Socket } from 'node:net'
 import { addon } from '../../engine/native.js'
 import { descriptorOf, detachDescriptor } from '../../transport/sockets/descriptor.js'
@@ -55,7 +56,7 @@ export const afterDelivery = (run: () => void): boolean => isDelivering && due.p
 export class Http2Connection {
   readonly #socket: Socket
   readonly #listener: ConnectionListener
-  readonly #streams = new Map<number, Http2Stream>()
+  readonly #streams = new InFlightMap<number, Http2Stream>()
   readonly #id: number
   #isClosed = false
 

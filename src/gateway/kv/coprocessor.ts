@@ -1,4 +1,5 @@
 /** TiDB's push-down requests. This file handles the kvproto envelope; the plan inside it is opaque here. */
+import { InFlightSet } from '../../common/flow/in-flight.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { err } from '../../common/result.js'
@@ -85,7 +86,7 @@ interface Cancellable {
 
 /** Runs requests, and cancels those of a call when it ends. The commands of a BatchCommands stream share one abort listener. */
 export class CallRuns {
-  readonly #pending = new WeakMap<CallContext, Set<Cancellable>>()
+  readonly #pending = new WeakMap<CallContext, InFlightSet<Cancellable>>()
 
   constructor(readonly service: Coprocessor) {}
 
@@ -100,10 +101,10 @@ export class CallRuns {
     })
   }
 
-  #pendingOf(call: CallContext): Set<Cancellable> {
+  #pendingOf(call: CallContext): InFlightSet<Cancellable> {
     const known = this.#pending.get(call)
     if (known !== undefined) return known
-    const pending = new Set<Cancellable>()
+    const pending = new InFlightSet<Cancellable>()
     this.#pending.set(call, pending)
     call.signal.addEventListener(
       'abort',

@@ -1,3 +1,4 @@
+import { InFlightSet } from '../../common/flow/in-flight.js'
 import { randomBytes } from 'node:crypto'
 import { createHistogram } from 'node:perf_hooks'
 import type { Clock, Env, LogFields, LogLevel, Network, Random, Timer } from '../../common/env.js'
@@ -37,7 +38,7 @@ export class RealEnv implements Env {
   readonly network: Network
   readonly #log: LogSink
   readonly #failpoint: ((name: string) => void) | undefined
-  readonly #timers = new Set<NodeJS.Timeout>()
+  readonly #timers = new InFlightSet<NodeJS.Timeout>()
   #deferred: (() => void)[] = []
   #isRunning = false
   #isDead = false

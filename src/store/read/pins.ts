@@ -1,3 +1,4 @@
+import { InFlightSet } from '../../common/flow/in-flight.js'
 import { compareBytes, copyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
@@ -77,7 +78,7 @@ const concerns = (deletion: Deletion, range: Range, readTs: Ts | undefined): boo
  */
 export class Pins {
   readonly #holder: Holder
-  readonly #pins = new Set<PinnedState>()
+  readonly #pins = new InFlightSet<PinnedState>()
   #deletions: PastDeletion[] = []
   /** The number of removals so far. */
   #era = 0

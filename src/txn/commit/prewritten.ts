@@ -1,3 +1,4 @@
+import { InFlightMap } from '../../common/flow/in-flight.js'
 import { equalBytes, hashBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
@@ -24,7 +25,7 @@ interface Txn {
  */
 // Hot path: measure changes with bench txn.
 export class Prewritten {
-  readonly #txns = new Map<Ts, Txn>()
+  readonly #txns = new InFlightMap<Ts, Txn>()
   #issuedTs = tsZero
 
   /** Call it when an async-commit or 1PC prewrite begins. Clients set its `minCommitTs` just above a timestamp that PD has issued. */

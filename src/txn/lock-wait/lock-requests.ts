@@ -1,3 +1,4 @@
+import { InFlightMap } from '../../common/flow/in-flight.js'
 import { equalBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
@@ -43,7 +44,7 @@ export class LockRequests {
   readonly #waits: LockWaits
   readonly #reports: WaitReports
   /** The lock requests in progress, by start timestamp and key. */
-  readonly #open = new Map<string, Set<Open>>()
+  readonly #open = new InFlightMap<string, Set<Open>>()
 
   constructor(env: Env, waits: LockWaits, reports: WaitReports) {
     this.#env = env
