@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "../mvcc/key_positions.h"
+
 namespace karst::coprocessor {
 namespace {
 
@@ -18,18 +20,6 @@ std::string PackRange(const Slice& start, const Slice& end) {
     Append(&packed, static_cast<uint32_t>(word));
   }
   return packed.append(start.data(), start.size()).append(end.data(), end.size());
-}
-
-/**
- * Whether a bound lies among the versions of one key. A client can send such a bound. Its scan sees only some of the
- * versions, so other scans must not use its rows, or stop at its bounds.
- */
-bool SplitsVersions(Slice bound) {
-  constexpr size_t kGroupBytes = kKeyGroup + 1;
-  while (bound.size() > kGroupBytes && bound[kKeyGroup] == '\xff') bound.remove_prefix(kGroupBytes);
-  if (bound.size() <= kGroupBytes) return false;
-  bound.remove_prefix(kGroupBytes);
-  return bound.compare(std::string(kTimestampBytes, '\xff')) <= 0;
 }
 
 /** The tracker's address identifies the engine. It is not reused while a cached batch watches a range. */
@@ -49,7 +39,8 @@ BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, c
   const Slice rangeStart = order_.isReverse ? ranges_.end(range) : ranges_.start(range);
   const Slice rangeEnd = order_.isReverse ? ranges_.start(range) : ranges_.end(range);
   const std::string from = position->key.empty() ? rangeStart.ToString() : position->key;
-  if (!order_(from, rangeEnd) || SplitsVersions(rangeStart) || SplitsVersions(rangeEnd)) return Read(position);
+  // A client can send a bound among the versions of one key. Other scans must not use the rows of such a scan, or stop at its bounds.
+  if (!order_(from, rangeEnd) || DividesVersions(rangeStart) || DividesVersions(rangeEnd)) return Read(position);
 
   const std::string shape = ShapeOf(engine, order_, columns);
   const ReadPoint readAt{snapshot.finishedWrites, ~LoadBig64(request_.ts)};

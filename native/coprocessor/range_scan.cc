@@ -42,8 +42,7 @@ Slice RangeList::Bound(size_t at) const {
 
 RangeScan::RangeScan(RecordSource& source, const ReadRequest& request, const RangeList& ranges, RowDecoder& decoder, ColumnWriter& out)
     : source_(source), request_(request), ranges_(ranges), decoder_(decoder), out_(out), isReverse_(request.Has(ReadRequest::kReverse)),
-      low_(ranges.start(0).ToString()), high_(ranges.end(ranges.size() - 1).ToString()), reader_(source, request),
-      writes_(source, kFamilyWrite, low_, high_, request.ts) {}
+      low_(ranges.start(0).ToString()), high_(ranges.end(ranges.size() - 1).ToString()), reader_(source, request) {}
 
 std::string RangeScan::PositionBefore(const Slice& engineKey) const { return isReverse_ ? PastVersions(engineKey) : engineKey.ToString(); }
 std::string RangeScan::PositionAfter(const Slice& engineKey) const { return isReverse_ ? engineKey.ToString() : PastVersions(engineKey); }
@@ -52,7 +51,7 @@ RangeScan::Status RangeScan::Run(size_t rowsMax, Position* position) {
   position_ = position;
   rowsMax_ = rowsMax;
   const Status status = ScanRanges();
-  writes_.Remember();
+  if (writes_) writes_->Remember();
   if (locks_) locks_->Remember();
   source_.engine().scans().CountSteps(source_.steps());
   return status;
@@ -65,22 +64,33 @@ RangeScan::Status RangeScan::ScanRanges() {
     const size_t range = isReverse_ ? ranges_.size() - 1 - position->rangesDone : position->rangesDone;
     const Slice near = isReverse_ ? ranges_.end(range) : ranges_.start(range);
     const Slice far = isReverse_ ? ranges_.start(range) : ranges_.end(range);
-    if (const auto status = ScanRange(position->key.empty() ? near : Slice(position->key), far)) return *status;
+    const Slice from = position->key.empty() ? near : Slice(position->key);
+    if (position->locks == Position::kUnknown || (position->locks == Position::kNext && IsBefore(position->nextLock, from))) FindLock(from);
+    const bool mayBeLocked = position->locks == Position::kNext && IsBefore(position->nextLock, far);
+    const bool isLookUp = position->key.empty() && !mayBeLocked && decoder_.IsOneRow(ranges_.start(range), ranges_.end(range));
+    if (const auto status = isLookUp ? LookUp(ranges_.start(range)) : ScanRange(from, far)) return *status;
     const auto rows = static_cast<uint32_t>(out_.rows());
     rangeEnds_.append(reinterpret_cast<const char*>(&rows), sizeof rows);
   }
   return kDone;
 }
 
+/** Reads one unlocked key. Unlike a scan's seek, this skips the files and memtables whose Bloom filters exclude the key. */
+std::optional<RangeScan::Status> RangeScan::LookUp(const Slice& engineKey) {
+  if (out_.rows() == rowsMax_) return kMore;
+  key_.assign(engineKey.data(), engineKey.size());
+  steps_++;
+  return Deliver(SeekVersions());
+}
+
 std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const Slice& to) {
   SeekTo(from);
-  if (position_->locks == Position::kUnknown || (position_->locks == Position::kNext && IsBefore(position_->nextLock, from))) FindLock(from);
   while (!source_.isOver()) {
     if (!isReverse_) ReadPlainRows(position_->locks == Position::kNext && IsBefore(position_->nextLock, to) ? Slice(position_->nextLock) : to);
     // After a long run of tombstones the iterator pauses on one. That key is read like any other, and counts as a whole batch of work.
-    const bool isPaused = !writes_.stoppedAt().empty();
-    bool hasVersions = isPaused || writes_.valid();
-    const Slice written = !hasVersions ? Slice() : WithoutTs(isPaused ? Slice(writes_.stoppedAt()) : writes_.key());
+    const bool isPaused = !writes_->stoppedAt().empty();
+    bool hasVersions = isPaused || writes_->valid();
+    const Slice written = !hasVersions ? Slice() : WithoutTs(isPaused ? Slice(writes_->stoppedAt()) : writes_->key());
     hasVersions = hasVersions && IsBefore(written, to);
     bool mayBeLocked = position_->locks == Position::kNext && IsBefore(position_->nextLock, to);
     if (!hasVersions && !mayBeLocked) return std::nullopt;
@@ -92,7 +102,7 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
     if (hasVersions) key_.assign(written.data(), written.size());
     else key_ = position_->nextLock;
     const bool isFull = out_.rows() == rowsMax_ || steps_ >= request_.keysMax;
-    if (isFull) writes_.Suspend();
+    if (isFull) writes_->Suspend();
     steps_ += isPaused && hasVersions ? request_.keysMax : 1;
     if (const auto status = isFull ? kMore : ReadKey(hasVersions, mayBeLocked)) {
       position_->key = PositionBefore(key_);
@@ -108,9 +118,9 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
  * any other key. Each call on the iterator passes through virtual layers, so it makes each only once per row.
  */
 void RangeScan::ReadPlainRows(const Slice& to) {
-  if (!writes_.valid()) return;
+  if (!writes_->valid()) return;
   const size_t rowsBefore = out_.rows();
-  writes_.Walk([&](rocksdb::Iterator& it) {
+  writes_->Walk([&](rocksdb::Iterator& it) {
     const bool endsBeforeIterator = to != Slice(high_);
     uint32_t moves = 0;
     for (int olderVersions = 0; out_.rows() < rowsMax_ && steps_ < request_.keysMax && it.Valid(); it.Next(), moves++) {
@@ -125,7 +135,7 @@ void RangeScan::ReadPlainRows(const Slice& to) {
     return moves;
   });
   if (out_.rows() == rowsBefore) return;
-  writes_.EndRun();
+  writes_->EndRun();
   SkipVersions();
 }
 
@@ -160,14 +170,15 @@ inline void RangeScan::EndRow() {
 
 /** Neighbouring ranges, as in an index look-up, often need no seek. */
 void RangeScan::SeekTo(const Slice& from) {
-  if (isPositioned_) {
-    const bool isPaused = !writes_.stoppedAt().empty();
-    if (!isPaused && !writes_.valid()) return;
-    if (!IsBefore(isPaused ? Slice(writes_.stoppedAt()) : writes_.key(), from)) return;
+  if (writes_) {
+    const bool isPaused = !writes_->stoppedAt().empty();
+    if (!isPaused && !writes_->valid()) return;
+    if (!IsBefore(isPaused ? Slice(writes_->stoppedAt()) : writes_->key(), from)) return;
+  } else {
+    writes_ = std::make_unique<SkippingRows>(source_, kFamilyWrite, low_, high_, request_.ts);
   }
-  isPositioned_ = true;
   steps_ += 2;
-  writes_.Start(from, isReverse_);
+  writes_->Start(from, isReverse_);
 }
 
 /** Finds the next key that may be locked. Every commit leaves a tombstone in CF lock, so iterating it is the last resort. */
@@ -201,20 +212,26 @@ std::optional<RangeScan::Status> RangeScan::ReadKey(bool hasVersions, bool mayBe
   if (met == KeyReader::Met::kCommitted) {
     found = reader_.ReadLock(key_, lock_);
     value_ = reader_.value();
-    writes_.EndRun();
-  } else if (hasVersions && (writes_.stoppedAt().empty() || IsVersionOf(writes_, key_))) {
-    if (writes_.key().size() <= kTimestampBytes) return Stop(kCorrupt, "the key is not a transactional key");
+    writes_->EndRun();
+  } else if (hasVersions && (writes_->stoppedAt().empty() || IsVersionOf(*writes_, key_))) {
+    if (writes_->key().size() <= kTimestampBytes) return Stop(kCorrupt, "the key is not a transactional key");
     found = isReverse_ ? ReadBackward() : ReadForward();
-    if (found == KeyReader::kNothing) writes_.PassEmpty(key_, reader_.newestTs());
-    else writes_.EndRun();
+    if (found == KeyReader::kNothing) writes_->PassEmpty(key_, reader_.newestTs());
+    else writes_->EndRun();
   }
+  if (const auto status = Deliver(found)) return status;
+  if (hasVersions) SkipVersions();
+  return std::nullopt;
+}
+
+/** Adds the row of `key_`, if it has one. */
+std::optional<RangeScan::Status> RangeScan::Deliver(KeyReader::Found found) {
   if (found == KeyReader::kNewer) return Stop(kNewer, Slice(reader_.commitTs(), kTimestampBytes));
   if (found == KeyReader::kValue) {
     if (!decoder_.Decode(key_, value_, out_)) return Stop(kCorrupt, decoder_.problem());
     if (out_.isOverflowing()) return Stop(kHeapTooSmall, Slice());
     EndRow();
   }
-  if (hasVersions) SkipVersions();
   return std::nullopt;
 }
 
@@ -235,9 +252,9 @@ bool RangeScan::TakeShortValue(const Slice& record) {
 }
 
 KeyReader::Found RangeScan::ReadForward() {
-  if (IsNewer(VersionTs(writes_), request_.ts)) hasMetNewer_ = true;
-  else if (TakeShortValue(writes_.value())) return KeyReader::kValue;
-  const KeyReader::Found found = reader_.ReadVersions(writes_, key_);
+  if (IsNewer(VersionTs(*writes_), request_.ts)) hasMetNewer_ = true;
+  else if (TakeShortValue(writes_->value())) return KeyReader::kValue;
+  const KeyReader::Found found = reader_.ReadVersions(*writes_, key_);
   value_ = reader_.value();
   return found;
 }
@@ -246,15 +263,19 @@ KeyReader::Found RangeScan::ReadForward() {
 KeyReader::Found RangeScan::ReadBackward() {
   int steps = 0;
   do {
-    if (steps++ == kVersionStepsMax || IsNewer(VersionTs(writes_), request_.ts)) {
+    if (steps++ == kVersionStepsMax || IsNewer(VersionTs(*writes_), request_.ts)) {
       record_.clear();
       break;
     }
-    const Slice record = writes_.value();
+    const Slice record = writes_->value();
     record_.assign(record.data(), record.size());
-    writes_.Previous();
-  } while (IsVersionOf(writes_, key_));
-  if (TakeShortValue(record_)) return KeyReader::kValue;
+    writes_->Previous();
+  } while (IsVersionOf(*writes_, key_));
+  return TakeShortValue(record_) ? KeyReader::kValue : SeekVersions();
+}
+
+/** Reads `key_` through an iterator of its own. */
+KeyReader::Found RangeScan::SeekVersions() {
   if (!versions_) versions_.emplace(source_);
   steps_ += 2;
   reader_.SeekNewest(*versions_, key_);
@@ -265,12 +286,12 @@ KeyReader::Found RangeScan::ReadBackward() {
 }
 
 void RangeScan::SkipVersions() {
-  for (int steps = 0; IsVersionOf(writes_, key_); steps++) {
-    if (steps < kVersionStepsMax) isReverse_ ? writes_.Previous() : writes_.Next();
-    else if (isReverse_) writes_.SeekBelow(key_);
-    else writes_.Seek(PastVersions(key_));
+  for (int steps = 0; IsVersionOf(*writes_, key_); steps++) {
+    if (steps < kVersionStepsMax) isReverse_ ? writes_->Previous() : writes_->Next();
+    else if (isReverse_) writes_->SeekBelow(key_);
+    else writes_->Seek(PastVersions(key_));
   }
-  writes_.Skip();
+  writes_->Skip();
 }
 
 }  // namespace karst::coprocessor

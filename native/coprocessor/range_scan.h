@@ -1,5 +1,6 @@
 // One batch of an MVCC scan over many ranges. Nothing but a `Position` is kept between batches, so an idle scan holds no iterator.
 #pragma once
+#include <memory>
 #include <optional>
 
 #include "../mvcc/mvcc_reader.h"
@@ -79,6 +80,8 @@ class RangeScan {
   Status ScanRanges();
   /** Each returns a status if the batch ends. */
   std::optional<Status> ScanRange(const Slice& from, const Slice& to);
+  std::optional<Status> LookUp(const Slice& engineKey);
+  std::optional<Status> Deliver(KeyReader::Found found);
   std::optional<Status> ReadKey(bool hasVersions, bool mayBeLocked);
   std::optional<Status> Stop(Status status, const Slice& reason);
 
@@ -89,6 +92,7 @@ class RangeScan {
   void FindLock(const Slice& from);
   KeyReader::Found ReadForward();
   KeyReader::Found ReadBackward();
+  KeyReader::Found SeekVersions();
   bool TakeShortValue(const Slice& record);
   void SkipVersions();
   /** Whether a scan reaches `key` before it reaches the position `bound`. */
@@ -106,10 +110,9 @@ class RangeScan {
   const std::string low_;
   const std::string high_;
   KeyReader reader_;
-  /** On the first version, in scan order, of the next key. */
-  SkippingRows writes_;
-  bool isPositioned_ = false;
-  /** For the versions of one key, in a reverse scan. */
+  /** On the first version, in scan order, of the next key. A batch of look-ups does without it. */
+  std::unique_ptr<SkippingRows> writes_;
+  /** For the versions of one key, in a look-up or a reverse scan. */
   std::optional<Rows> versions_;
   std::optional<SkippingRows> locks_;
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "../mvcc/key_positions.h"
+
 namespace karst::coprocessor {
 namespace {
 
@@ -65,6 +67,7 @@ bool RowDecoder::Parse(const Slice& list, Span blocks) {
   mode_ = static_cast<Mode>(entry[0]);
   keyPrefixBytes_ = ByteAt(entry, 1);
   isKeyEncodedTwice_ = entry[2] != 0;
+  hasIntHandles_ = entry[3] != 0;
   const size_t count = Load<uint32_t>(entry.data() + 4);
   if (count > blocks.size / sizeof(ColumnBlock) || reinterpret_cast<uintptr_t>(blocks.data) % alignof(ColumnBlock) != 0) return false;
   columns_.reserve(count);
@@ -102,6 +105,17 @@ inline bool RowDecoder::DecodeKey(const Slice& engineKey) {
   if (length < 0) return false;
   key_ = Slice(key, static_cast<size_t>(length));
   return true;
+}
+
+bool RowDecoder::IsOneRow(const Slice& start, const Slice& end) {
+  const auto decodeRowKey = [this](const Slice& bound) {
+    return LeadingKey(bound).size() == bound.size() && DecodeKey(bound) && key_.size() == kTablePrefixBytes + kIdBytes &&
+           HasTablePrefix(key_, 'r');
+  };
+  if (!hasIntHandles_ || start.size() != end.size() || !decodeRowKey(start)) return false;
+  const uint64_t table = LoadBig64(key_.data() + 1);
+  const uint64_t handle = LoadBig64(key_.data() + kTablePrefixBytes);
+  return decodeRowKey(end) && LoadBig64(key_.data() + 1) == table && LoadBig64(key_.data() + kTablePrefixBytes) == handle + 1;
 }
 
 inline bool RowDecoder::DecodeTableRow(const Slice& value, ColumnWriter& out) {

@@ -16,6 +16,9 @@ class RowDecoder {
   bool Decode(const Slice& engineKey, const Slice& value, ColumnWriter& out);
   const std::string& problem() const { return problem_; }
 
+  /** Whether the range goes from a row's key to that of the next integer handle, so that it has at most that row. */
+  bool IsOneRow(const Slice& start, const Slice& end);
+
   /** Where each column is written. */
   std::vector<Cell> cells() const {
     std::vector<Cell> cells;
@@ -63,6 +66,7 @@ class RowDecoder {
 
   Mode mode_ = Mode::kTable;
   bool isKeyEncodedTwice_ = false;
+  bool hasIntHandles_ = false;
   size_t keyPrefixBytes_ = 0;
   size_t indexColumns_ = 0;
   size_t handleColumns_ = 0;

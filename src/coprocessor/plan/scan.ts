@@ -21,6 +21,8 @@ export interface TableScan {
   readonly descending: boolean
   /** The columns of a clustered primary key, in key order. Empty if the table has integer handles. */
   readonly primaryColumnIds: readonly number[]
+  /** Every key ends with an integer handle, so a range of one handle is a look-up. Default: the scan reads that handle. */
+  readonly hasIntHandles?: boolean
   /** The primary key columns of which the key holds only a prefix. */
   readonly primaryPrefixColumnIds: readonly number[]
 }

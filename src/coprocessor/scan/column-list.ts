@@ -100,7 +100,8 @@ export function encodeColumnList(scan: Scan, { prefix, isEncoded }: KeyLayout): 
   const columns = columnsOf(scan)
   const listBytes = columns.reduce((bytes, { defaultValue }) => bytes + entryBytes + defaultValue.length, headerBytes)
   const list = Buffer.alloc(listBytes)
-  list.set([modes[scan.kind], prefix.length, isEncoded ? 1 : 0])
+  const hasIntHandles = scan.kind === 'table' && (scan.hasIntHandles ?? scan.columns.some(isIntHandle))
+  list.set([modes[scan.kind], prefix.length, +isEncoded, +hasIntHandles])
   let at = list.writeUInt32LE(columns.length, 4)
   for (const [index, { id, type, defaultValue }] of columns.entries()) {
     const [source, position] = places[index]!

@@ -62,7 +62,8 @@ export function decodeScan({ type, body }: OpenedExecutor): TableScan | IndexSca
       else if (body.field === 7) body.appendInts(primaryPrefixColumnIds)
       else skipField(body, 'TableScan')
     }
-    return { kind: 'table', columns, descending, primaryColumnIds, primaryPrefixColumnIds }
+    const hasIntHandles = primaryColumnIds.length === 0
+    return { kind: 'table', columns, descending, primaryColumnIds, primaryPrefixColumnIds, hasIntHandles }
   }
   if (type !== ExecType.indexScan) throw new PlanError(`the first executor must be a scan, but it has type ${type}`)
   while (body.next()) {

@@ -3,7 +3,7 @@ import t from 'tap'
 import type { Random } from '../../../src/common/env.js'
 import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
-import type { Scan } from '../../../src/coprocessor/plan/scan.js'
+import type { Scan, TableScan } from '../../../src/coprocessor/plan/scan.js'
 import { ColumnCache } from '../../../src/coprocessor/scan/column-cache.js'
 import { normalizeRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'
@@ -99,8 +99,12 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
     for (const { cf, key, value } of recordsOf(histories)) batch.put(cf, key, value)
     bed.engine.write(batch.finish())
     if (table % 100 === 0) await flushed(bed.engine)
+    // Every second table is read mostly by single handles, as in an index look-up.
+    const width = (): number => (table % 2 === 0 && random.below(5) > 0 ? 1 : random.below(9))
     const { ranges } = normalizeRanges(
-      Array.from({ length: 6 }, () => random.below(24)).map(at => rangeOf(table, at, at + random.below(9))),
+      Array.from({ length: table % 2 === 0 ? 12 : 6 }, () => random.below(24)).map(at =>
+        rangeOf(table, at, at + width()),
+      ),
     )
     for (const descending of [false, true]) {
       const at = { ...randomReadAt(random, histories), needCommitTs: false }
@@ -133,6 +137,21 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
     }
   }
   t.same(differences, [])
+})
+
+void t.test('a range between two adjacent 8-byte keys is a look-up only in a table with integer handles', async t => {
+  const table = 20_001
+  const value = rowV2({ 1: 'a' })
+  bed.put([
+    [rowKey(table, 1), value],
+    [Buffer.concat([rowKey(table, 1), Buffer.of(7)]), value],
+  ])
+  const whole = scanOf(false) as TableScan
+  const scan = { ...whole, columns: whole.columns.slice(1) }
+  const rowsOf = async (scan: Scan): Promise<number> =>
+    (await bed.scan(scan, { ranges: [rangeOf(table, 1, 2)] })).rows.length
+  t.equal(await rowsOf(scan), 2, 'longer keys lie in the range')
+  t.equal(await rowsOf({ ...scan, hasIntHandles: true }), 1, 'as in TiKV, only the handle is read')
 })
 
 void t.test('long runs of tombstones, with a snapshot that is older than the index of live locks', async t => {
