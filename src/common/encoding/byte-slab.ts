@@ -1,6 +1,6 @@
 /** The size of one slab. One retained piece keeps the whole slab alive, so it is small. */
 const slabBytesDefault = 16 << 10
-/** The largest allocation that a slab serves. A larger one gets its own buffer. */
+/** The largest allocation that a slab serves by default. A larger one gets its own buffer. */
 export const slabPieceBytesMax = 2 << 10
 
 /**
@@ -11,17 +11,19 @@ export const slabPieceBytesMax = 2 << 10
 export class ByteSlab {
   readonly #slabBytes: number
   #buffer: ArrayBuffer
+  readonly #pieceBytesMax: number
   #used = 0
 
-  /** @param slabBytes  at least `slabPieceBytesMax` */
-  constructor(slabBytes = slabBytesDefault) {
+  /** @param slabBytes  at least `pieceBytesMax` */
+  constructor(slabBytes = slabBytesDefault, pieceBytesMax = slabPieceBytesMax) {
+    this.#pieceBytesMax = pieceBytesMax
     this.#slabBytes = slabBytes
     this.#buffer = new ArrayBuffer(slabBytes)
   }
 
   /** @returns zeroed bytes that no other caller receives */
   take(length: number): Uint8Array {
-    if (length > slabPieceBytesMax) return new Uint8Array(length)
+    if (length > this.#pieceBytesMax) return new Uint8Array(length)
     if (this.#used + length > this.#slabBytes) {
       this.#buffer = new ArrayBuffer(this.#slabBytes)
       this.#used = 0
@@ -35,5 +37,15 @@ export class ByteSlab {
     const piece = this.take(bytes.length)
     piece.set(bytes)
     return piece
+  }
+}
+
+/** For responses, which often exceed `slabPieceBytesMax`. Small ones have a slab of their own, so that none keeps a large one alive. */
+export class ResponseSlabs {
+  readonly #small = new ByteSlab()
+  readonly #large = new ByteSlab(96 << 10, 24 << 10)
+
+  take(length: number): Uint8Array {
+    return (length > slabPieceBytesMax ? this.#large : this.#small).take(length)
   }
 }

@@ -12,8 +12,14 @@ export const encodedLength = (plainLength: number): number =>
 
 /** @returns owned bytes */
 export function encodeBytes(plain: Uint8Array): Uint8Array {
-  const encoded = new Uint8Array(encodedLength(plain.length))
+  return encodeBehind(emptyBytes, plain)
+}
+
+/** @returns owned bytes: the prefix as it is, and then the encoding */
+export function encodeBehind(prefix: Uint8Array, plain: Uint8Array): Uint8Array {
+  const encoded = new Uint8Array(prefix.length + encodedLength(plain.length))
   let at = 0
+  for (; at < prefix.length; at++) encoded[at] = prefix[at]!
   for (let from = 0; from <= plain.length; from += groupBytes) {
     const count = Math.min(groupBytes, plain.length - from)
     for (let i = 0; i < count; i++) encoded[at + i] = plain[from + i]!

@@ -1,6 +1,6 @@
-import { compareBytes, concatBytes, emptyBytes, startsWith } from '../encoding/bytes.js'
+import { compareBytes, emptyBytes, startsWith } from '../encoding/bytes.js'
 import type { LockInfo } from './key-error.js'
-import { ceilDecoded, decodeBytes, encodeBytes } from '../encoding/memcomparable.js'
+import { ceilDecoded, decodeBytes, encodeBehind, encodeBytes } from '../encoding/memcomparable.js'
 import { sharedSpace } from './row-kinds.js'
 
 /**
@@ -54,7 +54,7 @@ export class KeyCodec {
   }
 
   toStored(clientKey: Uint8Array): Uint8Array {
-    return this.layout.isEncoded ? concatBytes(this.layout.prefix, encodeBytes(clientKey)) : clientKey
+    return this.layout.isEncoded ? encodeBehind(this.layout.prefix, clientKey) : clientKey
   }
 
   toClient(storedKey: Uint8Array): Uint8Array {

@@ -3,6 +3,7 @@
  * fraction of a structured clone. Each task has a slot, which belongs to the worker from `post` until the store's thread has taken the
  * slot from `takeFinished`, or has received the task's outcome as a message.
  */
+import { ResponseSlabs } from '../../common/encoding/byte-slab.js'
 import type { Ts } from '../../common/ids.js'
 import type { TaskData, TaskSpec } from './messages.js'
 
@@ -22,6 +23,8 @@ const slotsAt = 64
 /** A slot starts with numbers: those of the task, and later those of its result. */
 const numbersMax = 24
 const slotBytes = 8 * numbersMax + requestBytesMax + responseBytesMax
+
+const slab = new ResponseSlabs()
 
 const formats = ['tipb', 'query'] as const
 const isolations = ['SI', 'RC', 'RcCheckTs'] as const
@@ -162,7 +165,7 @@ class Slot {
   }
 
   #copy(at: number, length: number): Uint8Array {
-    const bytes = Buffer.allocUnsafe(length)
+    const bytes = slab.take(length)
     bytes.set(new Uint8Array(this.response.buffer, this.response.byteOffset + at, length))
     return bytes
   }

@@ -1,6 +1,6 @@
-import { ByteSlab } from '../../common/encoding/byte-slab.js'
+import { ResponseSlabs } from '../../common/encoding/byte-slab.js'
 
-const slab = new ByteSlab()
+const slab = new ResponseSlabs()
 const word = new BigUint64Array(1)
 const halves = new Uint32Array(word.buffer)
 const digits = new Uint8Array(10)
