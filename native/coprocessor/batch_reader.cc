@@ -39,6 +39,8 @@ BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, c
   const Slice rangeStart = order_.isReverse ? ranges_.end(range) : ranges_.start(range);
   const Slice rangeEnd = order_.isReverse ? ranges_.start(range) : ranges_.end(range);
   const std::string from = position->key.empty() ? rangeStart.ToString() : position->key;
+  // One row is cheaper to read than to find in the cache.
+  if (decoder_.IsOneRow(ranges_.start(range), ranges_.end(range))) return Read(position);
   // A client can send a bound among the versions of one key. Other scans must not use the rows of such a scan, or stop at its bounds.
   if (!order_(from, rangeEnd) || DividesVersions(rangeStart) || DividesVersions(rangeEnd)) return Read(position);
 

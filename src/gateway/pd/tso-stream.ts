@@ -6,16 +6,13 @@ import { isLimited } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
-import type { TsoRequest, TsoResponse } from '../generated/pdpb.js'
-import { CallError, decoded, messageOverheadBytes, Status } from '../grpc/call.js'
+import { CallError, messageOverheadBytes, Status } from '../grpc/call.js'
 import type { EncodedHandler, MessageReceiver, MessageStream } from '../grpc/call.js'
-import { codecOf } from '../grpc/proto-codec.js'
-import type { Sent } from '../grpc/proto-codec.js'
 import { callErrorOf, checkCluster } from './pd-calls.js'
+import { readTsoRequest, tsoResponse } from './tso-messages.js'
+import type { LastTimestamp, TsoCall } from './tso-messages.js'
 
 const logicalMask = (1n << tsLogicalBits) - 1n
-const requests = codecOf<TsoRequest>('pdpb.TsoRequest')
-const responses = codecOf<TsoResponse>('pdpb.TsoResponse')
 const retryMs = 250
 
 /** Whether PD throttled the request. It also returns ServerIsBusy while it waits for the stores after a restart. */
@@ -30,9 +27,6 @@ export interface TsoSources {
   /** A client whose requests the leader counts against the quota of this certificate. Default: `pd`. */
   readonly pdFor?: ((identity: Identity) => PdClient) | undefined
 }
-
-/** The last timestamp of a batch. */
-type Last = NonNullable<Sent<TsoResponse>['timestamp']>
 
 export const tsoStream = (sources: TsoSources): EncodedHandler => ({
   serve: call => {
@@ -74,7 +68,7 @@ class TsoStream implements MessageReceiver {
     if (this.#isServing) return
     this.#isServing = true
     try {
-      while (!this.#isBusy && this.#waiting.length > 0) this.#start(decoded(requests, this.#waiting.shift()!))
+      while (!this.#isBusy && this.#waiting.length > 0) this.#start(readTsoRequest(this.#waiting.shift()!))
     } catch (error) {
       this.#fail(error)
     }
@@ -86,7 +80,7 @@ class TsoStream implements MessageReceiver {
     if (this.#isHalfClosed && !this.#isBusy) this.#call.finish()
   }
 
-  #start(request: TsoRequest): void {
+  #start(request: TsoCall): void {
     const { env, pd, ownTso } = this.#sources
     const { count, dcLocation } = request
     if (count === 0) throw new CallError(Status.INVALID_ARGUMENT, 'tso count should be positive')
@@ -103,8 +97,7 @@ class TsoStream implements MessageReceiver {
     ownTso(
       { count },
       result => {
-        if (result.ok)
-          this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
+        if (result.ok) this.#respond(request, result.value)
         else if (isThrottled(result.error)) this.#retry(request)
         else this.#forward(request)
       },
@@ -113,13 +106,13 @@ class TsoStream implements MessageReceiver {
   }
 
   /** As with TiKV's PD, a client that requests too many timestamps waits. */
-  #retry(request: TsoRequest): void {
+  #retry(request: TsoCall): void {
     this.#sources.env.setTimer(retryMs, () => {
       if (!this.#call.isEnded) this.#start(request)
     })
   }
 
-  #forward(request: TsoRequest): void {
+  #forward(request: TsoCall): void {
     const { pd, pdFor } = this.#sources
     const own = pd.clusterId !== 0n && isLimited(this.#call) ? pdFor?.(this.#call.identity!) : undefined
     fromLeader(own ?? pd, request.count).then(
@@ -132,11 +125,11 @@ class TsoStream implements MessageReceiver {
     )
   }
 
-  #respond({ header, count }: TsoRequest, timestamp: Last): void {
+  #respond(request: TsoCall, last: LastTimestamp): void {
     const { pd } = this.#sources
     try {
-      checkCluster(pd, header)
-      const response = responses.encode({ header: { clusterId: pd.clusterId }, count, timestamp })
+      checkCluster(pd, request)
+      const response = tsoResponse(pd.clusterId, request.count, last)
       if (this.#call.writeNow(response, this.#onWritten)) this.#onWritten()
     } catch (error) {
       this.#fail(error)
@@ -153,7 +146,7 @@ class TsoStream implements MessageReceiver {
   }
 }
 
-async function fromLeader(pd: PdClient, count: number): Promise<Last> {
+async function fromLeader(pd: PdClient, count: number): Promise<LastTimestamp> {
   const last = ((await pd.tso(count)) + BigInt(count - 1)) as Ts
-  return { physical: BigInt(physicalOf(last)), logical: last & logicalMask }
+  return { physicalMs: physicalOf(last), logical: Number(last & logicalMask) }
 }
