@@ -98,7 +98,13 @@ export interface TxnRequests {
   /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
   KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & { readonly waitMs?: number | undefined }
   /** Only the gateway sets `tag`, and it is not part of the frame. */
-  KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & { readonly waitMs: number }
+  KvPessimisticLock: InRegion &
+    AcquirePessimisticLockRequest &
+    Pick<WaitForEntry, 'tag'> & {
+      readonly waitMs: number
+      /** The transaction holds no lock, so its wait cannot be part of a deadlock. Only the gateway sets it: it is not in the schema. */
+      readonly isFirstLock?: boolean
+    }
   /** Releases pessimistic locks. Without keys: all that the transaction has in this region. */
   KvPessimisticRollback: InRegion & PessimisticRollbackRequest
   KvTxnHeartBeat: InRegion & TxnHeartBeatRequest

@@ -252,6 +252,7 @@ export class TxnRequest implements ParsedContext {
       // The field is signed, and was read as unsigned. Any negative value means the same.
       waitMs: waitMsOf(waitTimeout > int64Max ? -1n : waitTimeout),
       tag: this.#waitTag(),
+      isFirstLock: this.#isSet(Lock.isFirstLock),
     }
   }
 

@@ -172,6 +172,7 @@ async function lock(
       allowLockWithConflict,
       waitMs: waitMsOf(request.waitTimeout),
       tag,
+      isFirstLock: request.isFirstLock,
     },
     caller,
   )

@@ -178,7 +178,7 @@ export class LockRequests {
     context.trace?.enter(Stage.lock)
     open.waiter = waiter
     this.#waits.add(waiter)
-    this.#reports.begin(report)
+    if (open.request.isFirstLock !== true || open.request.keys.length > 1) this.#reports.begin(report)
     return true
   }
 }

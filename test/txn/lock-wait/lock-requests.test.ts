@@ -7,7 +7,7 @@ import type { KeyError, LockInfo } from '../../../src/common/keys/key-error.js'
 import { err, ok } from '../../../src/common/result.js'
 import { LockRequests } from '../../../src/txn/lock-wait/lock-requests.js'
 import { LockWaits } from '../../../src/txn/lock-wait/lock-waits.js'
-import type { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
+import type { Report, WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests } from '../../../src/wire/messages.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
 
@@ -121,4 +121,30 @@ t.test('a request to wait for seven weeks releases its slot within half a minute
   t.match(answers, [{ ok: true, value: { ok: false, error: [{ kind: 'Locked' }] } }])
   t.equal(waits.count, 0)
   t.end()
+})
+
+t.test("the wait for a transaction's first lock is not reported to the deadlock detector", async t => {
+  const env = new FakeEnv()
+  const reported: bigint[] = []
+  const reports = { begin: ({ wait }: Report) => reported.push(wait.txn), end: () => {} } as unknown as WaitReports
+  const waits = new LockWaits(env)
+  const requests = new LockRequests(env, waits, reports)
+  const locked = { kind: 'Locked', lock: { key: utf8('hot'), lockVersion: ts(1n) } } as KeyError
+  for (const [startTs, isFirstLock, rows] of [
+    [2n, true, ['hot']],
+    [3n, false, ['hot']],
+    [4n, undefined, ['hot']],
+    [5n, true, ['hot', 'other']],
+  ] as const) {
+    const keys = rows.map(row => ({ key: utf8(row) }))
+    const request = { context: { regionId: regionId(1) }, startTs, keys, waitMs: 1_000, isFirstLock }
+    requests.run(
+      request as unknown as Requests['KvPessimisticLock'],
+      done => done(ok(err([locked]))),
+      () => {},
+    )
+  }
+  t.same(reported, [3n, 4n, 5n])
+  t.equal(waits.count, 4)
+  await env.advance(2_000)
 })
