@@ -23,6 +23,7 @@ type Shared = Pick<
   | 'later'
   | 'neighbours'
   | 'peers'
+  | 'supports'
   | 'syncLatency'
   | 'timetable'
 >
@@ -89,10 +90,11 @@ export class DiskMonitor {
     if (isHung) shared.disks.own = DiskState.Hung
     else if (disk.isCritical) shared.disks.own = DiskState.Exhausted
     else if (disk.isFull) shared.disks.own = DiskState.Full
-    else shared.disks.own = isSlow || isRemote || this.#pd.isDegraded ? DiskState.Slow : DiskState.Healthy
+    else if (isSlow || isRemote) shared.disks.own = DiskState.Slow
+    else shared.disks.own = this.#pd.isDegraded ? DiskState.WithoutPd : DiskState.Healthy
     shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
     this.#eviction.poll(this.#evictionState)
-    if (shared.disks.own !== DiskState.Healthy) this.#failOrphanedWrites()
+    if (shared.disks.own >= DiskState.Slow) this.#failOrphanedWrites()
     return hasChanged || disk.isUrgent
   }
 
@@ -105,8 +107,9 @@ export class DiskMonitor {
     if (shared.counters.diskHungMs >= longHungMs) return DiskState.Hung
     if (disk.isCritical) return DiskState.Exhausted
     if (disk.isFull) return DiskState.Full
-    if (this.#wasRemote || this.#pd.evictsLeaders) return DiskState.Slow
-    return this.#slowForMs > evictAfterMs && this.#slowMsLeft > slowHoldMs / 2 ? DiskState.Slow : DiskState.Healthy
+    if (this.#wasRemote || (this.#slowForMs > evictAfterMs && this.#slowMsLeft > slowHoldMs / 2)) return DiskState.Slow
+    // A 0.4.0 store always reports a healthy state, and would get all leaders in an outage of PD. It lacks this feature.
+    return this.#pd.evictsLeaders && shared.supports('nodeState') ? DiskState.WithoutPd : DiskState.Healthy
   }
 
   /** A former leader may never apply its last proposals. Their clients learn that now, and not only after a timeout. */

@@ -6,19 +6,28 @@ import type { Message } from '../../raft/types.js'
 /** The condition of a store's disk, from best to worst. The numbers are part of the protocol between stores. */
 export const DiskState = {
   Healthy: 0,
-  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums, or cannot reach PD. */
-  Slow: 1,
+  /** The store cannot reach PD. In an outage of PD all stores have this state, so it must not hide a slow disk. */
+  WithoutPd: 1,
+  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums. */
+  Slow: 2,
   /** The free space is below the reserve, so the store rejects client writes that store a value. */
-  Full: 2,
+  Full: 3,
   /** The free space is so low that the store also refuses entries from other leaders. */
-  Exhausted: 3,
+  Exhausted: 4,
   /** A log sync does not return. */
-  Hung: 4,
+  Hung: 5,
 } as const
 export type DiskState = (typeof DiskState)[keyof typeof DiskState]
 
 /** Completes "its disk …" for each state. */
-export const diskStateText = ['is healthy', 'is slow, or its links are', 'is full', 'is full', 'hangs'] as const
+export const diskStateText = [
+  'is healthy',
+  'is healthy, but the store cannot reach PD',
+  'is slow, or its links are',
+  'is full',
+  'is full',
+  'hangs',
+] as const
 
 /**
  * What this store knows about its own disk and those of other stores.

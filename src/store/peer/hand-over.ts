@@ -91,7 +91,7 @@ export class HandOver {
     if (peer.hasWork) this.#turn.markDirty(peer)
     const progress = peer.node.status().progress.get(to.peerId)
     // A leader that is stuck, or whose disk is degraded, may never apply the pending change.
-    const canApply = !peer.isStuck && this.#shared.disks.own === DiskState.Healthy
+    const canApply = !peer.isStuck && this.#shared.disks.own < DiskState.Slow
     const isBusy = canApply && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
     if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex)
       return false

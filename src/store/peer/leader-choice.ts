@@ -85,7 +85,7 @@ export class LeaderChoice {
    */
   isHeldBack(peer: Replica, leaderlessTicks: number): boolean {
     const { disks, timing } = this.#shared
-    return disks.own !== DiskState.Healthy && leaderlessTicks < 4 * timing.electionTicks && this.yields(peer)
+    return disks.own >= DiskState.Slow && leaderlessTicks < 4 * timing.electionTicks && this.yields(peer)
   }
 
   /** Implements `Locality.roundTripTicks`. Within one data center it returns 0 without examining the region. */
