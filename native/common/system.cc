@@ -10,6 +10,7 @@
 
 #include "args.h"
 #include "modules.h"
+#include "thread_priority.h"
 
 namespace karst {
 namespace {
@@ -54,6 +55,18 @@ napi_value EndWithParent(napi_env env, napi_callback_info) {
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 ? nullptr : Throw(env, Failure::OfErrno(errno, "prctl"));
 }
 
+/** setBackgroundNice(steps): applies to the whole process, and to threads that lower their priority from now on. */
+napi_value SetBackgroundNice(napi_env env, napi_callback_info info) {
+  BackgroundNice().store(Args<1>(env, info).Int(0));
+  return nullptr;
+}
+
+/** lowerThreadPriority(): gives the calling thread the background priority. */
+napi_value LowerOwnPriority(napi_env, napi_callback_info) {
+  LowerThreadPriority();
+  return nullptr;
+}
+
 }  // namespace
 
 void InitSystem(napi_env env, napi_value exports) {
@@ -61,6 +74,8 @@ void InitSystem(napi_env env, napi_value exports) {
   Export<LockFile>(env, exports, "lockFile");
   Export<DiskFreeBytes>(env, exports, "diskFreeBytes");
   Export<EndWithParent>(env, exports, "endWithParent");
+  Export<SetBackgroundNice>(env, exports, "setBackgroundNice");
+  Export<LowerOwnPriority>(env, exports, "lowerThreadPriority");
 }
 
 }  // namespace karst

@@ -1,9 +1,5 @@
 // The coprocessor's exported functions.
 #include <rocksdb/perf_level.h>
-#include <sched.h>
-#include <sys/resource.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include <algorithm>
 
@@ -201,34 +197,6 @@ napi_value ColumnCacheFigures(napi_env env, napi_callback_info info) {
   return Bytes(env, &figures, sizeof figures);
 }
 
-/** The kernel's `sched_attr`, which older C libraries do not declare. */
-struct SchedulingAttributes {
-  uint32_t size = sizeof(SchedulingAttributes);
-  uint32_t policy = 0;
-  uint64_t flags = 0;
-  int32_t nice = 0;
-  uint32_t priority = 0;
-  uint64_t sliceNanos = 0;
-  uint64_t deadline = 0;
-  uint64_t period = 0;
-};
-
-/** A thread that wakes up may wait for the end of the running thread's time slice, whatever their nice values. This is the shortest. */
-constexpr uint64_t kSliceNanos = 100'000;
-
-/** lowerThreadPriority(steps): adds to the nice value of the calling thread alone, and from Linux 6.12 on shortens its time slice. */
-napi_value LowerThreadPriority(napi_env env, napi_callback_info info) {
-  Args<1> args(env, info);
-  const auto thread = static_cast<id_t>(gettid());
-  setpriority(PRIO_PROCESS, thread, getpriority(PRIO_PROCESS, thread) + std::clamp(args.Int(0), 0, 39));
-  SchedulingAttributes attributes;
-  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0) return nullptr;
-  if (attributes.policy != SCHED_OTHER && attributes.policy != SCHED_BATCH) return nullptr;
-  attributes.sliceNanos = kSliceNanos;
-  syscall(SYS_sched_setattr, 0, &attributes, 0);
-  return nullptr;
-}
-
 }  // namespace
 }  // namespace karst::coprocessor
 
@@ -239,5 +207,4 @@ void karst::InitCoprocessor(napi_env env, napi_value exports) {
   Export<coprocessor::ColumnCacheOpen>(env, exports, "columnCacheOpen");
   Export<coprocessor::ColumnCacheClose>(env, exports, "columnCacheClose");
   Export<coprocessor::ColumnCacheFigures>(env, exports, "columnCacheFigures");
-  Export<coprocessor::LowerThreadPriority>(env, exports, "lowerThreadPriority");
 }

@@ -10,7 +10,6 @@
 #include <rocksdb/table.h>
 #include <rocksdb/utilities/table_properties_collectors.h>
 #include <rocksdb/write_buffer_manager.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -25,6 +24,7 @@
 #include "range_tombstones.h"
 #include "stager.h"
 #include "table_files.h"
+#include "../common/thread_priority.h"
 #include "../mvcc/empty_ranges.h"
 #include "../mvcc/version_notes.h"
 #include "../mvcc/versions.h"
@@ -47,10 +47,7 @@ class WithoutTimestamp : public rocksdb::SliceTransform {
  */
 class CompactionsGiveWay : public rocksdb::EventListener {
  public:
-  void OnSubcompactionBegin(const rocksdb::SubcompactionJobInfo&) override { setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice); }
-
- private:
-  static constexpr int kNice = 12;
+  void OnSubcompactionBegin(const rocksdb::SubcompactionJobInfo&) override { LowerThreadPriority(); }
 };
 
 /**

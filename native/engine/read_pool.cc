@@ -1,8 +1,6 @@
 #include "read_pool.h"
 
 #include <rocksdb/perf_context.h>
-#include <sys/resource.h>
-#include <unistd.h>
 
 #include "../common/args.h"
 #include "../mvcc/mvcc_reader.h"
@@ -18,7 +16,6 @@ constexpr size_t kDoneBytesMax = 16u << 20;
 /** Of answers told in one turn. */
 constexpr size_t kTellBytesMax = 1u << 20;
 constexpr size_t kTellReadsMax = 64;
-constexpr int kNice = 5;
 
 }  // namespace
 
@@ -68,8 +65,6 @@ size_t ReadPool::waiting() {
 }
 
 void ReadPool::Loop() {
-  // Who waits for a disk anyway does not take the processor from the event loop, which answers everybody else.
-  setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice);
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {

@@ -2,8 +2,6 @@
 
 #include <rocksdb/convenience.h>
 #include <rocksdb/sst_file_writer.h>
-#include <sys/resource.h>
-#include <unistd.h>
 
 #include <utility>
 
@@ -23,7 +21,6 @@ const char* const kFilePrefix = "staged-";
 constexpr size_t kBatchBytesMax = 128 << 10;
 /** Index and filter of a file are in memory until it ends, and a compaction takes it as a whole. */
 constexpr uint64_t kFileBytesMax = 32 << 20;
-constexpr int kNice = 5;
 
 /** Calls `visit(family, key, value)` for each row of a packed batch, until one fails. */
 template <typename Visit>
@@ -174,8 +171,6 @@ void Stager::Add(Job job) {
 }
 
 void Stager::Loop() {
-  // No client waits for this work.
-  setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice);
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {
     wake_.wait(lock, [this] { return stopping_ || !jobs_.empty(); });

@@ -1,6 +1,4 @@
 // The exported functions for backup files. Their work runs on other threads, and they return promises.
-#include <sys/resource.h>
-#include <unistd.h>
 #include <zstd.h>
 
 #include <algorithm>
@@ -11,12 +9,12 @@
 
 #include "../common/args.h"
 #include "../common/modules.h"
+#include "../common/thread_priority.h"
 #include "file_set.h"
 
 namespace karst::exporting {
 namespace {
 
-constexpr int kExportNiceSteps = 10;
 /** The flags of exportOpen. */
 constexpr uint64_t kIsNative = 1;
 constexpr uint64_t kIsDigestOnly = 2;
@@ -204,8 +202,7 @@ napi_value ExportStep(napi_env env, napi_callback_info info) {
     Failure failure;
     // A thread cannot raise its priority again, so the pool's thread keeps its own.
     std::thread([&] {
-      const auto thread = static_cast<id_t>(gettid());
-      setpriority(PRIO_PROCESS, thread, getpriority(PRIO_PROCESS, thread) + kExportNiceSteps);
+      LowerThreadPriority();
       failure = AsyncCall::Contained(step, results);
     }).join();
     return failure;

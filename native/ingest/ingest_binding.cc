@@ -1,7 +1,4 @@
 // The threads that write, read and ingest staged files, and their functions for JS. LAYOUT.md lists the fields of each job.
-#include <sys/resource.h>
-#include <unistd.h>
-
 #include <condition_variable>
 #include <deque>
 #include <map>
@@ -14,6 +11,7 @@
 #include "../common/bytes.h"
 #include "../common/completion.h"
 #include "../common/modules.h"
+#include "../common/thread_priority.h"
 #include "backup_file.h"
 #include "part_check.h"
 #include "row_files.h"
@@ -46,7 +44,6 @@ struct Job {
 constexpr size_t kThreads = 7;
 /** A region's writes wait for the first threads. The others give way to everything that a client waits for. */
 constexpr size_t kForegroundThreads = 2;
-constexpr int kBackgroundNice = 10;
 
 /** Each thread runs its jobs in order. All jobs of one file must go to the same thread. */
 class FileThreads {
@@ -106,7 +103,7 @@ class FileThreads {
   }
 
   void Loop(size_t thread) {
-    if (thread >= kForegroundThreads) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kBackgroundNice);
+    if (thread >= kForegroundThreads) LowerThreadPriority();
     Worker& worker = workers_[thread];
     for (;;) {
       std::unique_lock<std::mutex> lock(mutex_);

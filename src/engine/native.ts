@@ -13,6 +13,8 @@ export interface Addon {
   lockFile(path: string): number
   diskFreeBytes(path: string): number
   endWithParent(): void
+  setBackgroundNice(steps: number): void
+  lowerThreadPriority(): void
   turnCpu(): number[]
   threadCpuMs(): number
   notify(address: string, message: string): number
@@ -104,7 +106,6 @@ export interface Addon {
     blocks: Uint8Array,
     heap: Uint8Array,
   ): Uint8Array
-  lowerThreadPriority(steps: number): void
   engineReadCancel(engine: number, read: number): void
   engineCalls(engine: number): number[]
   engineSnapshot(engine: number): number

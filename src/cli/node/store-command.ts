@@ -4,7 +4,7 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { tuneStoreProcess } from '../../server/process/store-tuning.js'
+import { tuningOf } from '../../server/config/tuning-fields.js'
 import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -77,7 +77,9 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   await (await import('../../server/data/space-wait.js')).waitForSpace('store', settings.dataDir)
   const log = createLog(config.log)
   for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
-  tuneStoreProcess(values.number('server.heap-growth-percent'))
+  // It loads the addon, which the other commands do not need.
+  const { tuneStoreProcess } = await import('../../server/process/store-tuning.js')
+  tuneStoreProcess(tuningOf(values))
   return await runNode({
     log,
     config,

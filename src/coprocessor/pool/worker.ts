@@ -6,14 +6,11 @@ import type { WorkerData } from './messages.js'
 import type { Programs } from './programs.js'
 import { TaskLoop } from './task-loop.js'
 
-/** The long lane's CPU priority is below the store's thread and its read threads, and just above compactions. */
-const longLaneNice = 10
-
 const data = workerData as WorkerData
 const { programs } = (await import(data.programsUrl)) as { readonly programs: Programs }
 let loop: TaskLoop | undefined
 
-if (data.lane === 'long') addon.lowerThreadPriority(longLaneNice)
+if (data.lane === 'long') addon.lowerThreadPriority()
 
 /** One Piscina task, which runs plans until the worker is idle. @param port  comes with the first one */
 export default function serve(port: MessagePort | undefined): Promise<void> {

@@ -1,26 +1,16 @@
-/** A store's memory limits for Raft messages, gRPC, watches and in-memory locks, and the growth of its heap. */
+/** A store's memory limits for Raft messages, gRPC, watches and in-memory locks, after the settings of its process. */
 import { defaultGrpcMemory } from '../../gateway/grpc/memory-limits.js'
 import { transportLimits } from '../../transport/limits.js'
 import { defaultLeaderLockLimits } from '../../txn/leader-locks.js'
 import { watchBytesDefault } from '../../txn/watch/watch-memory.js'
 import { sizes } from './common-fields.js'
 import type { Field } from './fields.js'
+import { tuningFields } from './tuning-fields.js'
 
 const { mib, gib } = sizes
 
-export const heapGrowthPercentDefault = 400
-
 export const memoryFields: readonly Field[] = [
-  {
-    key: 'server.heap-growth-percent',
-    kind: 'integer',
-    default: heapGrowthPercentDefault,
-    min: 0,
-    max: 1_000,
-    doc:
-      "How far the JavaScript heap of a store's process may grow beyond what survived the last full garbage collection. A lower " +
-      'value saves memory, but large writes then cause more collections. 0: V8 decides.',
-  },
+  ...tuningFields,
   {
     key: 'server.raft-queue-memory',
     kind: 'size',

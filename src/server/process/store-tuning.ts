@@ -1,5 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
-import { heapGrowthPercentDefault } from '../config/memory-fields.js'
+import { addon } from '../../engine/native.js'
+import { defaultTuning } from '../config/tuning-fields.js'
 import { measureBusyTime } from './busy-clock.js'
 import { detectCompetition } from './shared-cores.js'
 
@@ -8,12 +9,12 @@ import { detectCompetition } from './shared-cores.js'
  *
  * A store's heap is small, but V8 also counts its large, short-lived buffers towards the next full collection. With V8's
  * own growth factor, large writes therefore cause several full collections a second.
- *
- * @param heapGrowthPercent  `server.heap-growth-percent`. With 0, or with V8's flag on Node's command line, nothing is set.
+ * V8's flag on Node's command line overrides the setting.
  */
-export function tuneStoreProcess(heapGrowthPercent = heapGrowthPercentDefault): void {
+export function tuneStoreProcess({ heapGrowthPercent, backgroundNice } = defaultTuning): void {
   const hasFlag = process.execArgv.some(flag => /^--heap[-_]growing[-_]percent\b/.test(flag))
   if (heapGrowthPercent > 0 && !hasFlag) setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`)
+  addon.setBackgroundNice(backgroundNice)
   detectCompetition()
   measureBusyTime()
 }
