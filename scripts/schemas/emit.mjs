@@ -23,6 +23,7 @@ const ownTypes = {
   ExportRange: "NonNullable<Requests['Export']['range']>", ExportedFile: "Responses['Export']['files'][number]",
   KeyDigest: "Responses['Export']['digests'][number]", BackupRange: "NonNullable<Requests['StageBackup']['range']>",
   StoredFile: "NonNullable<Requests['StageBackup']['range']>['files'][number]",
+  FeedSubscription: "Responses['ListSubscriptions']['subscriptions'][number]",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
   CheckOutcome: "NonNullable<Requests['GetDigest']['outcome']>", InconsistentReplica: "NonNullable<StoreStats['inconsistentReplicas']>[number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",

@@ -25,7 +25,7 @@ const table: Readonly<Record<Role, Routes>> = {
     binary: `Ping RawGet RawBatchGet RawScan RawGetTtl RawExport KvGet KvScan KvBufferGet KvInspect KvWatch Query GetSafeTs ListLockWaits
       KvScanLock SurveyLocks KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KvPessimisticRollback ListPeers StoreVitals
       Tso GetMembers IsBootstrapped GetStores GetRegion GetPreviousRegion GetRegionById ScanRegions GetHealth GetGcStatus SetGcBarrier
-      GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions`,
+      GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions ListSubscriptions`,
     grpc: {
       // Each command in BatchCommands is checked under the name of its unary method.
       'tikvpb.Tikv': `BatchCommands RawGet RawBatchGet RawScan RawBatchScan RawGetKeyTTL RawChecksum KvGet KvBatchGet KvScan

@@ -19,6 +19,7 @@ import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { InconsistentReplica, MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
+import type { SubscriptionList } from './feed-messages.js'
 import type { StoreVitals } from './latency-messages.js'
 
 export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext, RequestExtras }
@@ -327,6 +328,7 @@ export interface Requests
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
   ListPeers: { readonly regionId: RegionId }
   /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
+  ListSubscriptions: { readonly subscriptionsMax: number }
   StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
   // Requests to PD.
   GetMembers: Empty
@@ -415,6 +417,7 @@ export interface Responses
   SplitRegion: { readonly regions: readonly Region[] }
   TransferLeader: Empty
   ListPeers: { readonly peers: readonly PeerInfo[] }
+  ListSubscriptions: SubscriptionList
   StoreVitals: StoreVitals
   /** `generation` increases each time PD is rebuilt from the stores. */
   GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
@@ -632,6 +635,7 @@ export const FrameKind = {
   GetSafeTs: 121,
   KvWatch: 122,
   KvReadIndex: 123,
+  ListSubscriptions: 124,
   Query: 126,
 } as const satisfies Record<RpcName | 'Hello' | 'Raft' | 'ProtocolError' | 'Cancel' | 'Proof', number>
 export const responseBit = 0x80

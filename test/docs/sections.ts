@@ -25,6 +25,7 @@ const schemaText = [
   'survey',
   'upkeep',
   'vitals',
+  'feed',
   'bulk',
   'ingest',
   'query',
@@ -43,6 +44,7 @@ const kindNames: Readonly<Record<string, string>> = {
   survey: 'store',
   upkeep: 'store',
   vitals: 'store',
+  feed: 'store',
   common: 'both',
 }
 

@@ -302,7 +302,8 @@ for (const api of [1, 2] as const) {
       t.match(await batch(Buffer.from('0a040a0212ff1001', 'hex')), [
         { Get: { regionError: { message: /cannot decode/ } } },
       ])
-      const [feed] = (await client.call('/cdcpb.ChangeData/EventFeed', framed(Buffer.of(0x10, 9)))).messages
+      const rawFeed = framed(Buffer.of(0x10, 9, 0x58, 1))
+      const [feed] = (await client.call('/cdcpb.ChangeData/EventFeed', rawFeed)).messages
       t.match(codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent').decode(feed!).events, [
         { regionId: 9n, error: { compatibility: Object } },
       ])

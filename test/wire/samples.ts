@@ -351,6 +351,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   GetDigest: [
     { regionId: regionId(9), index: logIndex(77), outcome: { isComplete: true, differingStoreIds: [storeId(2)] } },
   ],
+  ListSubscriptions: [{ subscriptionsMax: 50 }],
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
   Salvage: [
@@ -568,6 +569,25 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
   CheckRegion: [
     { region, index: logIndex(77), replicas: [{ storeId: storeId(7), verdict: 'differs', detail: 'locks' }] },
+  ],
+  ListSubscriptions: [
+    {
+      count: 3,
+      subscriptions: [
+        {
+          consumer: 'ticdc@10.0.0.7:5123',
+          kind: 'feed',
+          regionId: regionId(9),
+          start: Uint8Array.of(1),
+          end: Uint8Array.of(2),
+          state: 'live',
+          isPaused: true,
+          resolvedTs: ts(1n << 60n),
+          delayMs: 12.5,
+          queuedBytes: 4_096,
+        },
+      ],
+    },
   ],
   StoreVitals: [
     {

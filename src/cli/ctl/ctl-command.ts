@@ -16,6 +16,7 @@ import { addRecoverPd } from './ctl-recover-pd.js'
 import { addLock } from './ctl-lock.js'
 import { addMvcc } from './ctl-mvcc.js'
 import { addRegions } from './ctl-region.js'
+import { addFeed } from './ctl-feed.js'
 import { addResolved } from './ctl-resolved.js'
 import { addScheduling } from './ctl-scheduler.js'
 import { addSlow } from './ctl-slow.js'
@@ -71,6 +72,7 @@ Examples:
   karst ctl slow --since 10m                        list the slowest requests with a time breakdown
   karst ctl gc                                      show the GC safe point and what holds it back
   karst ctl resolved                                show each store's resolved timestamp
+  karst ctl feed                                    list the subscriptions of change feeds
   karst ctl compact --store 3                       compact a store's files to reclaim the space of deleted data
   karst ctl config set store log.level=debug        change a setting online; 'show' and 'reset' also exist
   karst ctl tso                                     get a timestamp
@@ -92,6 +94,7 @@ export function register(program: Command): void {
   addPlacement(ctl)
   addScheduling(ctl)
   addResolved(ctl)
+  addFeed(ctl)
   addCompact(ctl)
   addConfig(ctl)
   addTso(ctl)

@@ -52,7 +52,7 @@ export function addNodes(ctl: Command): void {
   node.command('up').description('cancel the removal of a node').argument('<name>', nameHelp).action(up)
 }
 
-async function mustNode(pd: PdClient, name: string): Promise<NodeView> {
+export async function mustNode(pd: PdClient, name: string): Promise<NodeView> {
   const [stores, { hostParents }] = await Promise.all([pd.getStores(), pd.getScheduling()])
   const nodes = new Nodes(stores, { hostParents })
   const node = nodes.named(name)

@@ -27,11 +27,23 @@ export const definitions: object = { "nested": {
  } },
  "cdcpb": { "nested": {
   "ChangeData": {"methods":{"EventFeed":{"requestType":"ChangeDataRequest","requestStream":true,"responseType":"ChangeDataEvent","responseStream":true},"EventFeedV2":{"requestType":"ChangeDataRequest","requestStream":true,"responseType":"ChangeDataEvent","responseStream":true}}},
-  "ChangeDataRequest": {"fields":{"regionId":{"type":"uint64","id":2},"requestId":{"type":"uint64","id":7}}},
-  "ChangeDataEvent": {"fields":{"events":{"rule":"repeated","type":"Event","id":1}}},
-  "Event": {"fields":{"regionId":{"type":"uint64","id":1},"error":{"type":"Error","id":5},"requestId":{"type":"uint64","id":7}}},
-  "Error": {"fields":{"compatibility":{"type":"Compatibility","id":5}}},
-  "Compatibility": {"fields":{"requiredVersion":{"type":"string","id":1}}}
+  "Header": {"fields":{"clusterId":{"type":"uint64","id":1},"ticdcVersion":{"type":"string","id":2}}},
+  "KvAPI": {"values":{"TiDB":0,"RawKV":1,"TxnKV":2}},
+  "Register": {"fields":{}},
+  "Deregister": {"fields":{}},
+  "NotifyTxnStatus": {"fields":{}},
+  "ChangeDataRequest": {"oneofs":{"request":{"oneof":["register","notifyTxnStatus","deregister"]}},"fields":{"header":{"type":"Header","id":1},"regionId":{"type":"uint64","id":2},"regionEpoch":{"type":"metapb.RegionEpoch","id":3},"checkpointTs":{"type":"uint64","id":4},"startKey":{"type":"bytes","id":5},"endKey":{"type":"bytes","id":6},"requestId":{"type":"uint64","id":7},"register":{"type":"Register","id":9},"notifyTxnStatus":{"type":"NotifyTxnStatus","id":10},"deregister":{"type":"Deregister","id":13},"kvApi":{"type":"KvAPI","id":11},"filterLoop":{"type":"bool","id":12}}},
+  "ChangeDataEvent": {"fields":{"events":{"rule":"repeated","type":"Event","id":1},"resolvedTs":{"type":"ResolvedTs","id":2}}},
+  "ResolvedTs": {"fields":{"regions":{"rule":"repeated","type":"uint64","id":1},"ts":{"type":"uint64","id":2},"requestId":{"type":"uint64","id":3}}},
+  "Event": {"oneofs":{"event":{"oneof":["entries","error","resolvedTs"]}},"fields":{"regionId":{"type":"uint64","id":1},"requestId":{"type":"uint64","id":7},"entries":{"type":"Entries","id":3},"error":{"type":"Error","id":5},"resolvedTs":{"type":"uint64","id":6}}},
+  "Entries": {"fields":{"entries":{"rule":"repeated","type":"Row","id":1}}},
+  "LogType": {"values":{"UNKNOWN_TYPE":0,"COMMITTED":4,"INITIALIZED":5}},
+  "OpType": {"values":{"UNKNOWN_OP":0,"PUT":1,"DELETE":2}},
+  "Row": {"fields":{"startTs":{"type":"uint64","id":1},"commitTs":{"type":"uint64","id":2},"type":{"type":"LogType","id":3},"opType":{"type":"OpType","id":4},"key":{"type":"bytes","id":5},"value":{"type":"bytes","id":6},"oldValue":{"type":"bytes","id":7},"txnSource":{"type":"uint64","id":9}}},
+  "Error": {"fields":{"notLeader":{"type":"errorpb.NotLeader","id":1},"regionNotFound":{"type":"errorpb.RegionNotFound","id":2},"epochNotMatch":{"type":"errorpb.EpochNotMatch","id":3},"duplicateRequest":{"type":"DuplicateRequest","id":4},"compatibility":{"type":"Compatibility","id":5},"clusterIdMismatch":{"type":"ClusterIDMismatch","id":6},"serverIsBusy":{"type":"errorpb.ServerIsBusy","id":7}}},
+  "DuplicateRequest": {"fields":{"regionId":{"type":"uint64","id":1}}},
+  "Compatibility": {"fields":{"requiredVersion":{"type":"string","id":1}}},
+  "ClusterIDMismatch": {"fields":{"current":{"type":"uint64","id":1},"request":{"type":"uint64","id":2}}}
  } },
  "coprocessor": { "nested": {
   "KeyRange": {"fields":{"start":{"type":"bytes","id":1},"end":{"type":"bytes","id":2}}},

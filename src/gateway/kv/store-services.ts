@@ -1,5 +1,7 @@
 import { addBackupService } from '../backup/backup-service.js'
 import type { BackupServiceOptions } from '../backup/backup-service.js'
+import { addFeedService } from '../cdc/feed-service.js'
+import type { FeedSource } from '../cdc/feed-service.js'
 import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import { defaultGrpcMemory } from '../grpc/memory-limits.js'
@@ -11,11 +13,12 @@ import { batchBytesMax } from './batch-commands.js'
 import { StoreCalls } from './store-calls.js'
 import { addTikvService } from './tikv-service.js'
 import type { TikvServiceOptions } from './tikv-service.js'
-import { addUnsupportedServices } from './unsupported.js'
 
 export interface StoreGrpcOptions extends TikvServiceOptions, BackupServiceOptions {
   /** The dependencies of the ImportSST service. If absent, the port does not offer that service. */
   readonly imports?: ImportPorts
+  /** The dependencies of the change feed. If absent, the port does not offer it. */
+  readonly feed?: FeedSource
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
   readonly memory?: GrpcMemory
@@ -36,6 +39,6 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   addTikvService(server, calls, options, requestBytesMax)
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)
   addBackupService(server, options)
-  addUnsupportedServices(server)
+  if (options.feed !== undefined) addFeedService(server, options, options.feed)
   return server
 }

@@ -14,6 +14,8 @@ import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { allowedLocationsRule, backupFields, backupSettings } from './backup-fields.js'
 import type { BackupSettings } from './backup-fields.js'
+import { cdcFields, cdcSettings } from './cdc-fields.js'
+import type { CdcSettings } from './cdc-fields.js'
 import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
 import { tlsRules } from './security-fields.js'
@@ -22,6 +24,7 @@ import type { Field, Schema } from './fields.js'
 import type { ConfigValues } from './load.js'
 import { memoryFields } from './memory-fields.js'
 import { raftFields } from './raft-fields.js'
+import { raftConfig } from './raft-settings.js'
 import { storeRules } from './store-rules.js'
 import { tikvUpstream } from './tikv-upstream.js'
 
@@ -541,6 +544,7 @@ export const storeSchema: Schema = {
     ...coprocessorFields,
     ...backupFields,
     ...memoryFields,
+    ...cdcFields,
     ...timingFields,
     ...securityFields,
     ...logFields,
@@ -591,6 +595,7 @@ export interface StoreSettings {
   readonly raftQueueBytes: number
   readonly grpcMemory: GrpcMemory
   readonly watchBytes: number
+  readonly cdc: CdcSettings
   readonly raft: StoreConfig
   readonly coprocessor: CoprocessorSettings
   readonly backup: BackupSettings
@@ -634,6 +639,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
       responseBytesMax: values.number('server.grpc-response-memory'),
     },
     watchBytes: values.number('server.watch-memory'),
+    cdc: cdcSettings(values),
     raft: raftConfig(values),
     coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'),
@@ -656,7 +662,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
 /** Changes the settings in place, because the parts of a running store hold these objects. */
 export function updateStoreSettings(settings: StoreSettings, values: ConfigValues): void {
   const next = storeSettings(values)
-  for (const part of ['raft', 'coprocessor', 'backup', 'leaderLocks', 'slowLog'] as const)
+  for (const part of ['raft', 'coprocessor', 'backup', 'cdc', 'leaderLocks', 'slowLog'] as const)
     Object.assign(settings[part], next[part])
   Object.assign(settings, { shutdownMsMax: next.shutdownMsMax, advanceMs: next.advanceMs, isTimed: next.isTimed })
 }
@@ -672,77 +678,5 @@ function standardGrpcSettings(values: ConfigValues): StoreSettings['standardGrpc
     address: values.text('server.standard-grpc-addr'),
     advertiseAddress: values.text('server.advertise-standard-grpc-addr'),
     initialView: values.number('storage.api-version') === 2 ? ifVersion2 : undefined,
-  }
-}
-
-type SplitConfig = Pick<
-  StoreConfig,
-  | 'regionSplitBytes'
-  | 'regionMaxBytes'
-  | 'regionSplitKeys'
-  | 'regionMaxKeys'
-  | 'splitCheckMs'
-  | 'splitRequestsMin'
-  | 'splitDetectSeconds'
->
-
-function splitConfig(values: ConfigValues): SplitConfig {
-  const coprocessor = (name: string): number => values.number(`coprocessor.region-${name}`)
-  const [regionSplitBytes, regionSplitKeys] = [coprocessor('split-size'), coprocessor('split-keys')]
-  return {
-    regionSplitBytes,
-    regionMaxBytes: coprocessor('max-size') || 1.5 * regionSplitBytes,
-    regionSplitKeys,
-    regionMaxKeys: coprocessor('max-keys') || 1.5 * regionSplitKeys,
-    splitRequestsMin: values.number('split.qps-threshold'),
-    splitDetectSeconds: values.number('split.detect-times'),
-    splitCheckMs: values.number('raftstore.split-region-check-tick-interval'),
-  }
-}
-
-function raftConfig(values: ConfigValues): StoreConfig {
-  const raftstore = (name: string): number => values.number(`raftstore.${name}`)
-  return {
-    tickMs: raftstore('raft-base-tick-interval'),
-    heartbeatTicks: raftstore('raft-heartbeat-ticks'),
-    electionTicksMin: raftstore('raft-election-timeout-ticks'),
-    leaseTicks: raftstore('vote-guard-ticks'),
-    leaseMs: raftstore('raft-store-max-leader-lease'),
-    raftMessageBytesMax: raftstore('raft-max-size-per-msg'),
-    raftInflightMessagesMax: raftstore('raft-max-inflight-msgs'),
-    uncommittedBytesMax: raftstore('raft-max-uncommitted-size'),
-    lazyAppendMs: raftstore('lazy-append-interval'),
-    groupCommitMs: raftstore('group-commit-wait'),
-    groupCommitMargin: initial.groupCommitMargin,
-    proposalsPendingMax: raftstore('proposals-pending-max'),
-    applyPendingBytesMax: raftstore('apply-pending-size-limit'),
-    writesPendingBytesMax: values.number('storage.scheduler-pending-write-threshold'),
-    memtableBytesMax: values.number('storage.flow-control.memtables-size-limit'),
-    compactionBytesMax: values.number('storage.flow-control.soft-pending-compaction-bytes-limit'),
-    logGcTickMs: raftstore('raft-log-gc-tick-interval'),
-    logGcCountLimit: raftstore('raft-log-gc-count-limit'),
-    logGcBytesLimit: raftstore('raft-log-gc-size-limit'),
-    idleFlushMs: raftstore('idle-flush-interval'),
-    snapshotChunkBytes: values.number('server.snap-chunk-size'),
-    ingestBytesPerSecond: values.number('import.max-bytes-per-sec'),
-    stagedBytesMax: values.number('import.max-staged-size'),
-    ingestIdleMs: values.number('import.staged-file-timeout'),
-    snapshotBytesPerSecond: values.number('server.snap-io-max-bytes-per-sec'),
-    snapshotConcurrencyMax: values.number('server.concurrent-send-snap-limit'),
-    regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'),
-    storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),
-    hibernateAfterMs: values.boolean('raftstore.hibernate-regions')
-      ? raftstore('hibernate-timeout')
-      : Number.MAX_SAFE_INTEGER,
-    peerStaleMs: raftstore('peer-stale-state-check-interval'),
-    reserveDiskBytes: Math.min(
-      values.number('storage.reserve-space'),
-      Math.floor(raftstore('capacity') / 4) || Infinity,
-    ),
-    ...splitConfig(values),
-    stopQuietMs: values.number('server.graceful-shutdown-quiet-time'),
-    ttlCheckMs: values.number('storage.ttl-check-poll-interval'),
-    gcCheckMs: values.number('gc.check-interval'),
-    consistencyCheckMs: raftstore('consistency-check-interval'),
   }
 }

@@ -99,9 +99,8 @@ export const unusedTikvKeys: Readonly<Record<string, string>> = {
     s3-multi-part-size sst-max-size`,
   'log-backup': `enable file-size-limit gcp-v2-enable initial-scan-concurrency initial-scan-pending-memory-quota initial-scan-rate-limit
     max-flush-interval min-ts-interval num-threads s3-multi-part-size temp-file-memory-quota temp-path`,
-  cdc: `hibernate-regions-compatible incremental-fetch-speed-limit incremental-scan-concurrency incremental-scan-concurrency-limit
-    incremental-scan-speed-limit incremental-scan-threads incremental-scan-ts-filter-ratio min-ts-interval old-value-cache-memory-quota
-    old-value-cache-size sink-memory-quota tso-worker-threads`,
+  cdc: `hibernate-regions-compatible incremental-fetch-speed-limit incremental-scan-threads incremental-scan-ts-filter-ratio
+    old-value-cache-memory-quota old-value-cache-size tso-worker-threads`,
   'resolved-ts': `enable incremental-scan-concurrency memory-quota memory-quota-active-check-interval
     memory-quota-exceeded-backoff-duration scan-lock-pool-size`,
   'pessimistic-txn': `in-memory-peer-size-limit pipelined wait-for-lock-timeout wake-up-delay-duration`,

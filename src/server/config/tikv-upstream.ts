@@ -1,7 +1,7 @@
 /** How a store reads TiKV's configuration file and flags. */
 import { unusedTikvKeys } from './tikv-key-names.js'
 import { encryptionSettings, logAliases, logTranslations, zeroMeans } from './upstream.js'
-import type { FixedSetting, Upstream } from './upstream.js'
+import type { FixedSetting, Translation, Upstream } from './upstream.js'
 
 const oneFolder: FixedSetting = {
   accepted: [''],
@@ -24,6 +24,8 @@ const redactions = new Map([
   ['marker', true],
   ['off', false],
 ])
+const zeroIsDefault = (raw: unknown): Translation | undefined =>
+  /^0+(\.0+)? *[a-z]*$/i.test(String(raw)) ? 'default' : undefined
 
 export const tikvUpstream: Upstream = {
   name: 'TiKV',
@@ -71,6 +73,11 @@ export const tikvUpstream: Upstream = {
     'security.redact-info-log': raw =>
       typeof raw === 'string' ? { raw: redactions.get(raw.toLowerCase()) ?? raw } : undefined,
     'server.snap-io-max-bytes-per-sec': zeroMeans('64GiB'),
+    'cdc.min-ts-interval': zeroIsDefault,
+    'cdc.sink-memory-quota': zeroIsDefault,
+    'cdc.incremental-scan-concurrency': zeroIsDefault,
+    'cdc.incremental-scan-concurrency-limit': zeroIsDefault,
+    'cdc.incremental-scan-speed-limit': zeroMeans('1024GiB'),
     'split.qps-threshold': zeroMeans(100_000_000),
     'storage.block-cache.capacity': (raw, memoryBytes) => {
       const percent = typeof raw === 'string' ? Number(/^(\d+(?:\.\d+)?) *%$/.exec(raw)?.[1]) : Number.NaN

@@ -21,6 +21,10 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/disk_|low_space|^raft_log_.*bytes|expired_(bytes|rows)/, 'If space runs short, delete data or add a store.'],
   [/compaction_backlog|writes_paused|snapshots_delayed/, slowDisk],
   [/^(pd_)?gc_|^store_pin/, 'If old versions pile up, karst ctl gc shows what is blocking GC.'],
+  [
+    /^(cdc_(streams_paused|unread|errors)|change_stream_)/,
+    'If a change feed lags, karst ctl feed lists its subscriptions.',
+  ],
   [/resolved_ts|^txn_(regions|watch)/, 'If watchers or stale reads lag, karst ctl resolved shows the cause.'],
   [/^txn_delayed_/, 'It grows with the transactional write load, and needs no action.'],
   [/^txn_/, 'If it stays high, karst ctl lock lists the keys and transactions.'],

@@ -61,6 +61,7 @@ export const storeRequests = [
   'Salvage',
   'CompactRange',
   'StoreVitals',
+  'ListSubscriptions',
   'KvIngest',
   'RawIngest',
   'RawExport',

@@ -5,6 +5,7 @@ import type { StoreId } from '../../common/ids.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import type { Exports } from '../../gateway/backup/api.js'
 import type { ExternalStorages } from '../../gateway/backup/storage.js'
+import type { FeedSource } from '../../gateway/cdc/feed-service.js'
 import { around, hiding } from '../../gateway/keys/hidden-keys.js'
 import type { Staging } from '../../gateway/import/staging.js'
 import { addressOn, v1KeysOf, recordedView, viewOf } from '../../gateway/keys/key-view.js'
@@ -45,6 +46,7 @@ export interface StoreGrpcHost {
   readonly coprocessor: Coprocessor
   readonly exports: Exports
   readonly external: ExternalStorages
+  readonly feed: FeedSource
   /** The store's staging area for files to ingest; undefined until the store has started. */
   readonly staging: () => Staging | undefined
   /** The store's id; 0 until it has joined its cluster. */
@@ -178,6 +180,7 @@ export class StoreGrpc {
             imports: { external, staging, reservedPrefix, isInMemory: folder === undefined },
             exports: this.#host.exports,
             external,
+            feed: this.#host.feed,
             hiddenKeys: () => (isHiding() ? hidden : undefined),
             env,
             handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers,

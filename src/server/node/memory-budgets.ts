@@ -14,6 +14,7 @@ const leastBytes: Readonly<Record<string, number>> = {
   'server.grpc-request-memory': 32 * mib,
   'server.grpc-response-memory': 64 * mib,
   'server.watch-memory': 48 * mib,
+  'cdc.sink-memory-quota': 4 * mib,
   'pessimistic-txn.in-memory-instance-size-limit': 4 * mib,
   'coprocessor.plan-memory-limit': 16 * mib,
   'storage.scheduler-pending-write-threshold': 16 * mib,

@@ -53,6 +53,7 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'server.snap-io-max-bytes-per-sec': equalPart,
   'backup.max-bytes-per-sec': equalPart,
   'import.max-bytes-per-sec': equalPart,
+  'cdc.incremental-scan-speed-limit': equalPart,
   'import.max-staged-size': same,
   'server.concurrent-send-snap-limit': same,
   'server.request-memory': same,

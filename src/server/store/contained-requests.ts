@@ -25,6 +25,7 @@ const readOnly: ReadonlySet<RpcName> = new Set<RpcName>([
   'GetDigest',
   'SurveyReplicas',
   'StoreVitals',
+  'ListSubscriptions',
   'RawExport',
   'GetRegion',
   'GetPreviousRegion',

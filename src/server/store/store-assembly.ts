@@ -23,6 +23,7 @@ import type { Compression } from '../../transport/segments/compression.js'
 import { listenRpc } from '../../transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
+import type { ChangeStream } from '../../txn/stream/api.js'
 import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
@@ -46,6 +47,7 @@ import type { JoinOptions } from './store-join.js'
 import { StorePdAdapter } from './store-pd.js'
 import { storeHandlers } from './store-services.js'
 import { StoreTopology } from './store-topology.js'
+import { subscriptionList } from './subscription-list.js'
 import { V1Transactions } from './v1-transactions.js'
 import { LatencyRecorder } from '../metrics/latency-recorder.js'
 
@@ -170,6 +172,11 @@ export class StoreAssembly {
     return this.#endpoint.handlers
   }
 
+  /** The stream of committed changes; undefined until the store has started. */
+  get changes(): ChangeStream | undefined {
+    return (this.txns as { readonly changes?: ChangeStream } | undefined)?.changes
+  }
+
   /** Joins the cluster and starts serving. @throws StartupError */
   async join(): Promise<void> {
     const { env, secret, keeper, raftLog, leaderLocks, advanceMs, onJoined, onServing } = this.#place
@@ -253,6 +260,7 @@ export class StoreAssembly {
       ...this.#v1.watching(this.txns.handlers),
       ...checks.handlers,
       StoreVitals: this.latencies.handler,
+      ListSubscriptions: subscriptionList(() => this.changes),
       CompactRange: compactRange(this.#place.engine),
     })
     onServing?.()

@@ -6,6 +6,7 @@ import type { Labels } from '../../common/cluster/labels.js'
 import { diskLabel, nodeLabel } from '../../common/cluster/nodes.js'
 import { queryHandler } from '../../coprocessor/query/handler.js'
 import { CoprocessorService } from '../../coprocessor/service.js'
+import { FeedConsumers } from '../../gateway/cdc/feed-consumers.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
@@ -257,6 +258,7 @@ export class StoreNode implements StorePageSource {
     config.onChange = values => {
       updateStoreSettings(this.settings, values)
       if (this.#assembly !== undefined) this.#assembly.latencies.isOn = this.settings.isTimed
+      this.#assembly?.changes?.configure(this.settings.cdc)
       this.store?.onConfigChanged()
     }
     const file = folder === undefined ? onlineFile : onlineFileIn(folder)
@@ -293,6 +295,7 @@ export class StoreNode implements StorePageSource {
         this.#goOn()
       },
       onServing: () => {
+        assembly.changes?.configure(settings.cdc)
         this.#state = 'serving'
       },
       prepare: async stores => {
@@ -381,6 +384,7 @@ export class StoreNode implements StorePageSource {
     this.#closers.add(() => {
       server.close()
     })
+    const consumers = new FeedConsumers()
     const grpc = (this.#grpc = new StoreGrpc(
       {
         env: this.env,
@@ -396,6 +400,7 @@ export class StoreNode implements StorePageSource {
         folder,
         exports,
         external,
+        feed: { changes: () => assembly.changes, consumers },
         staging: () => this.store?.ingests,
         diagnosed: {
           folder,
@@ -419,6 +424,7 @@ export class StoreNode implements StorePageSource {
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
     metrics.add(() => exports.metrics())
+    metrics.add(() => consumers.metrics())
     metrics.addCoresQuota(this.#options.cores)
     await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard')))
   }

@@ -90,6 +90,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
   TransferLeader: anyRole,
   ListPeers: anyRole,
   StoreVitals: anyRole,
+  ListSubscriptions: anyRole,
   CompactRange: admins,
   Configure: admins,
   CheckRegion: anyRole,

@@ -31,6 +31,7 @@ export function reservedBytes(name: RpcName, request: Requests[RpcName]): number
     case 'KvInspect':
     case 'KvBufferGet':
     case 'ListLockWaits':
+    case 'ListSubscriptions':
       return pageBytes
     case 'KvGet':
       return (request as Requests['KvGet']).keys.length > smallGetKeysMax ? pageBytes : 0

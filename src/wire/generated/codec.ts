@@ -775,6 +775,69 @@ export function readConfigureResponse(r: BodyReader, t: number): Responses['Conf
   }
 }
 
+export function writeListSubscriptionsRequest(w: FrameWriter, v: Requests['ListSubscriptions']): number {
+  const t = w.table(layouts.listSubscriptionsRequestLayout)
+  w.setU32(t + 4, v.subscriptionsMax)
+  return t
+}
+
+export function readListSubscriptionsRequest(r: BodyReader, t: number): Requests['ListSubscriptions'] {
+  const vt = r.vtable(t)
+  return {
+    subscriptionsMax: r.fieldU32(t, vt, 4),
+  }
+}
+
+export function writeFeedSubscription(w: FrameWriter, v: Responses['ListSubscriptions']['subscriptions'][number]): number {
+  const t = w.table(layouts.feedSubscriptionLayout)
+  w.string(t + 36, v.consumer)
+  w.string(t + 40, v.kind)
+  w.setU64(t + 4, v.regionId)
+  w.bytes(t + 44, v.start)
+  w.bytes(t + 48, v.end)
+  w.string(t + 52, v.state)
+  w.setU8(t + 56, v.isPaused ? 1 : 0)
+  w.setBig(t + 12, v.resolvedTs)
+  w.setF64(t + 20, v.delayMs)
+  w.setU64(t + 28, v.queuedBytes)
+  return t
+}
+
+export function readFeedSubscription(r: BodyReader, t: number): Responses['ListSubscriptions']['subscriptions'][number] {
+  const vt = r.vtable(t)
+  return {
+    consumer: r.string(t, vt, 4),
+    kind: r.string(t, vt, 6),
+    regionId: r.fieldU64(t, vt, 8) as never,
+    start: r.bytes(t, vt, 10),
+    end: r.bytes(t, vt, 12),
+    state: r.string(t, vt, 14),
+    isPaused: r.fieldU8(t, vt, 16) !== 0,
+    resolvedTs: r.fieldBig(t, vt, 18) as never,
+    delayMs: r.fieldF64(t, vt, 20),
+    queuedBytes: r.fieldU64(t, vt, 22) as never,
+  }
+}
+
+export function writeListSubscriptionsResponse(w: FrameWriter, v: Responses['ListSubscriptions']): number {
+  const t = w.table(layouts.listSubscriptionsResponseLayout)
+  w.absent(t, 4)
+  w.setU32(t + 8, v.count)
+  {
+    const list = w.offsetVector(t + 12, v.subscriptions.length)
+    for (let i = 0; i < v.subscriptions.length; i++) w.link(list + i * 4, writeFeedSubscription(w, v.subscriptions[i]!))
+  }
+  return t
+}
+
+export function readListSubscriptionsResponse(r: BodyReader, t: number): Responses['ListSubscriptions'] {
+  const vt = r.vtable(t)
+  return {
+    count: r.fieldU32(t, vt, 6),
+    subscriptions: r.tables(t, vt, 8, readFeedSubscription),
+  }
+}
+
 export function writeStageRowsRequest(w: FrameWriter, v: Requests['StageRows']): number {
   const t = w.table(layouts.stageRowsRequestLayout)
   w.link(t + 12, writeRequestContext(w, v.context))
@@ -5642,6 +5705,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.kvReadIndexRequestLayout, responseLayout: layouts.kvReadIndexResponseLayout,
     writeRequest: writeKvReadIndexRequest, readRequest: readKvReadIndexRequest,
     writeResponse: writeKvReadIndexResponse, readResponse: readKvReadIndexResponse,
+  },
+  ListSubscriptions: {
+    name: 'ListSubscriptions', kind: 124,
+    requestLayout: layouts.listSubscriptionsRequestLayout, responseLayout: layouts.listSubscriptionsResponseLayout,
+    writeRequest: writeListSubscriptionsRequest, readRequest: readListSubscriptionsRequest,
+    writeResponse: writeListSubscriptionsResponse, readResponse: readListSubscriptionsResponse,
   },
   Query: {
     name: 'Query', kind: 126,

@@ -577,6 +577,38 @@ export const configureResponseLayout: Layout = {
   ],
 }
 
+export const listSubscriptionsRequestLayout: Layout = {
+  name: 'ListSubscriptionsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'subscriptionsMax', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const feedSubscriptionLayout: Layout = {
+  name: 'FeedSubscription', isResponse: false, tableBytes: 60, vtable: [24, 60, 36, 40, 4, 44, 48, 52, 56, 12, 20, 28],
+  fields: [
+    { path: 'consumer', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'kind', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'regionId', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'start', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'end', slot: 12, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'state', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isPaused', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'resolvedTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'delayMs', slot: 20, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'queuedBytes', slot: 22, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const listSubscriptionsResponseLayout: Layout = {
+  name: 'ListSubscriptionsResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'count', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'subscriptions', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => feedSubscriptionLayout },
+  ],
+}
+
 export const stageRowsRequestLayout: Layout = {
   name: 'StageRowsRequest', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 20, 4, 24, 28, 32],
   fields: [
