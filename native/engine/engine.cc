@@ -26,6 +26,7 @@
 #include "table_files.h"
 #include "../common/thread_priority.h"
 #include "../mvcc/empty_ranges.h"
+#include "../mvcc/recent_versions.h"
 #include "../mvcc/version_notes.h"
 #include "../mvcc/versions.h"
 #include "write_batch.h"
@@ -141,6 +142,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   }
   cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};
   if (family == kFamilyDefault) cf.table_properties_collector_factories.push_back(NewExpiryCollectorFactory());
+  if (family == kFamilyWrite) cf.table_properties_collector_factories.push_back(NewRecentVersionsFactory());
   if (family == kFamilyDefault || family == kFamilyWrite) {
     cf.table_properties_collector_factories.push_back(NewVersionNotesFactory(family));
     cf.table_properties_collector_factories.push_back(NewRangeTombstoneCollectorFactory());
@@ -183,6 +185,8 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->writes_->SetListener(engine->scans_.get());
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
+  engine->insertions_ = std::make_shared<InsertionLogs>();
+  families[kFamilyWrite].options.memtable_factory = NewTreeMemtables(engine->insertions_);
   engine->rows_ = std::make_unique<RowCache>(rowBytes - rowBytes / kNewestVersionsPart);
   engine->newestVersions_ = std::make_unique<RowCache>(rowBytes / kNewestVersionsPart);
   rocksdb::DB* db = nullptr;

@@ -92,6 +92,7 @@ class Healer {
   std::thread thread_;
 };
 
+class InsertionLogs;
 class ScanMemory;
 class Versions;
 
@@ -135,6 +136,8 @@ class Engine {
   void FillLocks() const { locks_.Fill(db_.get(), families_[kFamilyLock]); }
   /** The ranges that scans have found empty. It listens to `writes`. */
   ScanMemory& scans() const { return *scans_; }
+  /** The entries of the memtables of CF write, for searches by commit timestamp. */
+  const InsertionLogs& insertions() const { return *insertions_; }
   /** Up to where old versions may go, and what compactions have found of them. */
   Versions& versions() const { return *versions_; }
 
@@ -171,6 +174,7 @@ class Engine {
   mutable LiveLocks locks_;
   std::shared_ptr<Versions> versions_;
   std::shared_ptr<ScanMemory> scans_;
+  std::shared_ptr<InsertionLogs> insertions_;
   bool isUnbound_ = false;
   bool readsFromCache_ = true;
   std::atomic<uint32_t> ingests_{0};

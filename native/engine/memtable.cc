@@ -6,6 +6,7 @@
 #include <new>
 
 #include "../common/bytes.h"
+#include "../mvcc/recent_versions.h"
 #include "key_tree.h"
 
 namespace karst {
@@ -46,18 +47,21 @@ class Borrowed : public MemTableRep {
 
 class TreeMemtable : public MemTableRep {
  public:
-  TreeMemtable(const KeyComparator& keys, rocksdb::Allocator* allocator)
-      : MemTableRep(allocator), keys_(keys), tree_([this](size_t size) {
-          char* at;
-          Allocate(size, &at);
-          return at;
-        }) {}
+  TreeMemtable(const KeyComparator& keys, rocksdb::Allocator* allocator, std::shared_ptr<InsertionLogs> logs)
+      : MemTableRep(allocator), keys_(keys), tree_(FromArena()), logs_(std::move(logs)), log_(FromArena()) {
+    if (logs_ != nullptr) logs_->Register(&log_);
+  }
+  /** RocksDB destroys the arena after the table, so a search never reads freed entries. */
+  ~TreeMemtable() override {
+    if (logs_ != nullptr) logs_->Unregister(&log_);
+  }
 
   void Insert(rocksdb::KeyHandle handle) override { InsertKey(handle); }
   bool InsertKey(rocksdb::KeyHandle handle) override {
     lock_.Write();
     const bool isNew = tree_.Insert(static_cast<const char*>(handle));
     lock_.Leave();
+    if (logs_ != nullptr) log_.Add(static_cast<const char*>(handle));
     return isNew;
   }
 
@@ -93,6 +97,14 @@ class TreeMemtable : public MemTableRep {
   }
 
  private:
+  std::function<char*(size_t)> FromArena() {
+    return [this](size_t size) {
+      char* at;
+      Allocate(size, &at);
+      return at;
+    };
+  }
+
   /** A table that nobody writes to any more needs no lock. */
   class Reading {
    public:
@@ -166,20 +178,28 @@ class TreeMemtable : public MemTableRep {
   mutable WritersFirst lock_;
   std::atomic<bool> isReadOnly_{false};
   KeyTree tree_;
+  const std::shared_ptr<InsertionLogs> logs_;
+  InsertionLog log_;
 };
 
 class TreeMemtables : public rocksdb::MemTableRepFactory {
  public:
+  explicit TreeMemtables(std::shared_ptr<InsertionLogs> logs) : logs_(std::move(logs)) {}
   const char* Name() const override { return "karst.KeyTree"; }
   MemTableRep* CreateMemTableRep(
       const MemTableRep::KeyComparator& keys, rocksdb::Allocator* allocator, const rocksdb::SliceTransform*, rocksdb::Logger*) override {
-    return new TreeMemtable(keys, allocator);
+    return new TreeMemtable(keys, allocator, logs_);
   }
   bool CanHandleDuplicatedKey() const override { return true; }
+
+ private:
+  const std::shared_ptr<InsertionLogs> logs_;
 };
 
 }  // namespace
 
-std::shared_ptr<rocksdb::MemTableRepFactory> NewTreeMemtables() { return std::make_shared<TreeMemtables>(); }
+std::shared_ptr<rocksdb::MemTableRepFactory> NewTreeMemtables(std::shared_ptr<InsertionLogs> logs) {
+  return std::make_shared<TreeMemtables>(std::move(logs));
+}
 
 }  // namespace karst

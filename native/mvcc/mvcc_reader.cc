@@ -214,6 +214,8 @@ Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, c
   NewestVersions newest(engine, options);
   if (request.kind == ReadRequest::kGet) GetKeys(source, newest, request, sink, answer);
   else if (request.kind == ReadRequest::kScan) ScanRows(source, request, sink, answer);
+  else if (request.kind == ReadRequest::kNewer) ScanNewer(source, options, request, sink, answer);
+  else if (request.kind == ReadRequest::kChanges) ReadChanges(source, request, sink, answer);
   else Prefetch(source, newest, request, sink, answer);
   return source.Outcome(answer);
 }

@@ -107,6 +107,8 @@ Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, c
                     const std::atomic<bool>* cancelled, const Sink& sink, int32_t* answer);
 
 void ScanRows(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
+void ScanNewer(RecordSource& source, const rocksdb::ReadOptions& options, const ReadRequest& request, const Sink& sink, int32_t* answer);
+void ReadChanges(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer);
 void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& request, const Sink& sink, int32_t* answer);
 
 }  // namespace karst

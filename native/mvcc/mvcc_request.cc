@@ -29,7 +29,7 @@ bool ReadRequest::Parse(const uint8_t* data, size_t size) {
   keysMax = Load<uint32_t>(data + 20);
   sampleStep = Load<uint32_t>(data + 24);
   rest = Slice(reinterpret_cast<const char*>(data) + kHeaderBytes, size - kHeaderBytes);
-  return kind >= kGet && kind <= kPrefetch && isolation <= kCommittedCheckTs && TakeTimestamps(&rest, Load<uint32_t>(data + 28), &resolved) &&
+  return kind >= kGet && kind <= kChanges && isolation <= kCommittedCheckTs && TakeTimestamps(&rest, Load<uint32_t>(data + 28), &resolved) &&
          TakeTimestamps(&rest, Load<uint32_t>(data + 32), &committed);
 }
 

@@ -44,6 +44,7 @@ class RecordSource {
   }
   /** Ends the read at a row that is malformed or missing. Never use Status::Corruption for that: it gets the replica rebuilt. */
   void FailRecord(const char* what, const rocksdb::Slice& bytes);
+  const rocksdb::Status& status() const { return status_; }
   bool isOver() const { return !status_.ok(); }
   /** On the JS thread, where only a bounded amount of work is done. */
   bool isHot() const { return isHot_; }

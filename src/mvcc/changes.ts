@@ -3,12 +3,12 @@ import type { Ts } from '../common/ids.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import { readTs, tsBytes, tsPrevious, tsZero, writeU64 } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
-import { BatchOp, Cf } from '../engine/api.js'
-import { engineKeyOfVersion, userKey } from './keys.js'
+import { BatchOp, batchRecordHeaderBytes, Cf } from '../engine/api.js'
+import { engineKeyOfVersion, userKey, versionKey } from './keys.js'
 import { decodeWrite, isData, WriteType } from './write.js'
 import { typeOf } from './record-bytes.js'
 
-/** One committed version of a key, as it is sent to watchers. */
+/** One committed version of a key. */
 export interface Change {
   readonly engineKey: Uint8Array
   readonly commitTs: Ts
@@ -19,6 +19,9 @@ export interface Change {
   readonly isDelete: boolean
   /** Set if the unread value is inline in the commit record: its length. Otherwise the value is in CF default. */
   readonly shortValueBytes?: number
+  readonly txnSource: bigint
+  /** A rollback has written the commit record again. If the record is being applied, it is not a new change. */
+  readonly isRewritten: boolean
 }
 
 /** A position in the change stream, which is ordered by commit timestamp and then by key. An empty key is after all keys of `ts`. */
@@ -50,18 +53,38 @@ export const changeBytes = ({ engineKey, value }: Change): number =>
   overheadBytes + engineKey.length + (value?.length ?? 0)
 
 /** Decodes a row of CF write, without copying bytes. @returns undefined unless it is a Put or a Delete */
-export function changeOf(versionKey: Uint8Array, record: Uint8Array): Change | undefined {
+export function changeOf(key: Uint8Array, record: Uint8Array): Change | undefined {
   if (typeOf(record) !== WriteType.Put && typeOf(record) !== WriteType.Delete) return undefined
   const write = decodeWrite(record)
   if (!isData(write)) return undefined
-  const { startTs, shortValue, type } = write
+  const { startTs, shortValue, type, txnSource, gcFence } = write
   return {
-    engineKey: engineKeyOfVersion(versionKey),
-    commitTs: readTs(versionKey, versionKey.length - tsBytes),
+    engineKey: engineKeyOfVersion(key),
+    commitTs: readTs(key, key.length - tsBytes),
     startTs,
     value: type === WriteType.Delete ? emptyBytes : shortValue,
     isDelete: type === WriteType.Delete,
+    txnSource,
+    isRewritten: gcFence !== undefined,
   }
+}
+
+/** The changes that a Raft entry's records commit. The records are borrowed, and each change owns its bytes. */
+// Hot path: measure changes with bench feed.
+export function commitsIn(records: Uint8Array): Change[] {
+  const changes: Change[] = []
+  for (let at = 0; at < records.length; ) {
+    const keyAt = at + batchRecordHeaderBytes
+    const keyBytes = readU32(records, at + 4)
+    const end = keyAt + keyBytes + readU32(records, at + 8)
+    if (records[at + 1] === Cf.Write && records[at] === BatchOp.Put) {
+      const row = copyBytes(records.subarray(keyAt, end))
+      const change = changeOf(row.subarray(0, keyBytes), row.subarray(keyBytes))
+      if (change !== undefined) changes.push(change)
+    }
+    at = end
+  }
+  return changes
 }
 
 /**
@@ -141,26 +164,13 @@ export class ChangeLog {
     return this.#waitingBytes > this.#bytesMax
   }
 
-  /** Adds the commits in a Raft entry's records. The bytes are borrowed. */
-  apply(records: Uint8Array): void {
-    for (let at = 0; at < records.length; ) {
-      const keyAt = at + 12
-      const valueAt = keyAt + readU32(records, at + 4)
-      const end = valueAt + readU32(records, at + 8)
-      const isCommit = records[at + 1] === Cf.Write && records[at] === BatchOp.Put
-      if (isCommit) this.#add(records.subarray(keyAt, valueAt), records.subarray(valueAt, end))
-      at = end
+  add(changes: readonly Change[]): void {
+    for (const change of changes) {
+      const name = textKey(versionKey(change.engineKey, change.commitTs))
+      if (change.commitTs <= this.#mark || this.#waiting.has(name)) continue
+      this.#waiting.set(name, change)
+      this.#waitingBytes += changeBytes(change)
     }
-  }
-
-  #add(versionKey: Uint8Array, record: Uint8Array): void {
-    const change = changeOf(versionKey, record)
-    if (change === undefined || change.commitTs <= this.#mark) return
-    const name = textKey(versionKey)
-    if (this.#waiting.has(name)) return
-    const own = { ...change, engineKey: copyBytes(change.engineKey), value: change.value && copyBytes(change.value) }
-    this.#waiting.set(name, own)
-    this.#waitingBytes += changeBytes(own)
   }
 
   /** Advances the mark to `ts`, at or below which no transaction can still commit. @returns the newly final changes, in order */

@@ -2,10 +2,10 @@ import { ByteSlab } from '../common/encoding/byte-slab.js'
 import { copyBytes, textKey, textKeyAt } from '../common/encoding/bytes.js'
 import { unlessBadRecord } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
-import { readTs } from '../common/keys/ts-codec.js'
+import { laterTs, readTs, tsNext, tsPrevious, tsZero } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
 import { BatchOp, Cf } from '../engine/api.js'
-import { decodeLock, lockStartTsAt, LockType } from './lock.js'
+import { asyncMinCommitTsOf, decodeLock, lockStartTsAt, LockType } from './lock.js'
 import type { Lock } from './lock.js'
 import { userKey } from './keys.js'
 import { typeOf } from './record-bytes.js'
@@ -28,7 +28,7 @@ export interface OpenTxn {
   isLarge: boolean
   /** Counts the transaction's lock writes, so that a scan can detect those that were applied while it ran. */
   more: number
-  /** A lower bound of its commit timestamp: its start, or later if a watcher has pushed its primary lock. */
+  /** A lower bound of its commit timestamp: its start, or later after `noteIssued` or a push of its primary lock. */
   commitsAbove: Ts
 }
 
@@ -44,6 +44,8 @@ export class LockIndex {
   /** Set during the initial scan: the keys for which an applied entry supersedes what the scan finds. */
   #newer: Set<string> | undefined = new Set()
   #goneRanges: { readonly start: string; readonly end: string }[] = []
+
+  #issuedTs = tsZero
 
   /** Whether the initial scan of existing locks has finished. */
   get isComplete(): boolean {
@@ -97,6 +99,21 @@ export class LockIndex {
     if (this.#newer?.has(name) !== false || this.#goneRanges.some(range => isIn(range, name)) || !hasData(record))
       return
     this.#track(name, engineKey, record)
+  }
+
+  /**
+   * Records a timestamp that PD has issued. A transaction whose first lock is applied later commits above it, however long ago it began,
+   * because a two-phase commit gets its timestamp after its prewrites.
+   */
+  noteIssued(ts: Ts): void {
+    if (this.isComplete && ts > this.#issuedTs) this.#issuedTs = ts
+  }
+
+  #commitsAbove(startTs: Ts, record: Uint8Array): Ts {
+    if (this.#issuedTs <= startTs) return startTs
+    const minCommitTs = asyncMinCommitTsOf(record)
+    const isCalculatedEarlier = minCommitTs !== undefined && minCommitTs <= this.#issuedTs
+    return isCalculatedEarlier ? tsPrevious(laterTs(minCommitTs, tsNext(startTs))) : this.#issuedTs
   }
 
   /** Ends the initial scan. */
@@ -154,7 +171,7 @@ export class LockIndex {
       locks: 0,
       isLarge: false,
       more: 0,
-      commitsAbove: startTs,
+      commitsAbove: this.#commitsAbove(startTs, record),
     }
     this.#open.splice(at, 0, txn)
     return txn

@@ -255,3 +255,7 @@ export function writeTypeOf(type: LockType): WriteType {
   assert(type !== LockType.Pessimistic, 'a pessimistic lock is no change')
   return type as WriteType
 }
+
+/** The `minCommitTs` of an encoded lock, if it belongs to an async commit. */
+export const asyncMinCommitTsOf = (record: Uint8Array): Ts | undefined =>
+  record[1]! & flag.asyncCommit ? readTs(record, minCommitTsAt) : undefined

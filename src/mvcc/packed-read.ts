@@ -72,9 +72,9 @@ function packRows(output: GetResult | ScanResult, at: ReadAt): RowsResult {
   }
 }
 
-const kind = { get: 1, scan: 2, prefetch: 3 } as const
+export const kind = { get: 1, scan: 2, prefetch: 3, newer: 4, values: 5 } as const
 const isolations = { SI: 0, RC: 1, RcCheckTs: 2 } as const
-const flag = { replicaRead: 1, commitTs: 2, keysOnly: 4, reverse: 8 } as const
+export const flag = { replicaRead: 1, commitTs: 2, keysOnly: 4, reverse: 8 } as const
 const headerBytes = 36
 const u32Max = 0xffff_ffff
 const noTs: readonly Ts[] = []
@@ -92,11 +92,11 @@ interface Header {
 /** The transactions whose locks are read as committed. None if the read needs commit timestamps, which locks do not have. */
 const committedLocks = (at: ReadAt): readonly Ts[] => (at.needCommitTs ? noTs : at.committedLocks)
 
-const newRequest = (at: ReadAt, bodyBytes: number): Uint8Array =>
+export const newRequest = (at: ReadAt, bodyBytes: number): Uint8Array =>
   recordBytes(headerBytes + tsBytes * (at.resolvedLocks.length + committedLocks(at).length) + bodyBytes)
 
 /** @returns the offset of the request's body */
-function writeHeader(request: Uint8Array, at: ReadAt, header: Header): number {
+export function writeHeader(request: Uint8Array, at: ReadAt, header: Header): number {
   const committed = committedLocks(at)
   request[0] = header.kind
   request[1] = isolations[at.isolation]
@@ -141,7 +141,7 @@ function encodeRead(read: GetRead | ScanRead): Uint8Array {
   return request
 }
 
-const latestRead: ReadAt = {
+export const latestRead: ReadAt = {
   ts: tsMax,
   isolation: 'SI',
   resolvedLocks: [],
@@ -167,8 +167,8 @@ function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
   return request
 }
 
-const outputHeaderBytes = 24
-const outputFlag = { resume: 1, conflict: 2 } as const
+export const outputHeaderBytes = 24
+export const outputFlag = { resume: 1, conflict: 2 } as const
 
 // Hot path: measure changes with bench/micro/records.
 function decodeRows(output: Uint8Array, at: ReadAt): RowsResult {

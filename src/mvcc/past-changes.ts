@@ -1,17 +1,12 @@
 import { textKey } from '../common/encoding/bytes.js'
-import { afterKey } from '../common/keys/key-range.js'
 import type { Ts } from '../common/ids.js'
 import { readU64, tsBytes, writeU64 } from '../common/keys/ts-codec.js'
-import { Cf } from '../engine/api.js'
-import { afterAll, changeBytes, changeOf, isAfter } from './changes.js'
+import { afterAll, changeBytes, isAfter, neededTs } from './changes.js'
 import type { Change, Cursor, Part } from './changes.js'
-import { userKey } from './keys.js'
-import type { RecordSource } from './source.js'
-import { checkWrite } from './write.js'
+import type { NewerPage, NewerScan } from './packed-changes.js'
 
 /** Records read in one event-loop iteration. */
 const pageRows = 4_096
-const pageBytes = 1 << 20
 /** Memory of a string and its array slot, without the characters. */
 const entryOverheadBytes = 32
 /** The size of an entry's tail, which follows the key: the start timestamp, then the inline value's length, `deleted` or `longValue`. */
@@ -46,6 +41,9 @@ function changeAt(entry: Entry): Change {
     isDelete: size === deleted,
     value: size === deleted ? bytes.subarray(0, 0) : undefined,
     ...(size < longValue && { shortValueBytes: size }),
+    // Watches do not deliver these two.
+    txnSource: 0n,
+    isRewritten: false,
   }
 }
 
@@ -119,7 +117,7 @@ const isLater = (left: Cursor, right: Cursor): boolean =>
     : isAfter({ commitTs: left.ts, engineKey: left.key }, right)
 
 /**
- * Builds a Backlog from the stored versions of a range. They are ordered by key, so the whole range is read. If its changes exceed
+ * Builds a Backlog from the stored versions of a range. They are ordered by key, so all later changes are read. If its changes exceed
  * `bytesMax`, the earliest are kept.
  */
 export class PastChanges {
@@ -146,26 +144,15 @@ export class PastChanges {
     return this.#start === undefined
   }
 
-  /** Reads the next page of versions. It has no side effects, so it may run again on the same source. Pass the result to `take`. */
-  readPage(source: RecordSource): { readonly found: readonly Entry[]; readonly next: Uint8Array | undefined } {
-    const start = this.#start!
-    const page = source.scan({ cf: Cf.Write, start, end: this.#end, rowsMax: pageRows, bytesMax: pageBytes })
-    const found: Entry[] = []
-    for (const { key, value } of page.rows) {
-      const change = changeOf(key, value)
-      // A malformed record or key may be a change, so it fails the watch.
-      if (change === undefined) checkWrite(value)
-      else if (change.commitTs <= this.#upTo && isAfter(change, this.#cursor)) {
-        userKey(change.engineKey)
-        found.push(entryOf(change))
-      }
-    }
-    return { found, next: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
+  /** The next page to read. Pass the result to `take`. */
+  get nextScan(): NewerScan {
+    return { start: this.#start!, end: this.#end, afterTs: neededTs(this.#cursor), rowsMax: pageRows }
   }
 
-  take({ found, next }: ReturnType<PastChanges['readPage']>): void {
-    this.#start = next
-    let run = this.#bounded(found.toSorted())
+  take({ changes, resume }: NewerPage): void {
+    this.#start = resume
+    const found = changes.filter(change => change.commitTs <= this.#upTo && isAfter(change, this.#cursor))
+    let run = this.#bounded(found.map(entryOf).sort())
     while (this.#runs.length > 0 && (this.isDone || this.#runs.at(-1)!.length < 2 * run.length)) {
       // V8's sort merges two sorted runs in linear time.
       run = this.#bounded(this.#runs.pop()!.concat(run).sort())

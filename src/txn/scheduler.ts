@@ -290,11 +290,12 @@ export class Scheduler {
    * Under API V1 raw keys lie between transactional ones and must stay: locks and commit records are deleted first, atomically, and then
    * their long values, while the region accepts no other command.
    */
-  deleteRange({ context, start, end }: Requests['KvDeleteRange'], done: WriteEnds['done']): void {
+  deleteRange({ context, start, end }: Requests['KvDeleteRange'], done: WriteEnds['done'], inTerm?: Term): void {
     const { store, locks } = this.#ports
     store.read(context, singleKey(start), viewed => {
       if (!viewed.ok) return done(viewed)
       const { region, term } = viewed.value
+      if (inTerm !== undefined && term !== inTerm) return done(err({ kind: 'StaleCommand' }))
       const range = { start, end: endWithin(end, region), single: false }
       if (range.end.length > 0 && compareBytes(start, range.end) >= 0) return done(ok({}))
       const isShared = isInSharedSpace(start)

@@ -25,6 +25,11 @@ import { ResolvedTs } from './resolved-ts/resolved-ts.js'
 import { SafeTs } from './resolved-ts/safe-ts.js'
 import { advanceMsDefault, SafeTsRounds } from './resolved-ts/safe-ts-rounds.js'
 import { Scheduler } from './scheduler.js'
+import type { ChangeStream } from './stream/api.js'
+import { FollowedRegions } from './stream/followed-regions.js'
+import { LeaderCalls } from './stream/leader-calls.js'
+import type { FindRoute } from './stream/leader-calls.js'
+import { Subscriptions } from './stream/subscriptions.js'
 import { Timestamps } from './timestamps.js'
 import type { RequestTimestamp } from './timestamps.js'
 import { TxnReads } from './read/txn-reads.js'
@@ -46,6 +51,9 @@ export interface TxnPorts {
   readonly requestTimestamp: RequestTimestamp
   readonly findDetector: FindDetector
   readonly channelTo: ChannelTo
+  readonly findRoute: FindRoute
+  /** Whether clients need all of the event loop's time. Absent: never. */
+  readonly isSaturated?: () => boolean
   readonly leaderLocks?: LeaderLockLimits
   /** The memory for watches. Absent: the default. */
   readonly watchBytes?: number | undefined
@@ -57,6 +65,7 @@ export interface TxnPorts {
 export interface Txns extends RangeReads {
   readonly handlers: RpcHandlers
   readonly ingestGuards: IngestGuards
+  readonly changes: ChangeStream
   /** The timestamp up to which the local replica serves reads without contacting the leader; 0 if there is none. */
   safeTs(region: Region): Ts
   /** The term of the leader that confirmed `safeTs`. A replica that missed an election can have it from a later leader. */
@@ -75,7 +84,7 @@ export interface Txns extends RangeReads {
 /** Creates the parts of the service, and connects them to each other and to the store. */
 export function openTxns(ports: TxnPorts): Txns {
   const { env, store, storeId, requestTimestamp, findDetector, channelTo, leaderLocks, watchBytes } = ports
-  const { advanceMs = () => advanceMsDefault } = ports
+  const { advanceMs = () => advanceMsDefault, findRoute, isSaturated = () => false } = ports
   const concurrency = new ConcurrencyManager()
   const waits = new LockWaits(env)
   const memoryLocks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
@@ -87,9 +96,16 @@ export function openTxns(ports: TxnPorts): Txns {
   const fresh = new FreshReads(reads, obtained)
   const resolved = new ResolvedTs(env, store, concurrency)
   const safe = new SafeTs(store)
-  const hub = new WatchHub({ env, store, timestamps, resolved, safe, memoryBytes: watchBytes })
-  const recorder = new IngestRecorder({ env, store, timestamps, resolved, hub })
+  const leaders = { env, store, timestamps, resolved }
+  const followed = new FollowedRegions(leaders)
+  const hub = new WatchHub({ ...leaders, safe, followed, memoryBytes: watchBytes })
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
+  const calls = new LeaderCalls({ env, store, storeId, channelTo, findRoute, handlers: () => handlers })
+  const subscriptions = new Subscriptions({ ...leaders, safe, followed, rounds, calls, isSaturated })
+  const recorder = new IngestRecorder({
+    ...leaders,
+    watchedRanges: regionId => [...subscriptions.feedRanges(regionId), ...hub.watchedRanges(regionId)],
+  })
   const replicaReads = new ReplicaReads(store, reads, fresh, safe, new LeaderQueries(env, store, channelTo))
   const readWaits = new ReadWaits(env, issued => timestamps.ageMs(issued))
   const onReleased = (keys: readonly Uint8Array[]): void => {
@@ -115,7 +131,8 @@ export function openTxns(ports: TxnPorts): Txns {
     },
   })
   // The order matters: the observers that publish resolved timestamps must see an event after the one that computes them.
-  for (const observer of [timestamps, detector, resolved, rounds, safe, hub, recorder]) store.observe(observer)
+  for (const observer of [timestamps, detector, resolved, rounds, safe, followed, hub, subscriptions, recorder])
+    store.observe(observer)
   store.observe(waiterWaker(env, waits))
 
   const commands = new CommandRunner({ timestamps, delayed, scheduler })
@@ -123,14 +140,16 @@ export function openTxns(ports: TxnPorts): Txns {
     read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits }),
     write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits }),
     resolve: new ResolveRequests({ env, commands, reads, locks }),
-    ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, hub, recorder }),
+    ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, hub, subscriptions, recorder }),
+  }
+  const handlers: RpcHandlers = {
+    ...resolvedTsHandlers({ timestamps, delayed, hub, safe }),
+    ...lockWaitHandlers(waits, detector),
+    ...keyHandlers(requests, reads),
   }
   return {
-    handlers: {
-      ...resolvedTsHandlers({ timestamps, delayed, hub, safe }),
-      ...lockWaitHandlers(waits, detector),
-      ...keyHandlers(requests, reads),
-    },
+    handlers,
+    changes: subscriptions,
     safeTs: region => safe.of(region).ts,
     resolved: () => rounds.report(),
     safeTsTerm: region => safe.of(region).leaderTerm,
@@ -150,6 +169,7 @@ export function openTxns(ports: TxnPorts): Txns {
     metrics: () => ({
       ...rounds.metrics(),
       ...hub.metrics(),
+      ...subscriptions.metrics(),
       ...obtained.metrics(),
       ...delayed.metrics(),
       txn_lock_waiters: waits.count,

@@ -153,6 +153,7 @@ export interface TxnRequests {
     readonly waitMs: number
     /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
     readonly bounds?: readonly Ts[] | undefined
+    readonly withOldValues?: boolean | undefined
   }
   /** [start, end) in engine keys. An empty end is unbounded. */
   GetSafeTs: { readonly start: Uint8Array; readonly end: Uint8Array }
@@ -227,6 +228,8 @@ export interface TxnResponses {
     readonly alsoHeldBy?: readonly LockInfo[] | undefined
     /** The time of the last ingest into the range, if that is after the request's cursor. */
     readonly ingestedTs?: Ts | undefined
+    /** With `withOldValues`: a row for each change. Its key is empty if the change has no old value. */
+    readonly oldValues?: PackedRows | undefined
   }
   /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
   GetSafeTs: { readonly safeTs: Ts }

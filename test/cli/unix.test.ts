@@ -85,6 +85,22 @@ t.test('a terminal gets no control character, and a pipe gets the text unchanged
   t.match((await onTerminal('ctl', 'gc')).out, /\nevil\\x1b\[2J\\x0aowner .* why\\x07\n/)
 })
 
+t.test('kv watch prints old values on request', async t => {
+  const from = String(await client.pd.tso(1))
+  for (const words of [
+    ['put', 'w/1', 'a'],
+    ['put', 'w/1', 'b'],
+    ['delete', 'w/1'],
+  ])
+    t.match(await run('kv', ...words, '--mode', 'txn'), { code: 0 })
+  const watch = ['kv', 'watch', 'w/1', '--from', from, '--old-values', '--limit', '3']
+  t.match((await run(...watch)).out, /^\d+\tput\tw\/1\ta\n\d+\tput\tw\/1\tb\ta\n\d+\tdel\tw\/1\t\tb\n$/)
+  t.same(
+    (await run(...watch, '--json')).out.match(/"oldValue": ?[^,}\n]+/g)?.map(one => one.replace(' ', '')),
+    ['"oldValue":null', '"oldValue":"a"', '"oldValue":"b"'],
+  )
+})
+
 t.test('raw, transactional and API V1 keys', async t => {
   const modes = ['raw', 'txn', 'v1-raw', 'v1-txn']
   for (const mode of modes)

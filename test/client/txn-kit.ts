@@ -12,9 +12,9 @@ import type { SimClusterOptions } from './sim-cluster.js'
 
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
- * was carried out, `broken`: before; `twice`: the network makes a copy that comes late.
+ * was carried out, `broken`: before; `twice`: the network makes a copy that comes late; `older`: the store does not know `withOldValues`.
  */
-export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice'
+export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'older'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
@@ -66,7 +66,8 @@ class MeddlingChannel implements RpcChannel {
       }
       if (options.signal?.aborted) onAbort()
       else options.signal?.addEventListener('abort', onAbort, { once: true })
-    } else if (fate === 'lost')
+    } else if (fate === 'older') this.inner.send(name, { ...request, withOldValues: undefined }, options, done)
+    else if (fate === 'lost')
       this.inner.send(name, request, options, () => {
         fail('ConnectionLost')
       })

@@ -219,3 +219,39 @@ test('a watch from long ago holds its versions at once, whoever watched before',
   t.ok(await isHeld())
   for (const watch of watches) await watch.return!()
 })
+
+test('withOldValues gives each change the value before it, live and from stored versions', async t => {
+  const long = 'l'.repeat(2_000)
+  await put(['old/1', 'first'])
+  const from = await pd.tso(1)
+  const [live, plain] = [true, false].map(withOldValues => take(client.watch({ prefix: 'old/', withOldValues }), 5))
+  await pause(50)
+  await put(['old/1', long], ['old/2', ''])
+  await put(['old/2', 'second'])
+  await client.transact(txn => {
+    txn.delete('old/1')
+  })
+  await put(['old/1', 'again'])
+  const changes = await live!
+  t.strictSame(
+    changes.map(({ oldValue }) => oldValue && fromUtf8(oldValue)),
+    ['first', undefined, '', long, undefined],
+  )
+  t.same((await plain!).map(textOf), changes.map(textOf))
+  t.notOk((await plain!).some(change => 'oldValue' in change))
+  // The store drops the region's recent changes 10 s after the last poll.
+  await pause(12_000)
+  t.same(await take(client.watch({ prefix: 'old/', from, withOldValues: true }), 5), changes)
+  t.throws(() => client.watch({ withOldValues: 'yes' as never }), /withOldValues must be true or false/)
+})
+
+test('old values that exceed one response arrive in several', async t => {
+  const values = ['a', 'b', 'c'].map(letter => letter.repeat(700_000))
+  const from = await pd.tso(1)
+  for (const value of values) await put(['large/1', value], ['large/2', 'small'])
+  const changes = await take(client.watch({ prefix: 'large/', from, withOldValues: true }), 6)
+  t.strictSame(
+    changes.map(({ oldValue }) => oldValue?.length),
+    [undefined, undefined, 700_000, 5, 700_000, 5],
+  )
+})

@@ -7,10 +7,11 @@ import { readU64 } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { afterAll, changeHeaderBytes, ChangeLog, changeOf, packChanges } from '../../src/mvcc/changes.js'
+import { afterAll, changeHeaderBytes, ChangeLog, changeOf, commitsIn, packChanges } from '../../src/mvcc/changes.js'
 import type { Change, Cursor } from '../../src/mvcc/changes.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
+import { packedNewer } from '../../src/mvcc/packed-changes.js'
 import { PastChanges } from '../../src/mvcc/past-changes.js'
 import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { Write } from '../../src/mvcc/write.js'
@@ -37,13 +38,13 @@ t.test('changes are delivered in commit order, once no earlier commit can appear
   log.begin(tsAt(10))
   const rollback = entry('d', tsAt(12), newRollback(tsAt(12), true))
   for (const records of [put('b', tsAt(13), '2'), put('a', tsAt(12), '1'), del('c', tsAt(13)), rollback])
-    log.apply(records)
+    log.add(commitsIn(records))
   t.same(log.after(afterAll(tsAt(10)), all, all, 1e6), { changes: [], next: afterAll(tsAt(10)) })
   log.resolve(tsAt(12))
   const first = log.after(afterAll(tsAt(10)), all, all, 1e6)
   t.same([textsOf(first.changes), first.next], [['12 a=1'], afterAll(tsAt(12))])
-  log.apply(put('a', tsAt(12), '1'))
-  log.apply(put('b', tsAt(13), '2'))
+  log.add(commitsIn(put('a', tsAt(12), '1')))
+  log.add(commitsIn(put('b', tsAt(13), '2')))
   log.resolve(tsAt(20))
   t.same(
     textsOf(log.after(first.next, all, all, 1e6).changes),
@@ -57,7 +58,7 @@ t.test('changes are delivered in commit order, once no earlier commit can appear
 t.test('a response may end within a transaction, with a cursor', t => {
   const log = new ChangeLog(1 << 20)
   log.begin(tsAt(1))
-  for (const name of ['a', 'b', 'c']) log.apply(put(name, tsAt(2), name))
+  for (const name of ['a', 'b', 'c']) log.add(commitsIn(put(name, tsAt(2), name)))
   log.resolve(tsAt(3))
   const reported: string[] = []
   for (let cursor: Cursor = afterAll(tsAt(1)), rounds = 0; rounds < 4; rounds++) {
@@ -74,14 +75,14 @@ t.test('the change log is bounded, and reports requests for older changes', t =>
   t.equal(log.reaches(afterAll(tsAt(99))), false)
   log.begin(tsAt(1))
   for (let at = 2; at < 100; at++) {
-    log.apply(put('key', tsAt(at), `${at}`))
+    log.add(commitsIn(put('key', tsAt(at), `${at}`)))
     log.resolve(tsAt(at))
   }
   t.ok(log.bytes <= 1_000)
   t.equal(log.reaches(afterAll(tsAt(2))), false)
   t.equal(log.reaches(afterAll(tsAt(98))), true)
   t.same(textsOf(log.after(afterAll(tsAt(98)), all, all, 1e6).changes), ['99 key=99'])
-  for (let at = 100; !log.isOverfull; at++) log.apply(put('key', tsAt(at), 'waits'))
+  for (let at = 100; !log.isOverfull; at++) log.add(commitsIn(put('key', tsAt(at), 'waits')))
   t.ok(log.bytes < 2_000)
   t.end()
 })
@@ -100,7 +101,7 @@ t.test('old changes are found among versions, in the same order and with the sam
     const reported: string[] = []
     for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0; ) {
       const past = new PastChanges(cursor, tsAt(59), engineKey('a'), engineKey('e'), bytesMax)
-      while (!past.isDone) past.take(past.readPage(engine))
+      while (!past.isDone) past.take(packedNewer(past.nextScan).reference(engine))
       for (const backlog = past.result; backlog.covers(cursor); ) {
         const { changes, next } = backlog.after(cursor, 200)
         const keyOf = (change: Change): Uint8Array => versionKey(change.engineKey, change.commitTs)

@@ -16,6 +16,7 @@ import { PdAssembly } from '../../src/server/pd/pd-assembly.js'
 import { MemberBootstrap } from '../../src/server/pd/member-bootstrap.js'
 import { PdIdentityKeeper } from '../../src/server/pd/pd-identity.js'
 import { StoreAssembly } from '../../src/server/store/store-assembly.js'
+import type { Txns } from '../../src/txn/txn-service.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { drive } from '../../src/sim/drive.js'
 import { NodeKilled } from '../../src/sim/failure.js'
@@ -69,6 +70,7 @@ export class Cluster implements SimWorld {
   readonly members = new Map<string, PdNode>()
   readonly pages = new Map<string, LeaderPages>()
   readonly stores = new Map<string, StoreApi>()
+  readonly txns = new Map<string, Txns>()
   readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
   readonly storeIds = new Map<string, StoreId>()
   /** `name: reason` of processes that ended by themselves. A script takes out what it expects. */
@@ -258,6 +260,7 @@ export class Cluster implements SimWorld {
     await assembly.listen(address)
     await assembly.join()
     this.stores.set(name, assembly.store!)
+    this.txns.set(name, assembly.txns!)
     this.figures.set(name, () => assembly.metrics())
     this.storeIds.set(name, assembly.identity!.storeId)
   }

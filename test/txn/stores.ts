@@ -59,6 +59,7 @@ export class TxnStores {
     for (const machine of this.cluster.machines) this.#handlersOf(machine)
   }
 
+  isSaturated = false
   /** The protocol that requests arrive in. */
   protocol: 'kvproto' | undefined
   /** So long PD takes to tell the time. */
@@ -101,6 +102,12 @@ export class TxnStores {
           done(undefined)
         })
       },
+      findRoute: (_key, done) => {
+        env.defer(() => {
+          done(undefined)
+        })
+      },
+      isSaturated: () => this.isSaturated,
       leaderLocks: this.leaderLocks,
       channelTo: to => this.#channel(machine, this.cluster.machines[to - 1]!),
     })

@@ -10,6 +10,7 @@ import type { RangeOptions } from './kv-keys.js'
 interface WatchCommandOptions extends RangeOptions {
   readonly from?: string
   readonly state?: true
+  readonly oldValues?: true
   readonly limit?: number
 }
 
@@ -25,6 +26,7 @@ export function addWatch(kv: Command): void {
       'replay changes committed after this timestamp; each output line starts with its commit timestamp',
     )
     .option('--state', 'print the current values first')
+    .option('--old-values', 'also print the value before each change, in a fifth column that is absent for a new key')
     .option('--limit <changes>', 'exit after this many changes', integerOption(1, Number.MAX_SAFE_INTEGER))
     .action(async (key: string | undefined, options: WatchCommandOptions) => {
       const watchOptions = watchOptionsOf(key, options)
@@ -34,17 +36,19 @@ export function addWatch(kv: Command): void {
         show(bytes, hex || (!process.stdout.isTTY && !isUtf8(bytes)))
       await onCluster(options, async client => {
         let left = options.limit ?? Infinity
-        for await (const { key: stored, value, commitTs } of client.watch(watchOptions)) {
+        for await (const { key: stored, value, oldValue, commitTs } of client.watch(watchOptions)) {
           const changed = back(stored)
+          const values = [value, oldValue]
+            .slice(0, oldValue ? 2 : value ? 1 : 0)
+            .map(one => (one ? text(rowValue, one) : ''))
           const line = options.json
             ? jsonText({
                 commitTs,
                 key: bytesJson(changed, hex),
                 value: value === undefined ? null : bytesJson(value, hex),
+                ...(options.oldValues && { oldValue: oldValue === undefined ? null : bytesJson(oldValue, hex) }),
               })
-            : [commitTs, value ? 'put' : 'del', text(rowKey, changed), ...(value ? [text(rowValue, value)] : [])].join(
-                '\t',
-              )
+            : [commitTs, value ? 'put' : 'del', text(rowKey, changed), ...values].join('\t')
           if (!(await writeSlowly(`${line}\n`)) || --left <= 0) return
         }
       })
@@ -58,7 +62,11 @@ function watchOptionsOf(key: string | undefined, options: WatchCommandOptions): 
   if (from !== undefined && !/^\d{1,20}$/.test(from))
     throw usageError('--from takes a timestamp, such as the first column of this ' + "command's output")
   if (from !== undefined && state) throw usageError('--state cannot be combined with --from')
-  const since = { ...(from !== undefined && { from: BigInt(from) }), ...(state && { withState: true }) }
+  const since = {
+    ...(options.oldValues && { withOldValues: true }),
+    ...(from !== undefined && { from: BigInt(from) }),
+    ...(state && { withState: true }),
+  }
   if (key !== undefined) return { key: translation.key(keyArgument(key, isHex(options))), ...since }
   const range = translation.range(rangeOf(options))
   if (range.prefix !== undefined) return { prefix: range.prefix, ...since }

@@ -8,7 +8,14 @@ import { readU64, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Responses } from '../../wire/messages.js'
 import type { Backoff } from '../backoff.js'
-import { AbortedError, ClosedError, MissedIngestError, PdUnreachableError, TimeoutError } from '../errors.js'
+import {
+  AbortedError,
+  ClosedError,
+  MissedIngestError,
+  PdUnreachableError,
+  TimeoutError,
+  UnsupportedError,
+} from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import type { TxnCalls } from './calls.js'
 import type { WatchBlockers } from './watch-blockers.js'
@@ -20,6 +27,8 @@ export interface Change {
   readonly value: Uint8Array | undefined
   /** The commit timestamp, which all changes of one transaction share. */
   readonly commitTs: bigint
+  /** Only with the option `withOldValues`: the value before this change, or undefined if the key did not exist. */
+  readonly oldValue?: Uint8Array | undefined
 }
 
 /** A position in the changes, ordered by timestamp and then by engine key. An empty key means after all changes at `ts`. */
@@ -74,6 +83,7 @@ const markOf = ({ cursor: { ts, key } }: Stretch): Ts => (key.length === 0 ? ts 
 export class WatchFeed {
   readonly #calls: TxnCalls
   readonly #blockers: WatchBlockers
+  readonly #withOldValues: boolean
   /** Aborts the resolution of locks that block the feed. Created on first use. */
   #clearing: AbortController | undefined
   /** The parts of the watched range, in key order. */
@@ -91,7 +101,9 @@ export class WatchFeed {
     blockers: WatchBlockers,
     range: { readonly start: Uint8Array; readonly end: Uint8Array },
     cursor: Cursor,
+    withOldValues: boolean,
   ) {
+    this.#withOldValues = withOldValues
     this.#calls = calls
     this.#blockers = blockers
     this.#deliveredTs = tsZero
@@ -184,7 +196,8 @@ export class WatchFeed {
       { key: start, isBefore: false },
       (context, { region: { endKey } }) => {
         if (endKey.length > 0 && compareBytes(endKey, end) < 0) return undefined
-        return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds }
+        const withOldValues = this.#withOldValues || undefined
+        return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds, withOldValues }
       },
       settings,
       outcome => {
@@ -200,11 +213,14 @@ export class WatchFeed {
   #learn(
     stretch: Stretch,
     regionId: RegionId,
-    { changes, next, nextKey, heldBy, alsoHeldBy = [], ingestedTs }: Responses['KvWatch'],
+    { changes, next, nextKey, heldBy, alsoHeldBy = [], ingestedTs, oldValues }: Responses['KvWatch'],
   ): void {
     if (this.isShared && ingestedTs !== undefined)
       return this.#fail(new MissedIngestError(`versions were ingested into the watched range at ${ingestedTs}`))
+    if (this.#withOldValues && (oldValues?.length ?? 0) !== changes.length)
+      return this.#fail(new UnsupportedError('old values in a watch: upgrade all stores, or omit withOldValues'))
     stretch.backoff = undefined
+    const oldRows = oldValues?.unpack().values()
     for (const { key, value } of changes.unpack()) {
       const ts = readU64(value, 1) as Ts
       const isDelete = value[0] === 2
@@ -213,9 +229,11 @@ export class WatchFeed {
         value: isDelete ? undefined : value.subarray(changeHeaderBytes),
         commitTs: ts,
       }
-      stretch.found.push({ change, ts, key: engineKeyOf(key) })
+      const old = oldRows?.next().value
+      const whole = old === undefined ? change : { ...change, oldValue: old.key.length > 0 ? old.value : undefined }
+      stretch.found.push({ change: whole, ts, key: engineKeyOf(key) })
     }
-    stretch.bytes += changes.bytes.length
+    stretch.bytes += changes.bytes.length + (oldValues?.bytes.length ?? 0)
     stretch.cursor = { ts: next, key: nextKey }
     if (heldBy !== undefined) this.#unblock(stretch, regionId, [heldBy, ...alsoHeldBy])
     this.#awake()

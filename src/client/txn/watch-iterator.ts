@@ -61,8 +61,9 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   #take(): Next {
     const change = this.#batch.changes[this.#at++]!
     if (this.#listener === undefined) return { value: change, done: false }
-    const { key, value, commitTs } = change
-    return { value: { key: copyBytes(key), value: value && copyBytes(value), commitTs }, done: false }
+    const { key, value, commitTs, oldValue } = change
+    const copy = { key: copyBytes(key), value: value && copyBytes(value), commitTs }
+    return { value: 'oldValue' in change ? { ...copy, oldValue: oldValue && copyBytes(oldValue) } : copy, done: false }
   }
 
   readonly #serve = (): void => {

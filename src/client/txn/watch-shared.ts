@@ -13,7 +13,11 @@ const waitingBytesMax = 8 << 20
 const overheadBytes = 64
 
 const bytesOf = ({ changes }: Batch): number =>
-  changes.reduce((sum, { key, value }) => sum + overheadBytes + key.length + (value?.length ?? 0), overheadBytes)
+  changes.reduce(
+    (sum, { key, value, oldValue }) =>
+      sum + overheadBytes + key.length + (value?.length ?? 0) + (oldValue?.length ?? 0),
+    overheadBytes,
+  )
 
 /** One feed for all watches of a client that follow the same range from the present. */
 export class SharedFeed {

@@ -36,6 +36,8 @@ export interface WatchOptions {
    * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
    */
   readonly withState?: boolean
+  /** Give each change its `oldValue`. That costs the store a read for each change. A store of 0.4.0 fails the watch with UnsupportedError. */
+  readonly withOldValues?: boolean
   readonly signal?: AbortSignal
 }
 
@@ -62,17 +64,17 @@ export class WatchFeeds {
     return this.#isClosed
   }
 
-  open(range: Range, cursor: Cursor): WatchFeed {
-    return new WatchFeed(this.context.calls, this.#blockers, range, cursor)
+  open(range: Range, cursor: Cursor, withOldValues: boolean): WatchFeed {
+    return new WatchFeed(this.context.calls, this.#blockers, range, cursor, withOldValues)
   }
 
   /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
-  join(range: Range, from: Ts): Listener | undefined {
-    const name = `${range.start.length} ${textKey(range.start)}${textKey(range.end)}`
+  join(range: Range, from: Ts, withOldValues: boolean): Listener | undefined {
+    const name = `${withOldValues} ${range.start.length} ${textKey(range.start)}${textKey(range.end)}`
     let shared = this.#shared.get(name)
     if (shared === undefined) {
       if (physicalOf(this.context.calls.about) - physicalOf(from) > sharedAgeMsMax) return undefined
-      shared = new SharedFeed(this.open(range, { ts: from, key: emptyBytes }), from, () => {
+      shared = new SharedFeed(this.open(range, { ts: from, key: emptyBytes }, withOldValues), from, () => {
         this.#shared.delete(name)
       })
       this.#shared.set(name, shared)
@@ -103,6 +105,7 @@ export class Watch implements AsyncIterable<Change> {
   readonly #feeds: WatchFeeds
   readonly #range: Range
   readonly #withState: boolean
+  readonly #withOldValues: boolean
   readonly #signal: AbortSignal | undefined
   readonly #begin: Promise<Ts> | Cursor
   /** Aborts the requests for the first timestamp and for the state. */
@@ -117,6 +120,7 @@ export class Watch implements AsyncIterable<Change> {
     this.#feeds = feeds
     const { key, from, withState = false, signal, prefix, start: first, end: last } = checked(options)
     this.#withState = withState
+    this.#withOldValues = options.withOldValues === true
     this.#signal = signal
     const { keyspace, calls, timeoutMs } = feeds.context
     const range =
@@ -208,7 +212,7 @@ export class Watch implements AsyncIterable<Change> {
       const begin = await this.#begin
       const cursor = typeof begin === 'bigint' ? yield* this.#fromNow(begin) : begin
       this.#hold(cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
-      const feed = this.#feeds.open(this.#range, cursor)
+      const feed = this.#feeds.open(this.#range, cursor, this.#withOldValues)
       this.#leave = () => {
         feed.close()
       }
@@ -223,7 +227,7 @@ export class Watch implements AsyncIterable<Change> {
     const cursor = { ts, key: emptyBytes }
     this.#hold(ts)
     if (this.#withState) yield* this.#state(ts)
-    const listener = this.#withState ? undefined : this.#feeds.join(this.#range, ts)
+    const listener = this.#withState ? undefined : this.#feeds.join(this.#range, ts, this.#withOldValues)
     if (listener === undefined) return cursor
     this.#leave = reason => {
       if (reason instanceof AbortedError) listener.clear()
@@ -255,12 +259,14 @@ export class Watch implements AsyncIterable<Change> {
 
 function checked(options: WatchOptions): WatchOptions {
   checkOptions(options)
-  const { key, from, withState, signal, prefix, start, end } = options
+  const { key, from, withState, withOldValues, signal, prefix, start, end } = options
   checkSignal(signal)
   if ([key, prefix, start ?? end].filter(one => one !== undefined).length > 1) {
     throw new InvalidArgumentError('a watch takes only one of key, prefix, or start and end')
   }
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState cannot be combined with from')
+  if (withOldValues !== undefined && typeof withOldValues !== 'boolean')
+    throw new InvalidArgumentError('withOldValues must be true or false')
   const ts: unknown = typeof from === 'object' ? (from as Partial<Change> | null)?.commitTs : from
   if (from !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
     throw new InvalidArgumentError(

@@ -40,11 +40,18 @@ export const ingestedKeyBytesMax = 64 << 10
 
 export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
 
+/** A range destruction is recorded as an ingest without versions, which no watch can miss. */
+export const isDestruction = ({ oldestTs }: IngestedRange): boolean => oldestTs === tsMax
+
+/** A destruction that is coalesced with an ingest makes `oldestTs` 0. */
+export const mayHaveDestruction = (range: IngestedRange): boolean => isDestruction(range) || range.oldestTs === tsZero
+
 /** The ranges that overlap the span, whose `end` may be empty for no bound. */
 export const ingestsIn = ({ ranges }: IngestHistory, span: Span): IngestedRange[] =>
   ranges.filter(one => overlaps(one, span))
 
-const overlaps = (ingested: Span, { start, end }: Span): boolean =>
+/** @param ingested  its end is not empty */
+export const overlaps = (ingested: Span, { start, end }: Span): boolean =>
   compareBytes(start, ingested.end) < 0 && (end.length === 0 || compareBytes(ingested.start, end) < 0)
 
 /** The time of the latest of these ingests: 0 if there is none, and `tsMax` if one is open. */
@@ -119,7 +126,12 @@ function bounded(ranges: IngestedRange[], watched: readonly Span[] = []): Ingest
 const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => ({
   start: left.start,
   end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
-  oldestTs: left.oldestTs < right.oldestTs ? left.oldestTs : right.oldestTs,
+  oldestTs:
+    isDestruction(left) !== isDestruction(right)
+      ? tsZero
+      : left.oldestTs < right.oldestTs
+        ? left.oldestTs
+        : right.oldestTs,
   ingestedTs: laterTs(left.ingestedTs, right.ingestedTs),
 })
 

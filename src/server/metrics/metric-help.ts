@@ -317,6 +317,17 @@ const sentences: Readonly<Record<string, string>> = {
   txn_regions_moving:
     'Regions led by this store with transactional writes, or with a lock that holds back their resolved timestamp.',
   txn_resolved_ts_lag_seconds: 'Age of the resolved timestamp, up to which this store knows all commits.',
+  change_stream_bytes: 'Memory used by the queued changes of change feeds and log backup.',
+  change_stream_catching_up: 'Subscriptions that read stored changes, or wait to.',
+  change_stream_changes_total: 'Changes delivered to subscriptions.',
+  change_stream_delay_seconds:
+    'Age of the oldest resolved timestamp that a subscription of a change feed has received.',
+  change_stream_overflows_total:
+    'Queues of subscriptions that were dropped at the memory limit, to be read from the engine later.',
+  change_stream_resolved_locks_total:
+    'Ended or expired transactions whose locks the store resolved for subscriptions, per region.',
+  change_stream_scanned_rows_total: 'Rows and index entries examined for subscriptions that catch up.',
+  change_stream_subscriptions: 'Subscriptions of change feeds and log backup to regions led by this store.',
   txn_watch_bytes: 'Memory used by change logs and resume indexes for watches.',
   txn_watch_changes_total: 'Changes sent to watchers, counted once per response.',
   txn_watched_regions: 'Regions led by this store that are being watched.',

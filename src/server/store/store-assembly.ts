@@ -1,5 +1,6 @@
 import { validateBoundary, boundaryOf, validateTxnBoundary, txnBoundaryOf } from '../../common/keys/boundary.js'
 import { logging } from '../../common/containment.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
@@ -174,7 +175,7 @@ export class StoreAssembly {
 
   /** The stream of committed changes; undefined until the store has started. */
   get changes(): ChangeStream | undefined {
-    return (this.txns as { readonly changes?: ChangeStream } | undefined)?.changes
+    return this.txns?.changes
   }
 
   /** Joins the cluster and starts serving. @throws StartupError */
@@ -230,6 +231,10 @@ export class StoreAssembly {
         this.#findDetector(identity.storeId, directory, logging(env, done))
       },
       channelTo: to => directory.requestChannel(to),
+      findRoute: (engineKey, done) => {
+        this.adapter!.route(engineKey, logging(env, done))
+      },
+      isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
       watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
@@ -289,7 +294,7 @@ export class StoreAssembly {
   }
 
   #findDetector(ownId: StoreId, directory: StoreDirectory, done: Parameters<FindDetector>[0]): void {
-    this.adapter!.firstRegion(route => {
+    this.adapter!.route(emptyBytes, route => {
       const leader = route?.leader?.storeId
       const channel = leader === undefined || leader === ownId ? undefined : directory.requestChannel(leader)
       done(route && channel && { regionId: route.region.regionId, channel })

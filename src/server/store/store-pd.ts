@@ -1,5 +1,4 @@
 import { ignore } from '../../common/assert.js'
-import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { LedSummary } from '../../common/cluster/led-regions.js'
@@ -140,9 +139,9 @@ export class StorePdAdapter implements StorePd {
     this.#request('Tso', this.#pd.tso(1), done)
   }
 
-  /** The route of the region at the start of the key space. */
-  firstRegion(done: (route: RegionRoute | undefined) => void): void {
-    this.#request<RegionRoute | undefined>('GetRegion', this.#pd.getRegion(emptyBytes), done)
+  /** The route of the region that contains a key. */
+  route(engineKey: Uint8Array, done: (route: RegionRoute | undefined) => void): void {
+    this.#request<RegionRoute | undefined>('GetRegion', this.#pd.getRegion(engineKey), done)
   }
 
   regionHeartbeat(beats: readonly RegionBeat[], done: HeartbeatsDone, led?: () => LedSummary): void {

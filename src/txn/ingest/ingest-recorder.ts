@@ -17,7 +17,6 @@ import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { Timestamps } from '../timestamps.js'
-import type { WatchHub } from '../watch/watch-hub.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
 export interface RecordedIngest {
@@ -25,6 +24,8 @@ export interface RecordedIngest {
   /** From the smallest to the largest engine key, without timestamps. */
   readonly range: KeyRange
   readonly oldestTs: Ts
+  /** Set for a range destruction, whose `oldestTs` is `tsMax`: the end of its range. */
+  readonly destroyedEnd?: Uint8Array
   /**
    * Writes the versions, in this term or not at all. It calls `ended` once it will propose nothing more, with the function that responds
    * to the client.
@@ -39,7 +40,8 @@ interface RecorderPorts {
   readonly store: RegionStore
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
-  readonly hub: Pick<WatchHub, 'watchedRanges'>
+  /** The ranges of a region's watches and change feeds. */
+  readonly watchedRanges: (regionId: RegionId) => readonly Span[]
 }
 
 /** The number of a region's ingests that may wait for the next round. */
@@ -129,7 +131,10 @@ export class IngestRecorder implements RegionObserver {
     }
   }
 
-  #open({ context, range, oldestTs, write, refuse }: RecordedIngest, ended: (respond: () => void) => void): void {
+  #open(
+    { context, range, oldestTs, destroyedEnd, write, refuse }: RecordedIngest,
+    ended: (respond: () => void) => void,
+  ): void {
     const { store } = this.#ports
     const fail = (error: ServerError): void => {
       ended(() => {
@@ -144,15 +149,21 @@ export class IngestRecorder implements RegionObserver {
         if (written.ok) write(term, ended)
         else fail(written.error)
       }
-      const note = { kind: 'open', start, end: afterKey(last), oldestTs, watched: this.#watchedIn(region) } as const
-      store.write(context, range, recordsOf(note), opened, { term })
+      const note = {
+        kind: 'open',
+        start,
+        end: destroyedEnd ?? afterKey(last),
+        oldestTs,
+        watched: this.#watchedIn(region),
+      } as const
+      store.write(context, range, recordsOf(note), opened, { term, mayUseReserve: destroyedEnd !== undefined })
     })
   }
 
   #watchedIn(region: Region): Span[] {
     const found = new Map<string, Span>()
     let bytes = 0
-    for (const { start, end } of this.#ports.hub.watchedRanges(region.regionId)) {
+    for (const { start, end } of this.#ports.watchedRanges(region.regionId)) {
       if (!regionContains(region, start)) continue
       const name = `${start.length}:${textKey(start)}${textKey(end)}`
       if (found.has(name)) continue

@@ -1,5 +1,13 @@
-import type { RequestError } from '../../common/errors.js'
+import { endWithin } from '../../common/cluster/region.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import type { RequestError, ServerError } from '../../common/errors.js'
+import { overlaps } from '../../common/files/ingest-history.js'
+import type { RegionId } from '../../common/ids.js'
+import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
+import { tsMax } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
@@ -11,6 +19,7 @@ import { ingestRows } from '../ingest/ingest-rows.js'
 import type { RowIngestPorts } from '../ingest/ingest-rows.js'
 import { checkBounds } from '../limits.js'
 import type { Scheduler } from '../scheduler.js'
+import type { Subscriptions } from '../stream/subscriptions.js'
 import type { Timestamps } from '../timestamps.js'
 import type { WatchHub } from '../watch/watch-hub.js'
 import type { CommandRunner } from './command-runner.js'
@@ -24,6 +33,14 @@ const watchedRange: RequestError = {
   reason: 'cannot ingest into a range that is being watched: stop the watch first',
 }
 
+const followedRange: RequestError = {
+  kind: 'InvalidArgument',
+  reason:
+    'cannot ingest into a range that a change feed follows, because the feed would miss the rows: remove the feed first',
+}
+/** Above the engine keys of all key modes. */
+const afterAllKeys = new Uint8Array(64).fill(0xff)
+
 export interface IngestRequestPorts {
   readonly store: RegionStore
   readonly commands: CommandRunner
@@ -31,6 +48,7 @@ export interface IngestRequestPorts {
   readonly timestamps: Timestamps
   readonly concurrency: ConcurrencyManager
   readonly hub: WatchHub
+  readonly subscriptions: Subscriptions
   readonly recorder: IngestRecorder
 }
 
@@ -42,6 +60,7 @@ export class IngestRequests {
   readonly #timestamps: Timestamps
   readonly #concurrency: ConcurrencyManager
   readonly #hub: WatchHub
+  readonly #subscriptions: Subscriptions
   readonly #recorder: IngestRecorder
 
   constructor(ports: IngestRequestPorts) {
@@ -51,13 +70,14 @@ export class IngestRequests {
     this.#timestamps = ports.timestamps
     this.#concurrency = ports.concurrency
     this.#hub = ports.hub
+    this.#subscriptions = ports.subscriptions
     this.#recorder = ports.recorder
   }
 
   guards(): IngestGuards {
     return {
       bar: (regionId, range) => this.#scheduler.bar(regionId, range),
-      watchRefusal: (regionId, bounds) => (this.#hub.isWatched(regionId, bounds) ? watchedRange : undefined),
+      watchRefusal: (regionId, bounds) => this.#watchRefusal(regionId, bounds),
       record: recorded => {
         this.#recorder.run(recorded)
       },
@@ -68,6 +88,16 @@ export class IngestRequests {
         })
       },
     }
+  }
+
+  /** @param keys  wire keys, whose span is checked */
+  #watchRefusal(regionId: RegionId, keys: readonly Uint8Array[]): RequestError | undefined {
+    const [watched, followed] = [this.#hub.watchedRanges(regionId), this.#subscriptions.feedRanges(regionId)]
+    if (watched.length + followed.length === 0) return undefined
+    const { start, last = start } = rangeOfKeys(keys.map(encodeBytes))
+    const span = { start, end: afterKey(last) }
+    if (followed.some(range => overlaps(span, range))) return followedRange
+    return watched.some(range => overlaps(span, range)) ? watchedRange : undefined
   }
 
   ingest(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
@@ -88,8 +118,23 @@ export class IngestRequests {
   deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>): void {
     const refusal = checkBounds(request.start, request.end)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#scheduler.deleteRange(request, deleted => {
-      respond(deleted.ok ? ok({}) : deleted)
+    const done = (deleted: Result<unknown, ServerError>): void => respond(deleted.ok ? ok({}) : deleted)
+    const { context, start } = request
+    const region = this.#subscriptions.settings.recordsDestructions ? this.#store.regionAt(start) : undefined
+    if (region === undefined) return this.#scheduler.deleteRange(request, done)
+    const clipped = endWithin(request.end, region)
+    const end = clipped.length === 0 ? afterAllKeys : clipped
+    if (compareBytes(start, end) >= 0) return this.#scheduler.deleteRange(request, done)
+    // The region may change before the delete, but its epoch then fails the request.
+    if (region.regionId !== context.regionId || region.epoch.version !== context.epoch.version)
+      return done(err({ kind: 'EpochNotMatch', currentRegions: [region] }))
+    this.#recorder.run({
+      context,
+      range: singleKey(start),
+      destroyedEnd: end,
+      oldestTs: tsMax,
+      refuse: done,
+      write: (term, ended) => this.#scheduler.deleteRange(request, result => ended(() => done(result)), term),
     })
   }
 }

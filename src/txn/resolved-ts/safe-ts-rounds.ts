@@ -81,6 +81,9 @@ export class SafeTsRounds implements RegionObserver {
   /** The regions of the current round, which has removed them from `resolved.moving`. */
   #measured: readonly Measured[] = []
 
+  /** Gets the timestamp of the next round that ends. */
+  #onConcluded: ((now: Ts) => void) | undefined
+
   constructor(ports: SafeTsPorts) {
     this.#ports = ports
     this.#wait()
@@ -95,6 +98,12 @@ export class SafeTsRounds implements RegionObserver {
       },
       true,
     )
+  }
+
+  /** Runs a round ahead of its time, unless one is in progress. @param onConcluded  not called if the round fails */
+  runNow(onConcluded: (now: Ts) => void): void {
+    this.#onConcluded = onConcluded
+    if (!this.#isBusy) this.#round()
   }
 
   // --- region events - ---------------------------------------------------------------------------------------------
@@ -176,6 +185,9 @@ export class SafeTsRounds implements RegionObserver {
         this.#conclude(now, measured, responded)
         this.#measured = []
         this.#isBusy = false
+        const onConcluded = this.#onConcluded
+        this.#onConcluded = undefined
+        onConcluded?.(now)
       })
     })
   }

@@ -18,7 +18,7 @@ export interface CommittedChange {
 /**
  * How a consumer relates to writes that bypass transactions.
  * - `feed`: an ingest into its range is refused, or ends the subscription. It is not told about range destruction.
- * - `backup`: it refuses nothing, and gets `onBulkWrite` for both.
+ * - `backup`: it refuses nothing, and gets `onBulkWrite` for both. It advances at `resolvedIntervalMs`, also after a commit.
  */
 export type ConsumerKind = 'feed' | 'backup'
 
@@ -34,13 +34,13 @@ export interface SubscribeRequest {
   readonly wantsOldValues: boolean
 }
 
-/** An ingest or a range destruction. Neighbouring ones may have been coalesced into one ingest that covers them all. */
+/** An ingest or a range destruction. Neighbouring ones may have been coalesced: the result is a destruction if any of them is. */
 export interface BulkWrite {
   readonly kind: 'ingest' | 'destruction'
   /** The affected keys. The range overlaps the subscription's, and is not clipped to it. */
   readonly start: Uint8Array
   readonly end: Uint8Array
-  /** No ingested version has an earlier commit timestamp. `tsMax` for a destruction. */
+  /** No ingested version has an earlier commit timestamp. `tsMax` if nothing was ingested. */
   readonly oldestTs: Ts
   /** A timestamp that PD issued after the write had taken effect. */
   readonly doneTs: Ts

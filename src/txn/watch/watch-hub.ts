@@ -1,13 +1,10 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
-import type { Env, Timer } from '../../common/env.js'
+import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { peerId } from '../../common/ids.js'
-import type { LogIndex, RegionId, Ts } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import { ingestsIn, lastIngestTs, noIngests } from '../../common/files/ingest-history.js'
 import type { IngestHistory } from '../../common/files/ingest-history.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
-import { afterKey as keyAfter, rangeOfKeys, singleKey, wholeRegion } from '../../common/keys/key-range.js'
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import { singleKey, wholeRegion } from '../../common/keys/key-range.js'
 import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
@@ -17,10 +14,12 @@ import type { Part } from '../../mvcc/changes.js'
 import { sampleOf } from '../../mvcc/lock-index.js'
 import { lockInfo } from '../../mvcc/lock.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
-import type { RequestContext, Requests } from '../../wire/messages.js'
+import type { Requests } from '../../wire/messages.js'
 import { checkBounds } from '../limits.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
+import { contextOf } from '../stream/followed-regions.js'
+import type { FollowedRegions, RegionReader } from '../stream/followed-regions.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import type { WatchedRange } from './recent-ranges.js'
@@ -34,15 +33,6 @@ import type { Poll } from './watch-polls.js'
 
 /** The size limit of one region's change log. */
 const regionBytesMax = 8 << 20
-/** The delay that batches commits for watchers. It grows with the number of responses, which compete with other work for the CPU. */
-const gapMsMin = 4
-const gapMsMax = 80
-/**
- * A commit this soon after the last responses suggests a stream of commits. Its delivery is then delayed by this long too, which halves
- * the number of rounds.
- */
-const streamGapMs = 15
-const gapMsPerResponse = 0.06
 const againMs = 50
 /** Each sweep sends expired polls the current resolved timestamp, and drops the change logs of regions that are no longer watched. */
 const sweepMs = 100
@@ -78,11 +68,11 @@ export interface WatchPorts {
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
   readonly safe: SafeTs
+  readonly followed: FollowedRegions
   readonly memoryBytes?: number | undefined
 }
 
-interface WatchedRegion {
-  readonly led: LedRegion
+interface WatchedRegion extends RegionReader {
   log: ChangeLog
   readonly polls: WatchPolls
   usedAtMs: number
@@ -91,24 +81,17 @@ interface WatchedRegion {
 }
 
 /**
- * Serves watches on the regions that this store leads. A change is sent once no transaction can commit before it. That needs a
- * timestamp from PD, which is requested right after a commit, once for all regions. Watchers that are up to date are served
- * from an in-memory change log, and older or slower ones from the engine's stored versions.
+ * Serves watches on the regions that this store leads. A change is sent once no transaction can commit before it. Watchers that
+ * are up to date are served from an in-memory change log, and older or slower ones from the engine's stored versions.
  */
 export class WatchHub implements RegionObserver {
   readonly #ports: WatchPorts
   readonly #responses: WatchResponses
   readonly #regions = new Map<RegionId, WatchedRegion>()
   readonly #recent = new RecentRanges()
-  #isDue = false
-  /** A commit or poll arrived after the timestamp in flight was requested, so another round is needed. */
-  #isStirred = false
-  #retry: Timer | undefined
   /** The number of polls that have not been answered. */
   #open = 0
   #isSweeping = false
-  #responded = 0
-  #respondedAtMs = Number.NEGATIVE_INFINITY
   #changesSent = 0
 
   constructor(ports: WatchPorts) {
@@ -125,19 +108,8 @@ export class WatchHub implements RegionObserver {
     return [...(this.#regions.get(regionId)?.polls.all ?? []), ...this.#recent.all(this.#nowMs)]
   }
 
-  /** Whether an open or recently answered poll overlaps the span of these wire keys. */
-  isWatched(regionId: RegionId, keys: readonly Uint8Array[]): boolean {
-    const polls = this.watchedRanges(regionId)
-    if (polls.length === 0) return false
-    const span = rangeOfKeys(keys.map(encodeBytes))
-    const end = span.single ? keyAfter(span.start) : span.end
-    return polls.some(
-      poll => compareBytes(poll.start, end) < 0 && (poll.end.length === 0 || compareBytes(span.start, poll.end) < 0),
-    )
-  }
-
   watch(
-    { context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'],
+    { context, start, end, after, afterKey, wanted, waitMs, bounds = [], withOldValues = false }: Requests['KvWatch'],
     respond: RespondToWatch,
   ): void {
     const position = positionOf(after, afterKey)
@@ -172,6 +144,7 @@ export class WatchHub implements RegionObserver {
       cursor,
       ingestedTs,
       wanted,
+      withOldValues,
       untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
       respond: response => {
         this.#open--
@@ -183,7 +156,7 @@ export class WatchHub implements RegionObserver {
     this.#sweepSoon()
     if (bounds.length > 0) push(led, bounds)
     region.polls.add(poll)
-    if (!this.#serve(region, poll) && isNeedy(region)) this.#soon()
+    if (!this.#serve(region, poll)) this.#ports.followed.advanceSoon(region)
   }
 
   /** Makes no progress while versions may still arrive in the range. The client polls again. */
@@ -223,8 +196,30 @@ export class WatchHub implements RegionObserver {
     const { regionId } = led.region
     const known = this.#regions.get(regionId)
     if (known?.led === led) return known
-    const region = { led, log: new ChangeLog(regionBytesMax), polls: new WatchPolls(), usedAtMs: 0, ingestedTs: tsZero }
+    const region: WatchedRegion = {
+      led,
+      log: new ChangeLog(regionBytesMax),
+      polls: new WatchPolls(),
+      usedAtMs: 0,
+      ingestedTs: tsZero,
+      get isWaiting() {
+        return isNeedy(region)
+      },
+      // A log that is created during a round may lack commits above the round's timestamp.
+      get generation() {
+        return region.log
+      },
+      onCommits: changes => {
+        region.log.add(changes)
+        if (region.log.isOverfull) restartLog(region)
+      },
+      onRound: (now, resolvedTs) => {
+        region.log.begin(now)
+        this.#resolve(region, resolvedTs ?? region.log.mark)
+      },
+    }
     this.#regions.set(regionId, region)
+    this.#ports.followed.follow(region)
     return region
   }
 
@@ -256,16 +251,6 @@ export class WatchHub implements RegionObserver {
 
   // ---- region events
 
-  // Hot path: measure changes with bench txn.
-  onApplied(regionId: RegionId, _index: LogIndex, records: Uint8Array): void {
-    if (this.#regions.size === 0) return
-    const region = this.#regions.get(regionId)
-    if (region === undefined) return
-    region.log.apply(records)
-    if (region.log.isOverfull) restartLog(region)
-    if (isNeedy(region)) this.#soon()
-  }
-
   /** Restarts the region's change log, so that watchers get the ingested versions from the engine. */
   onIngested(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
@@ -274,12 +259,17 @@ export class WatchHub implements RegionObserver {
 
   onFollowing(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
-    this.#regions.delete(regionId)
+    if (region !== undefined) this.#forget(region)
     this.#refuse(region, { kind: 'NotLeader', regionId, leader: undefined })
   }
 
   onSplit(regions: readonly Region[]): void {
     this.#refuse(this.#regions.get(regions.at(-1)!.regionId), { kind: 'EpochNotMatch', currentRegions: regions })
+  }
+
+  #forget(region: WatchedRegion): void {
+    this.#regions.delete(region.led.region.regionId)
+    this.#ports.followed.unfollow(region)
   }
 
   #refuse(region: WatchedRegion | undefined, error: ServerError): void {
@@ -293,68 +283,21 @@ export class WatchHub implements RegionObserver {
 
   // --- advancing the resolved timestamp ----------------------------------------------------------------------------
 
-  #soon(): void {
-    this.#isStirred = true
-    if (this.#isDue) return
-    this.#isDue = true
-    const leastMs = this.#nowMs - this.#respondedAtMs < streamGapMs ? streamGapMs : 0
-    const gapMs = Math.min(gapMsMax, Math.max(leastMs, gapMsMin + this.#responded * gapMsPerResponse))
-    this.#responded = 0
-    this.#ports.env.setTimer(gapMs, this.#advance)
-  }
-
-  #again(): void {
-    this.#retry ??= this.#ports.env.setTimer(againMs, () => {
-      this.#retry = undefined
-      this.#soon()
-    })
-  }
-
-  readonly #advance = (): void => {
-    const { timestamps, resolved } = this.#ports
-    // Remember each region's current log. One that is created later may lack commits above this timestamp.
-    const needy = [...this.#regions.values()].filter(isNeedy).map(region => ({ region, log: region.log }))
-    this.#isStirred = false
-    this.#isDue = needy.length > 0
-    if (!this.#isDue) return
-    timestamps.fresh(now => {
-      this.#isDue = false
-      if (now === undefined) return this.#again()
-      for (const { region, log } of needy)
-        if (resolved.isLed(region.led) && region.log === log) this.#advanceRegion(region, now)
-      if (this.#isStirred) this.#soon()
-    })
-  }
-
-  /** Advances a region to `now` after a leader read, which confirms that no other store led it when `now` was issued. */
-  #advanceRegion(region: WatchedRegion, now: Ts): void {
-    const { led, log } = region
-    const { store, resolved } = this.#ports
-    store.read(contextOf(led), wholeRegion, viewed => {
-      if (!resolved.isLed(led)) return
-      if (viewed.ok && region.log === log) {
-        log.begin(now)
-        this.#resolve(region, resolved.upToForWatches(led, now) ?? log.mark)
-      }
-      // An open transaction holds the region back. Check again when it ends, and periodically.
-      if (isNeedy(region)) this.#again()
-    })
-  }
-
   #resolve(region: WatchedRegion, ts: Ts): void {
     const { log, polls } = region
     const before = log.mark
     if (ts <= before) return
+    let responses = 0
     for (const [{ items }, changes] of polls.affectedBy(log.resolve(ts))) {
       const part = firstPart(changes, afterAll(ts), responseBytesMax)
       for (const poll of [...items]) {
         polls.delete(poll, before)
         this.#send(poll, part)
-        this.#responded++
+        responses++
       }
     }
-    for (const poll of [...polls.active]) if (this.#serve(region, poll)) this.#responded++
-    if (this.#responded > 0) this.#respondedAtMs = this.#nowMs
+    for (const poll of [...polls.active]) if (this.#serve(region, poll)) responses++
+    this.#ports.followed.countResponses(responses)
   }
 
   #sweepSoon(): void {
@@ -372,9 +315,9 @@ export class WatchHub implements RegionObserver {
     this.#recent.sweep(nowMs)
     const bytesMax = watchMemory(this.#ports.memoryBytes).logs
     let bytes = 0
-    for (const [regionId, region] of this.#regions) {
+    for (const region of this.#regions.values()) {
       if (region.polls.size === 0 && nowMs - region.usedAtMs > idleMs) {
-        this.#regions.delete(regionId)
+        this.#forget(region)
         continue
       }
       this.#followSafeTs(region)
@@ -457,12 +400,5 @@ function push({ locks }: LedRegion, bounds: readonly Ts[]): void {
   for (const txn of locks.open)
     txn.commitsAbove = laterTs(txn.commitsAbove, tsPrevious(byStart.get(txn.startTs) ?? txn.startTs))
 }
-
-const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({
-  regionId,
-  epoch,
-  peerId: peerId(0),
-  timeoutMs: 1_000,
-})
 
 const isNeedy = ({ log, polls }: WatchedRegion): boolean => polls.wanting > 0 || (polls.size > 0 && log.isPending)

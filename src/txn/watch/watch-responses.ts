@@ -1,5 +1,7 @@
 import type { Env } from '../../common/env.js'
-import { textKey } from '../../common/encoding/bytes.js'
+import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
+import { PackedRows } from '../../common/encoding/rows.js'
+import type { Row } from '../../common/encoding/rows.js'
 import { peerId } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
@@ -12,13 +14,16 @@ import { Cf } from '../../engine/api.js'
 import { changeBytes, changeOf, neededTs, packChanges } from '../../mvcc/changes.js'
 import type { Change, Cursor, Part } from '../../mvcc/changes.js'
 import { versionKey } from '../../mvcc/keys.js'
+import { packedValues } from '../../mvcc/packed-changes.js'
+import type { ChangeValues } from '../../mvcc/packed-changes.js'
 import { PastChanges } from '../../mvcc/past-changes.js'
 import type { Backlog } from '../../mvcc/past-changes.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import type { Responses, RpcResult } from '../../wire/messages.js'
 import { checkLostValues } from '../read/lost-values.js'
-import { readRecords, readValues } from '../read/records.js'
+import { readPacked, readValues } from '../read/records.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
+import { readNewer } from '../stream/stored-changes.js'
 import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
 import { watchMemory } from './watch-memory.js'
 
@@ -48,6 +53,7 @@ export interface Watched {
   readonly cursor: Cursor
   /** The time of the last ingest into the range. Responses and backlogs that were read before it are not used. */
   readonly ingestedTs: Ts
+  readonly withOldValues: boolean
 }
 
 interface Search {
@@ -65,6 +71,26 @@ export const watchResponse = ({ changes, next }: Part, blockers: readonly LockIn
     heldBy: blockers[0],
     alsoHeldBy: blockers.slice(1),
   })
+
+const present = Uint8Array.of(1)
+
+/** @param values  those of the part's first changes */
+function responseWithOldValues(part: Part, values: readonly (ChangeValues | undefined)[]): WatchResponse {
+  const [changes, oldValues]: [Change[], Row[]] = [[], []]
+  let taken = 0
+  for (const found of values) {
+    // Two values of the largest size fill a frame, so a large change starts a response.
+    if (taken > 0 && (found?.value.length ?? 0) + (found?.oldValue?.length ?? 0) > responseBytesMax) break
+    const change = part.changes[taken++]!
+    if (found === undefined) continue
+    changes.push({ ...change, value: found.value })
+    oldValues.push({ key: found.oldValue === undefined ? emptyBytes : present, value: found.oldValue ?? emptyBytes })
+  }
+  const last = part.changes[taken - 1]!
+  const next = taken === part.changes.length ? part.next : { ts: last.commitTs, key: last.engineKey }
+  const response = watchResponse({ changes, next })
+  return response.ok ? ok({ ...response.value, oldValues: PackedRows.of(oldValues) }) : response
+}
 
 const rangeOf = ({ led, start, end, ingestedTs }: Watched): string =>
   `${led.region.regionId}/${ingestedTs}/${start.length}/${textKey(start)}${textKey(end)}`
@@ -96,7 +122,8 @@ export class WatchResponses {
 
   /** Responds with changes from the region's change log, after reading any long values. */
   send(watched: Watched, part: Part, done: RespondToWatch): void {
-    if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchResponse(part))
+    const isComplete = !watched.withOldValues && !part.changes.some(isUnread)
+    if (part.changes.length < fewChanges && isComplete) return done(watchResponse(part))
     this.#once(watched, done, all => {
       this.#withValues(watched, part, all)
     })
@@ -119,7 +146,7 @@ export class WatchResponses {
 
   #once(watched: Watched, done: RespondToWatch, read: (done: RespondToWatch) => void): void {
     const { ts, key } = watched.cursor
-    const name = `${ts}/${key.length}/${textKey(key)}${rangeOf(watched)}`
+    const name = `${watched.withOldValues}/${ts}/${key.length}/${textKey(key)}${rangeOf(watched)}`
     const recent = this.#recent.get(name)
     if (recent !== undefined) return done(recent)
     const waiting = this.#reading.get(name)
@@ -172,7 +199,11 @@ export class WatchResponses {
       if (!found.ok) return done(found)
       const backlog = found.value
       const part = backlog.after(cursor, responseBytesMax)
-      const mayTakeMorePolls = backlog.covers(part.next) || part.changes.length > valuesMax || part.changes.some(isLong)
+      const mayTakeMorePolls =
+        watched.withOldValues ||
+        backlog.covers(part.next) ||
+        part.changes.length > valuesMax ||
+        part.changes.some(isLong)
       if (mayTakeMorePolls) this.backlogs.add(rangeOf(watched), backlog)
       this.#withValues(watched, part, done)
     })
@@ -186,30 +217,37 @@ export class WatchResponses {
 
   #scan(watched: Watched, past: PastChanges, done: (found: Result<Backlog, ServerError>) => void): void {
     this.#view(watched, done, view => {
-      readRecords(
-        view,
-        true,
-        source => past.readPage(source),
-        found => {
-          if (!found.ok) return done(found)
-          past.take(found.value)
-          if (past.isDone) done(ok(past.result))
-          else
-            this.#env.defer(() => {
-              this.#scan(watched, past, done)
-            })
-        },
-      )
+      readNewer(view, past.nextScan, found => {
+        if (!found.ok) return done(found)
+        past.take(found.value)
+        if (past.isDone) done(ok(past.result))
+        else
+          this.#env.defer(() => {
+            this.#scan(watched, past, done)
+          })
+      })
     })
   }
 
   /** Responds with as many of the changes as fit once their values are read. */
   #withValues(watched: Watched, part: Part, done: RespondToWatch): void {
+    if (watched.withOldValues && part.changes.length > 0) return this.#withOldValues(watched, part, done)
     const respond = (read: Part): void => {
       done(this.tooOld(watched.cursor) ?? watchResponse(read))
     }
     this.#fill(watched, part, Cf.Write, done, withShort => {
       this.#fill(watched, withShort, Cf.Default, done, respond)
+    })
+  }
+
+  #withOldValues(watched: Watched, part: Part, done: RespondToWatch): void {
+    const read = packedValues(part.changes.slice(0, valuesMax), true, responseBytesMax)
+    this.#view(watched, done, view => {
+      const tooOld = this.tooOld(watched.cursor)
+      if (tooOld !== undefined) return done(tooOld)
+      readPacked(view, read, found => {
+        done(this.tooOld(watched.cursor) ?? (found.ok ? responseWithOldValues(part, found.value) : found))
+      })
     })
   }
 

@@ -4665,6 +4665,8 @@ export function writeKvWatchRequest(w: FrameWriter, v: Requests['KvWatch']): num
   w.setU32(t + 36, v.waitMs)
   if (v.bounds === undefined) w.absent(t, 18)
   else txnBlocks.writeTimestamps(w, t + 40, v.bounds)
+  if (v.withOldValues === undefined) w.absent(t, 20)
+  else w.setU8(t + 44, v.withOldValues ? 1 : 0)
   return t
 }
 
@@ -4679,6 +4681,7 @@ export function readKvWatchRequest(r: BodyReader, t: number): Requests['KvWatch'
     wanted: r.fieldBig(t, vt, 14) as never,
     waitMs: r.fieldU32(t, vt, 16),
     bounds: txnBlocks.readTimestamps(r, r.target(t, vt, 18)),
+    withOldValues: r.fieldU8(t, vt, 20) !== 0,
   }
 }
 
@@ -4697,6 +4700,8 @@ export function writeKvWatchResponse(w: FrameWriter, v: Responses['KvWatch']): n
   }
   if (v.ingestedTs === undefined) w.absent(t, 16)
   else w.setBig(t + 12, v.ingestedTs)
+  if (v.oldValues === undefined) w.absent(t, 18)
+  else blocks.writeRows(w, t + 40, v.oldValues)
   return t
 }
 
@@ -4709,6 +4714,7 @@ export function readKvWatchResponse(r: BodyReader, t: number): Responses['KvWatc
     heldBy: r.tableOrNone(t, vt, 12, readLockInfo),
     alsoHeldBy: r.tables(t, vt, 14, readLockInfo),
     ingestedTs: r.fieldBigOrNone(t, vt, 16) as never,
+    oldValues: blocks.readRows(r, r.target(t, vt, 18)),
   }
 }
 

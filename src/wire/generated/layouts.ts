@@ -2480,7 +2480,7 @@ export const getSafeTsResponseLayout: Layout = {
 }
 
 export const kvWatchRequestLayout: Layout = {
-  name: 'KvWatchRequest', isResponse: false, tableBytes: 44, vtable: [20, 44, 20, 24, 28, 4, 32, 12, 36, 40],
+  name: 'KvWatchRequest', isResponse: false, tableBytes: 48, vtable: [22, 48, 20, 24, 28, 4, 32, 12, 36, 40, 44],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'start', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2490,11 +2490,12 @@ export const kvWatchRequestLayout: Layout = {
     { path: 'wanted', slot: 14, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'waitMs', slot: 16, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'bounds', slot: 18, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'withOldValues', slot: 20, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const kvWatchResponseLayout: Layout = {
-  name: 'KvWatchResponse', isResponse: true, tableBytes: 40, vtable: [18, 40, 20, 24, 4, 28, 32, 36, 12],
+  name: 'KvWatchResponse', isResponse: true, tableBytes: 44, vtable: [20, 44, 20, 24, 4, 28, 32, 36, 12, 40],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'changes', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -2503,6 +2504,7 @@ export const kvWatchResponseLayout: Layout = {
     { path: 'heldBy', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
     { path: 'alsoHeldBy', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
     { path: 'ingestedTs', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'oldValues', slot: 18, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

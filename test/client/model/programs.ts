@@ -197,6 +197,7 @@ export interface WatchStep {
   readonly range: Range | { readonly key: string }
   readonly start: 'now' | 'withState' | 'from a timestamp' | 'from a change'
   readonly commitsAgo: number
+  readonly withOldValues?: boolean
   readonly meanwhile: readonly Interlude[]
   readonly exit: 'return' | 'return at once' | 'abort' | 'close'
 }
@@ -208,6 +209,7 @@ export const watchOptions: Record<keyof WatchOptions, keyof WatchStep> = {
   end: 'range',
   from: 'start',
   withState: 'start',
+  withOldValues: 'withOldValues',
   signal: 'exit',
 }
 
@@ -269,7 +271,7 @@ function stepOf(nested: Arbitrary<Nested> | undefined): Arbitrary<Step> {
     [8, txn('begin', txnOptions, weighted([3, anything], [3, blindWrites], [1, contended], [1, interrupted]))],
     [4, txn('beginLarge', largeOptions, weighted([3, anything], [1, interrupted]))],
     [2, snapshot],
-    [2, watch],
+    [2, watch.map(step => ({ ...step, withOldValues: step.commitsAgo > 0 }))],
     [3, fc.record({ step: pick('raw'), ops: list(withFault(rawOp, 5), 1, 8) })],
     [1, fc.record({ step: pick('warmUp') })],
   )

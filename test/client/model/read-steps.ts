@@ -64,6 +64,7 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
         session.client.watch({
           ...(lendRange(session, step.range) as object),
           ...starts[step.start](),
+          withOldValues: step.withOldValues === true,
           signal: session.stop.signal,
         }),
       ),
@@ -73,6 +74,8 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
   const next = async (iterator: AsyncIterator<Change, unknown>): Promise<Version | undefined> => {
     const result = await iterator.next()
     const version = result.done === true ? undefined : versionOf(result.value)
+    if (version !== undefined && result.done !== true && 'oldValue' in result.value)
+      assert.equal(take(result.value.oldValue), history.at(version.key, version.commitTs - 1n))
     return version === undefined || history.isChange(version) ? version : await next(iterator)
   }
   if (model.hasGc) session.expected.add('TooOld')

@@ -69,7 +69,7 @@ t.test("a watch that resumes before many responses' worth of changes has its ran
   }
   t.equal(found.join(), expected.join())
   t.ok(responses > 5, `${responses} responses`)
-  t.equal(scans().filter(({ args: [page] }) => page.next === undefined).length, 1)
+  t.equal(scans().filter(({ args: [page] }) => page.resume === undefined).length, 1)
   stores.cluster.world.runFor(40_000)
   t.match(
     metricsOf(stores),

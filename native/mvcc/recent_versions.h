@@ -1,0 +1,63 @@
+// Finds the commit records above a timestamp without reading the older ones (docs/design/change-stream.md). Memtables of CF write keep
+// their entries in insertion order, and each table file lists its newest versions in the property `karst.recent` (LAYOUT.md).
+#pragma once
+#include <rocksdb/table_properties.h>
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+namespace karst {
+
+/** The version keys in [start, end) with a commit timestamp above `afterTs`. It may find a key twice, or one that was deleted. */
+struct VersionSearch {
+  std::string start;
+  /** Empty: unbounded. */
+  std::string end;
+  uint64_t afterTs = 0;
+  std::vector<std::string> found;
+  /** The number of keys that were offered. */
+  uint32_t examined = 0;
+
+  void Offer(const rocksdb::Slice& key);
+};
+
+/** The entries of one memtable, in insertion order. One thread adds entries, and others search without a lock. */
+class InsertionLog {
+ public:
+  /** @param allocate  returns memory, aligned or not, that lives as long as the log */
+  explicit InsertionLog(std::function<char*(size_t)> allocate) : allocate_(std::move(allocate)) {}
+
+  void Add(const char* entry);
+  /** @returns false if too many entries are newer. Iterating over the search's range is cheaper then. */
+  bool Search(VersionSearch* search) const;
+
+ private:
+  struct Block;
+  std::function<char*(size_t)> allocate_;
+  std::atomic<Block*> newest_{nullptr};
+};
+
+/** The logs of all memtables of CF write that exist. Any thread may call it. */
+class InsertionLogs {
+ public:
+  void Register(const InsertionLog* log);
+  void Unregister(const InsertionLog* log);
+  /** @returns false if the memtables must be iterated instead */
+  bool Search(VersionSearch* search) const;
+
+ private:
+  mutable std::mutex mutex_;
+  std::vector<const InsertionLog*> logs_;
+};
+
+std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewRecentVersionsFactory();
+
+/** Searches a table file's properties. @returns false if they do not suffice, so that the file must be iterated */
+bool SearchTable(const rocksdb::TableProperties& table, VersionSearch* search);
+
+}  // namespace karst

@@ -1,0 +1,36 @@
+/** Checks a subscription's position against GC and the region's ingest history. All functions are pure. */
+import { ingestsIn, isDestruction, isOpen, mayHaveDestruction } from '../../common/files/ingest-history.js'
+import type { IngestedRange, IngestHistory, Span } from '../../common/files/ingest-history.js'
+import type { Ts } from '../../common/ids.js'
+import type { BulkWrite, StreamError } from './api.js'
+
+/** A read at the safe point is valid, so the changes above it and the versions before them all exist. */
+export function safePointGap(position: Ts, safePoint: Ts): StreamError | undefined {
+  if (position >= safePoint) return undefined
+  const reason =
+    `the checkpoint ${position} is below the GC safe point ${safePoint}, so the changes after it may have been deleted: ` +
+    'copy the data again from a snapshot, and follow it from that snapshot, with a GC barrier'
+  return { kind: 'gap', cause: 'safePoint', reason }
+}
+
+/** The ingests and destructions in a range that are in progress, or that ended after the position. */
+export const bulkWritesAfter = (history: IngestHistory, range: Span, position: Ts): IngestedRange[] =>
+  ingestsIn(history, range).filter(({ ingestedTs }) => ingestedTs > position)
+
+export function ingestGap(writes: readonly IngestedRange[], position: Ts): StreamError | undefined {
+  const ingest = writes.find(one => !isDestruction(one))
+  if (ingest === undefined) return undefined
+  const when = isOpen(ingest) ? 'is adding' : `at ${ingest.ingestedTs} added`
+  const reason =
+    `an import or restore ${when} rows to the followed range, after the checkpoint ${position}, and a change feed cannot deliver them: ` +
+    'copy the data again from a snapshot after the import, and follow it from that snapshot'
+  return { kind: 'gap', cause: 'ingest', reason }
+}
+
+export const bulkWriteOf = (range: IngestedRange): BulkWrite => ({
+  kind: mayHaveDestruction(range) ? 'destruction' : 'ingest',
+  start: range.start,
+  end: range.end,
+  oldestTs: range.oldestTs,
+  doneTs: range.ingestedTs,
+})

@@ -1,0 +1,89 @@
+import type { Env, Timer } from '../../common/env.js'
+import type { StreamSettings } from './api.js'
+
+/** While the store is saturated, scans get this share of their rate and one read at a time. */
+const saturatedShare = 1 / 8
+/** The unused rate that may be spent at once. */
+const burstMs = 50
+
+/** A subscription that needs a page of its scan. */
+export interface PageReader {
+  /** Reads a page, if it still can. @param done  called once, now or later, with the bytes that the read has cost */
+  readPage(done: (bytes: number) => void): void
+}
+
+/**
+ * Admits the reads of subscriptions that catch up. Each gets one page and then queues again, so a short scan never waits for a long one, and
+ * a consumer that stops reading holds no slot.
+ */
+export class ScanQueue {
+  readonly #env: Env
+  readonly #settings: () => StreamSettings
+  readonly #isSaturated: () => boolean
+  readonly #waiting = new Set<PageReader>()
+  #running = 0
+  /** The time at which the bytes that were read so far are paid for. */
+  #freeAtMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | undefined
+  #isScheduled = false
+
+  constructor(env: Env, settings: () => StreamSettings, isSaturated: () => boolean) {
+    this.#env = env
+    this.#settings = settings
+    this.#isSaturated = isSaturated
+  }
+
+  add(reader: PageReader): void {
+    this.#waiting.add(reader)
+    this.#soon()
+  }
+
+  delete(reader: PageReader): void {
+    this.#waiting.delete(reader)
+  }
+
+  /** Counts bytes that were read for a scan against the rate. */
+  charge(bytes: number): void {
+    const rate = this.#settings().scanBytesPerSecond * (this.#isSaturated() ? saturatedShare : 1)
+    this.#freeAtMs = Math.max(this.#freeAtMs, this.#env.clock.monotonicMs() - burstMs) + (1_000 * bytes) / rate
+  }
+
+  /** Forgets the debt, which was computed at the old rate. */
+  onRateChanged(): void {
+    this.#freeAtMs = Number.NEGATIVE_INFINITY
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#soon()
+  }
+
+  #soon(): void {
+    if (this.#isScheduled || this.#timer !== undefined || this.#waiting.size === 0) return
+    this.#isScheduled = true
+    this.#env.defer(this.#run)
+  }
+
+  readonly #run = (): void => {
+    this.#isScheduled = false
+    // A read that ends at once frees its slot for a later iteration of the event loop.
+    let slots = (this.#isSaturated() ? 1 : this.#settings().scanConcurrency) - this.#running
+    for (const reader of this.#waiting) {
+      if (slots-- <= 0) return
+      const waitMs = this.#freeAtMs - this.#env.clock.monotonicMs()
+      if (waitMs > 0) return this.#wait(waitMs)
+      this.#waiting.delete(reader)
+      this.#running++
+      reader.readPage(bytes => {
+        this.#running--
+        this.charge(bytes)
+        this.#soon()
+      })
+    }
+  }
+
+  #wait(ms: number): void {
+    this.#timer ??= this.#env.setTimer(Math.ceil(ms), () => {
+      this.#timer = undefined
+      this.#soon()
+    })
+  }
+}

@@ -1,0 +1,116 @@
+import { compareBytes } from '../../common/encoding/bytes.js'
+import type { Span } from '../../common/files/ingest-history.js'
+import { logIndex } from '../../common/ids.js'
+import type { LogIndex, Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
+import type { Change } from '../../mvcc/changes.js'
+import { RangeIndex } from '../../mvcc/range-index.js'
+import type { LedRegion } from '../resolved-ts/resolved-ts.js'
+import type { RegionReader } from './followed-regions.js'
+
+/** Comparing a key with this many ranges is cheaper than looking it up. */
+const fewRanges = 8
+
+/** A subscription, as its region sees it. */
+export interface Subscriber extends Span {
+  /** Whether it wants a resolved timestamp right after each commit. */
+  readonly isEager: boolean
+  /** A commit in its range. */
+  onCommit(change: Change): void
+  /** The region's resolved timestamp has advanced. */
+  onResolved(): void
+}
+
+/** A region with subscriptions, during one leadership and one version of its epoch. A commit costs nothing for those of other keys. */
+export class SubscribedRegion<S extends Subscriber> implements RegionReader {
+  readonly led: LedRegion
+  readonly subscribers = new Set<S>()
+  /** All commits up to this timestamp have been applied. */
+  resolvedTs = tsZero
+  /** An index that the replica is known to have applied. */
+  visibleIndex: LogIndex = logIndex(0)
+  /** When the region was last found lagging, or else when it got its first subscription. */
+  checkedAtMs: number
+  /** The subscribers that take commits. The others will find them in the engine. */
+  readonly #listeners = new Set<S>()
+  readonly #byRange = new RangeIndex<S>()
+  /** The eager subscribers with commits up to `#wantedTs`. The region is resolved by leader reads until it gets there. */
+  readonly #eager = new Set<S>()
+  #wantedTs = tsZero
+  /** The resolved timestamp that all subscribers have been told about. */
+  #announcedTs = tsZero
+  /** Whether the next round must resolve it once. */
+  #isPrompted = false
+  readonly #onAdvanced: () => void
+
+  constructor(led: LedRegion, nowMs: number, onAdvanced: () => void) {
+    this.led = led
+    this.checkedAtMs = nowMs
+    this.#onAdvanced = onAdvanced
+  }
+
+  get isWaiting(): boolean {
+    return this.#isPrompted || this.#wantedTs > this.resolvedTs
+  }
+
+  prompt(): void {
+    this.#isPrompted = true
+  }
+
+  listen(subscriber: S): void {
+    if (this.#listeners.has(subscriber)) return
+    this.#listeners.add(subscriber)
+    this.#byRange.add(subscriber)
+  }
+
+  stopListening(subscriber: S): void {
+    this.#eager.delete(subscriber)
+    if (this.#listeners.delete(subscriber)) this.#byRange.delete(subscriber)
+  }
+
+  // Hot path: measure changes with bench feed.
+  onCommits(changes: readonly Change[]): void {
+    for (const change of changes) {
+      // A rollback can rewrite a commit record, and an ingest can write one below the resolved timestamp.
+      if (change.isRewritten || change.commitTs <= this.resolvedTs) continue
+      const { engineKey } = change
+      if (this.#listeners.size > fewRanges) {
+        for (const { items } of this.#byRange.containing(engineKey)) for (const one of items) this.#pass(one, change)
+        continue
+      }
+      for (const one of this.#listeners) {
+        if (compareBytes(engineKey, one.start) >= 0 && (one.end.length === 0 || compareBytes(engineKey, one.end) < 0))
+          this.#pass(one, change)
+      }
+    }
+  }
+
+  #pass(subscriber: S, change: Change): void {
+    if (subscriber.isEager) {
+      this.#eager.add(subscriber)
+      if (change.commitTs > this.#wantedTs) this.#wantedTs = change.commitTs
+    }
+    subscriber.onCommit(change)
+  }
+
+  onRound(now: Ts, resolvedTs: Ts | undefined): void {
+    this.#isPrompted = false
+    this.led.locks.noteIssued(now)
+    if (resolvedTs === undefined || resolvedTs <= this.resolvedTs) return
+    this.#resolve(resolvedTs, this.subscribers.size > fewRanges ? this.#eager : this.subscribers)
+    this.#onAdvanced()
+  }
+
+  /** Advances the region to `ts`, if it is not beyond that, and tells all subscribers. */
+  announce(ts: Ts): void {
+    if (ts <= this.#announcedTs && this.resolvedTs === this.#announcedTs) return
+    this.#resolve(ts, this.subscribers)
+    this.#announcedTs = this.resolvedTs
+  }
+
+  #resolve(ts: Ts, subscribers: ReadonlySet<S>): void {
+    if (ts > this.resolvedTs) this.resolvedTs = ts
+    for (const subscriber of subscribers) subscriber.onResolved()
+    if (this.#eager.size > 0 && this.resolvedTs >= this.#wantedTs) this.#eager.clear()
+  }
+}

@@ -1,0 +1,315 @@
+import type { Env } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import { isOpen, noIngests } from '../../common/files/ingest-history.js'
+import type { IngestedRange, IngestHistory } from '../../common/files/ingest-history.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { wholeRegion } from '../../common/keys/key-range.js'
+import { laterTs } from '../../common/keys/ts-codec.js'
+import { err } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import type { Change } from '../../mvcc/changes.js'
+import { packedValues } from '../../mvcc/packed-changes.js'
+import type { ChangeValues, NewerPage } from '../../mvcc/packed-changes.js'
+import type { RegionStore, RegionView } from '../../store/api.js'
+import { readPacked } from '../read/records.js'
+import type { CommittedChange, ConsumerKind, StreamError, SubscribeRequest, Subscription } from './api.js'
+import { ChangeQueue } from './change-queue.js'
+import { contextOf } from './followed-regions.js'
+import { bulkWritesAfter, ingestGap, safePointGap } from './gaps.js'
+import type { PageReader, ScanQueue } from './scan-queue.js'
+import { readNewer } from './stored-changes.js'
+import type { SubscribedRegion, Subscriber } from './subscribed-region.js'
+
+const pageRows = 1_024
+/** The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was examined. */
+const pageCostBytes = 1_024
+const rowCostBytes = 64
+/** The limits of one delivery. */
+const batchChangesMax = 256
+const batchBytes = 1 << 20
+const timeoutMs = 10_000
+const againMs = 50
+
+export interface StreamCounters {
+  changes: number
+  scannedRows: number
+  overflows: number
+}
+
+/** What all subscriptions of a store share. */
+export interface StreamParts {
+  readonly env: Env
+  readonly store: RegionStore
+  readonly scans: ScanQueue
+  readonly counters: StreamCounters
+}
+
+/** A subscription's session. */
+export interface Owner {
+  readonly name: string
+  readonly kind: ConsumerKind
+  readonly isPaused: boolean
+  /** The store's queues are so far beyond their limit that they cannot wait for the next eviction. */
+  readonly isOutOfMemory: boolean
+  /** The subscription has something to deliver. @param isUrgent  false: it can wait for the next resolved timestamp */
+  onReady(subscription: RegionSubscription, isUrgent: boolean): void
+  onBytes(added: number): void
+  /** Whether the session has room for a page. If not, it calls `requestPage` again when it has. */
+  admitsPage(subscription: RegionSubscription): boolean
+  /** @param error  undefined if the consumer has closed the subscription */
+  onEnded(subscription: RegionSubscription, error: StreamError | undefined): void
+  withdrawError(subscription: RegionSubscription): void
+}
+
+/** The first changes of a queue, with their values. `changes` lacks those that a range destruction has removed. */
+export interface Batch {
+  readonly changes: readonly CommittedChange[]
+  readonly count: number
+  readonly bytes: number
+}
+
+/** One range of one region for one consumer: its queue, and the reads that fill it and complete its changes. */
+export class RegionSubscription implements Subscription<unknown>, Subscriber, PageReader {
+  readonly tag: unknown
+  readonly regionId: RegionId
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+  readonly owner: Owner
+  readonly region: SubscribedRegion<RegionSubscription>
+  readonly queue: ChangeQueue
+  readonly #parts: StreamParts
+  readonly #wantsOldValues: boolean
+  /** The last resolved timestamp that the consumer has received, or else its checkpoint. */
+  position: Ts
+  isEnded = false
+  /** Whether the consumer has been told that the first scan is complete. */
+  isCaughtUp = false
+  isReading = false
+  #batch: Batch | undefined
+  /** The bytes that the owner has been told about. */
+  #countedBytes = 0
+  /** The ingest history that was last checked, and what it has for a log backup that has not been reported. */
+  #history: IngestHistory | undefined
+  #bulkWrites: IngestedRange[] = []
+  #reported: WeakSet<IngestedRange> | undefined
+
+  constructor(
+    parts: StreamParts,
+    owner: Owner,
+    region: SubscribedRegion<RegionSubscription>,
+    request: SubscribeRequest,
+    tag: unknown,
+  ) {
+    this.#parts = parts
+    this.owner = owner
+    this.region = region
+    this.regionId = request.regionId
+    this.tag = tag
+    this.position = request.checkpointTs
+    this.#wantsOldValues = request.wantsOldValues
+    this.start = request.start
+    this.end = request.end
+    this.queue = new ChangeQueue(request.start, request.checkpointTs)
+  }
+
+  get isEager(): boolean {
+    return this.owner.kind === 'feed'
+  }
+  get bytes(): number {
+    return this.#countedBytes
+  }
+
+  close(): void {
+    this.stop(undefined)
+    this.owner.withdrawError(this)
+  }
+
+  stop(error: StreamError | undefined): void {
+    if (this.isEnded) return
+    this.isEnded = true
+    this.#free()
+    this.#parts.scans.delete(this)
+    this.owner.onEnded(this, error)
+  }
+
+  /** Frees the queue. The subscription reads those changes from the engine when its consumer is ready. */
+  overflow(): void {
+    this.#parts.counters.overflows++
+    this.#free()
+    this.requestPage()
+  }
+
+  #free(): void {
+    this.region.stopListening(this)
+    this.queue.drop()
+    this.#batch = undefined
+    this.#count()
+  }
+
+  #count(): void {
+    const added = this.queue.bytes + (this.#batch?.bytes ?? 0) - this.#countedBytes
+    this.#countedBytes += added
+    if (added !== 0) this.owner.onBytes(added)
+  }
+
+  // Hot path: measure changes with bench feed.
+  onCommit(change: Change): void {
+    const { queue, owner } = this
+    queue.addApplied(change)
+    this.#count()
+    if (owner.isOutOfMemory) this.overflow()
+    else if (queue.length > 0) owner.onReady(this, queue.length >= batchChangesMax)
+  }
+
+  onResolved(): void {
+    this.owner.onReady(this, true)
+  }
+
+  // --- gaps ------------------------------------------------------------------------------------------------------------
+
+  /** Ends the subscription if changes after its position may be missing. Call it after each read. @returns whether it goes on */
+  verify(): boolean {
+    if (this.isEnded) return false
+    const { store } = this.#parts
+    const { position } = this
+    const history = store.ingestHistory(this.regionId) ?? noIngests
+    let gap = safePointGap(position, laterTs(store.safePoint, history.floorTs))
+    if (history !== this.#history) {
+      this.#history = history
+      const writes = bulkWritesAfter(history, this, position)
+      if (this.owner.kind === 'feed') gap ??= ingestGap(writes, position)
+      else this.#bulkWrites = writes.filter(one => this.#reported?.has(one) !== true)
+    }
+    if (gap !== undefined) this.stop(gap)
+    return gap === undefined
+  }
+
+  /** The next finished bulk write that a log backup has to be told about. */
+  takeBulkWrite(): IngestedRange | undefined {
+    const at = this.#bulkWrites.findIndex(one => !isOpen(one))
+    if (at < 0) return undefined
+    const write = this.#bulkWrites.splice(at, 1)[0]!
+    this.#reported ??= new WeakSet()
+    this.#reported.add(write)
+    return write
+  }
+
+  /** The resolved timestamp to send; undefined if there is no new one. A bulk write in progress holds it back: its time is not known yet. */
+  dueTs(): Ts | undefined {
+    this.queue.resolve(this.region.resolvedTs)
+    const ts = this.queue.deliveredTs
+    return ts > this.position && this.#bulkWrites.length === 0 ? ts : undefined
+  }
+
+  // --- reads -----------------------------------------------------------------------------------------------------------
+
+  requestPage(): void {
+    if (!this.isEnded && this.queue.needsPage) this.#parts.scans.add(this)
+  }
+
+  readPage(done: (bytes: number) => void): void {
+    const { queue } = this
+    if (!queue.needsPage || !this.verify() || !this.owner.admitsPage(this)) return done(0)
+    const { generation } = queue
+    this.region.listen(this)
+    const start = queue.beginPage(this.region.resolvedTs)
+    const scan = { start, end: this.end, afterTs: queue.deliveredTs, rowsMax: pageRows }
+    this.#read<NewerPage>(
+      (view, then) => readNewer(view, scan, then),
+      found => {
+        const examined = found.ok ? found.value.examined : 0
+        this.#parts.counters.scannedRows += examined
+        done(pageCostBytes + rowCostBytes * examined)
+        if (generation !== queue.generation || !this.verify()) return
+        queue.endPage(found.ok ? found.value : undefined)
+        this.#count()
+        if (!found.ok) return this.#retry(found.error, () => this.requestPage())
+        this.requestPage()
+        this.owner.onReady(this, true)
+      },
+    )
+  }
+
+  get hasBatch(): boolean {
+    return this.#batch !== undefined
+  }
+
+  /** Completes the first changes of the queue with their values. @param done  called now or later */
+  readBatch(done: () => void): void {
+    const { queue } = this
+    const { generation } = queue
+    const changes = queue.peek(batchChangesMax)
+    if (!this.#wantsOldValues && changes.every(({ value }) => value !== undefined)) {
+      const values = changes.map(({ value }) => ({ value: value!, oldValue: undefined }))
+      this.#keep(changes, values)
+      return done()
+    }
+    const read = packedValues(changes, this.#wantsOldValues, batchBytes)
+    this.isReading = true
+    const finish = (): void => {
+      this.isReading = false
+      done()
+    }
+    this.#read<(ChangeValues | undefined)[]>(
+      (view, then) => (this.verify() ? readPacked(view, read, then) : then(err({ kind: 'StaleCommand' }))),
+      found => {
+        if (generation !== queue.generation || !this.verify()) return finish()
+        if (!found.ok) return this.#retry(found.error, finish)
+        this.#keep(changes, found.value)
+        finish()
+      },
+    )
+  }
+
+  #keep(read: readonly Change[], values: readonly (ChangeValues | undefined)[]): void {
+    const changes: CommittedChange[] = []
+    let bytes = 0
+    for (let at = 0; at < values.length; at++) {
+      if (values[at] === undefined) continue
+      const { value, oldValue } = values[at]!
+      const { engineKey, startTs, commitTs, isDelete, txnSource } = read[at]!
+      changes.push({ engineKey, startTs, commitTs, isDelete, value, oldValue, txnSource })
+      bytes += engineKey.length + value.length + (oldValue?.length ?? 0)
+    }
+    if (this.queue.hasPage) this.#parts.scans.charge(bytes)
+    this.#batch = { changes, count: values.length, bytes }
+    this.#count()
+  }
+
+  /** Removes the batch, which the caller delivers at once. */
+  takeBatch(): Batch {
+    const batch = this.#batch!
+    this.#batch = undefined
+    this.queue.take(batch.count)
+    this.#parts.counters.changes += batch.changes.length
+    this.#count()
+    this.requestPage()
+    return batch
+  }
+
+  /** Runs a read on a state that has every commit that has been applied. `done` runs once, even if it throws. */
+  #read<T>(
+    read: (view: RegionView, then: (found: Result<T, ServerError>) => void) => void,
+    done: (found: Result<T, ServerError>) => void,
+  ): void {
+    const { led } = this.region
+    let isDone = false
+    const once = (found: Result<T, ServerError>): void => {
+      if (!isDone) {
+        isDone = true
+        done(found)
+      } else if (!found.ok) this.stop({ kind: 'region', error: found.error })
+    }
+    this.#parts.store.readReplica(contextOf(led, timeoutMs), wholeRegion, led.index, viewed => {
+      if (viewed.ok) read(viewed.value, once)
+      else once(viewed)
+    })
+  }
+
+  #retry(error: ServerError, again: () => void): void {
+    if (error.kind === 'ServerIsBusy') return void this.#parts.env.setTimer(againMs, again)
+    const gap = error.kind === 'BelowSafePoint' ? safePointGap(this.position, error.safeTs) : undefined
+    this.stop(gap ?? { kind: 'region', error })
+    again()
+  }
+}

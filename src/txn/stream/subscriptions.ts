@@ -1,0 +1,346 @@
+import { endWithin } from '../../common/cluster/region.js'
+import type { Region } from '../../common/cluster/region.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { Span } from '../../common/files/ingest-history.js'
+import { peerId, tsLogicalBits } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { wholeRegion } from '../../common/keys/key-range.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
+import type { RegionObserver } from '../../store/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { LedRegion } from '../resolved-ts/resolved-ts.js'
+import type { SafeTs } from '../resolved-ts/safe-ts.js'
+import type { SafeTsRounds } from '../resolved-ts/safe-ts-rounds.js'
+import { defaultStreamSettings } from './api.js'
+import type {
+  ChangeConsumer,
+  ChangeSession,
+  ChangeStream,
+  ConsumerKind,
+  StreamError,
+  StreamSettings,
+  SubscribeRequest,
+  SubscriptionInfo,
+} from './api.js'
+import { contextOf } from './followed-regions.js'
+import type { FollowedRegions, FollowPorts } from './followed-regions.js'
+import type { LeaderCalls } from './leader-calls.js'
+import { LockClearer } from './lock-clearer.js'
+import { ScanQueue } from './scan-queue.js'
+import { Session } from './session.js'
+import type { SessionHost } from './session.js'
+import { SubscribedRegion } from './subscribed-region.js'
+import { RegionSubscription } from './subscription.js'
+import type { StreamParts } from './subscription.js'
+
+const subscriptionsMax = 200_000
+/** Each subscription lengthens the interval at which idle regions advance by this much, which bounds the CPU time that they take. */
+const intervalMsPerSubscription = 0.05
+const intervalMsMax = 1_000
+/** A region that is this far behind PD's time has its transactions checked and its leadership confirmed, at the interval `checkMs`. */
+const lagMsMax = 1_000
+const checkMs = 500
+const evictedToShare = 0.75
+/** How far the commits of one iteration of the event loop may take the queues beyond their limit. */
+const overshootBytesMax = 32 << 20
+
+type Followed = SubscribedRegion<RegionSubscription>
+
+/** A read compares only the version of an epoch. */
+const contextAt = (regionId: RegionId, version: number): RequestContext => ({
+  regionId,
+  epoch: { version, confVer: 0 },
+  peerId: peerId(0),
+  timeoutMs: 1_000,
+})
+
+export interface SubscriptionPorts extends FollowPorts {
+  readonly followed: FollowedRegions
+  readonly safe: SafeTs
+  readonly rounds: SafeTsRounds
+  readonly calls: LeaderCalls
+  /** Whether clients need all of the event loop's time. */
+  readonly isSaturated: () => boolean
+}
+
+/** The subscriptions of a store: their admission, their memory, and the progress of their regions while those have no commits. */
+export class Subscriptions implements ChangeStream, RegionObserver {
+  readonly #ports: SubscriptionPorts
+  readonly #parts: StreamParts
+  readonly #host: SessionHost
+  readonly #clearer: LockClearer
+  readonly #sessions = new Set<Session>()
+  readonly #regions = new Map<RegionId, Followed>()
+  /** The subscriptions that may not have caught up yet. */
+  readonly #starting = new Set<RegionSubscription>()
+  #settings = defaultStreamSettings
+  #count = 0
+  #bytes = 0
+  #isEvictionDue = false
+  #isTicking = false
+  /** The GC safe point that the subscriptions were last checked against. */
+  #safePoint = tsZero
+
+  constructor(ports: SubscriptionPorts) {
+    const { env, store } = ports
+    this.#ports = ports
+    const scans = new ScanQueue(env, () => this.#settings, ports.isSaturated)
+    this.#parts = { env, store, scans, counters: { changes: 0, scannedRows: 0, overflows: 0 } }
+    this.#clearer = new LockClearer(ports.calls, led => this.#prompt(led))
+    this.#host = {
+      env,
+      admit: (owner, request, tag) => this.#admit(owner, request, tag),
+      release: subscription => this.#release(subscription),
+      onCaughtUp: subscription => this.#starting.delete(subscription),
+      onBytes: added => this.#onBytes(added),
+      isOutOfMemory: () => this.#bytes > this.#settings.memoryBytes + overshootBytesMax,
+      onClosed: session => this.#sessions.delete(session),
+    }
+  }
+
+  get settings(): StreamSettings {
+    return this.#settings
+  }
+
+  configure(settings: Partial<StreamSettings>): void {
+    const before = this.#settings
+    this.#settings = { ...before, ...settings }
+    if (this.#settings.scanBytesPerSecond !== before.scanBytesPerSecond) this.#parts.scans.onRateChanged()
+    this.#evictSoon()
+  }
+
+  open<Tag>(name: string, kind: ConsumerKind, consumer: ChangeConsumer<Tag>): ChangeSession<Tag> {
+    const session = new Session(this.#host, name, kind, consumer)
+    this.#sessions.add(session)
+    return session as ChangeSession<unknown> as ChangeSession<Tag>
+  }
+
+  /** The ranges of a region in which ingests are refused. */
+  feedRanges(regionId: RegionId): Span[] {
+    const subscriptions = [...(this.#regions.get(regionId)?.subscribers ?? [])]
+    return subscriptions.filter(({ owner }) => owner.kind === 'feed')
+  }
+
+  // --- admission -------------------------------------------------------------------------------------------------------
+
+  #admit(owner: Session, request: SubscribeRequest, tag: unknown): RegionSubscription | StreamError {
+    const { regionId, version } = request
+    const led = this.#ports.resolved.get(regionId)
+    if (led?.region.epoch.version !== version) {
+      // Like any request to a follower, this moves the region's election forward if it has no leader.
+      if (led === undefined) this.#ports.store.read(contextAt(regionId, version), wholeRegion, () => {})
+      return { kind: 'region', error: this.#notLed(regionId, version) }
+    }
+    const { region } = led
+    const { scansMax } = this.#settings
+    if (this.#count >= subscriptionsMax)
+      return { kind: 'busy', reason: `this store has reached its limit of ${subscriptionsMax} subscriptions` }
+    if (this.#starting.size >= scansMax)
+      return { kind: 'busy', reason: `this store has reached its limit of ${scansMax} subscriptions that catch up` }
+    const start = compareBytes(request.start, region.startKey) > 0 ? request.start : region.startKey
+    const end = endWithin(request.end, region)
+    if (end.length > 0 && compareBytes(start, end) >= 0) {
+      const { startKey, endKey } = region
+      return { kind: 'region', error: { kind: 'KeyNotInRegion', regionId, key: request.start, startKey, endKey } }
+    }
+    const followed = this.#follow(led)
+    // The bounds are copied, because they may be views of a large buffer.
+    const clipped = { ...request, start: new Uint8Array(start), end: new Uint8Array(end) }
+    const subscription = new RegionSubscription(this.#parts, owner, followed, clipped, tag)
+    followed.subscribers.add(subscription)
+    this.#starting.add(subscription)
+    this.#count++
+    this.#tickSoon()
+    return subscription
+  }
+
+  #notLed(regionId: RegionId, version: number): ServerError {
+    const leader = this.#ports.store.leaderOf(contextAt(regionId, version), wholeRegion)
+    return leader.ok ? { kind: 'NotLeader', regionId, leader: leader.value } : leader.error
+  }
+
+  #follow(led: LedRegion): Followed {
+    const { env, followed } = this.#ports
+    const { regionId } = led.region
+    let region = this.#regions.get(regionId)
+    if (region !== undefined) return region
+    region = new SubscribedRegion(led, env.clock.monotonicMs(), () => followed.countResponses(1))
+    this.#regions.set(regionId, region)
+    followed.follow(region)
+    this.#followSafeTs(region)
+    return region
+  }
+
+  #release(subscription: RegionSubscription): void {
+    const { region, regionId } = subscription
+    this.#count--
+    this.#starting.delete(subscription)
+    region.subscribers.delete(subscription)
+    if (region.subscribers.size > 0) return
+    this.#regions.delete(regionId)
+    this.#ports.followed.unfollow(region)
+  }
+
+  // --- region events ---------------------------------------------------------------------------------------------------
+
+  onFollowing(regionId: RegionId): void {
+    const region = this.#regions.get(regionId)
+    if (region === undefined) return
+    const { version } = region.led.region.epoch
+    // The cause is looked up when the error is sent. By then the store may know the new leader, or have finished a merge.
+    let cause: ServerError | undefined
+    const causeOf = (): ServerError => (cause ??= this.#notLed(regionId, version))
+    this.#endAll(region, {
+      kind: 'region',
+      get error() {
+        return causeOf()
+      },
+    })
+  }
+
+  onSplit(regions: readonly Region[]): void {
+    const region = this.#regions.get(regions.at(-1)!.regionId)
+    if (region !== undefined)
+      this.#endAll(region, { kind: 'region', error: { kind: 'EpochNotMatch', currentRegions: regions } })
+  }
+
+  #endAll(region: Followed, error: StreamError): void {
+    for (const subscription of region.subscribers) subscription.stop(error)
+  }
+
+  // --- memory ----------------------------------------------------------------------------------------------------------
+
+  #onBytes(added: number): void {
+    this.#bytes += added
+    if (added > 0) this.#evictSoon()
+  }
+
+  #evictSoon(): void {
+    if (this.#isEvictionDue || this.#bytes <= this.#settings.memoryBytes) return
+    this.#isEvictionDue = true
+    this.#ports.env.defer(this.#evict)
+  }
+
+  /** Drops the longest queues of the largest sessions. A consumer that is reading keeps the pages of its scans, so that it advances. */
+  readonly #evict = (): void => {
+    this.#isEvictionDue = false
+    const bySize = (left: { bytes: number }, right: { bytes: number }): number => right.bytes - left.bytes
+    // Some headroom keeps a stalled consumer from causing an eviction with every commit.
+    let excess = this.#bytes - this.#settings.memoryBytes * evictedToShare
+    for (const session of [...this.#sessions].sort(bySize)) {
+      for (const subscription of [...session.subscriptions].filter(({ bytes }) => bytes > 0).sort(bySize)) {
+        if (excess <= 0) return
+        excess -= subscription.bytes
+        if (session.isPaused || subscription.queue.hasApplied) subscription.overflow()
+      }
+    }
+  }
+
+  // --- regions without commits -----------------------------------------------------------------------------------------
+
+  get #intervalMs(): number {
+    const leastMs = Math.min(intervalMsMax, this.#count * intervalMsPerSubscription)
+    return Math.max(this.#settings.resolvedIntervalMs, leastMs)
+  }
+
+  #tickSoon(): void {
+    if (this.#isTicking || this.#count === 0) return
+    this.#isTicking = true
+    this.#ports.env.setTimer(this.#intervalMs, this.#tick, true)
+  }
+
+  readonly #tick = (): void => {
+    this.#isTicking = false
+    this.#tickSoon()
+    const { rounds, store } = this.#ports
+    rounds.runNow(this.#onRound)
+    for (const session of this.#sessions) {
+      if (store.safePoint !== this.#safePoint) for (const subscription of session.subscriptions) subscription.verify()
+      session.flushSoon()
+    }
+    this.#safePoint = store.safePoint
+  }
+
+  /** Advances each region to its safe timestamp, which took no message in the region and did not wake it. */
+  readonly #onRound = (now: Ts): void => {
+    const nowMs = this.#ports.env.clock.monotonicMs()
+    const ago = (ms: number): Ts => (now - (BigInt(ms) << tsLogicalBits)) as Ts
+    const laggingTs = ago(lagMsMax)
+    for (const region of this.#regions.values()) {
+      region.led.locks.noteIssued(now)
+      this.#followSafeTs(region)
+      if (region.resolvedTs >= laggingTs || nowMs - region.checkedAtMs < checkMs) continue
+      region.checkedAtMs = nowMs
+      this.#clearer.clear(region.led, ago(checkMs), now)
+      this.#prompt(region.led)
+    }
+  }
+
+  #followSafeTs(region: Followed): void {
+    const { store, safe, resolved } = this.#ports
+    const { led } = region
+    const { ts, index } = safe.of(led.region)
+    // A newer leader's safe timestamp may refer to entries that are missing here.
+    if (ts <= region.resolvedTs || index > led.index) return region.announce(region.resolvedTs)
+    if (index <= region.visibleIndex) return region.announce(ts)
+    store.readReplica(contextOf(led), wholeRegion, index, viewed => {
+      if (!viewed.ok || !resolved.isLed(led)) return
+      region.visibleIndex = index
+      region.announce(ts)
+    })
+  }
+
+  /** Resolves the region with a leader read. That also makes a leader that has lost its majority step down. */
+  #prompt(led: LedRegion): void {
+    const region = this.#regions.get(led.region.regionId)
+    if (region?.led !== led) return
+    region.prompt()
+    this.#ports.followed.advanceSoon(region)
+  }
+
+  // --- status ----------------------------------------------------------------------------------------------------------
+
+  #delayMs(ts: Ts): number {
+    return Math.max(0, Math.round(this.#ports.timestamps.ageMs(ts)))
+  }
+
+  list(): SubscriptionInfo[] {
+    return [...this.#sessions].flatMap(({ name, kind, isPaused, subscriptions }) =>
+      [...subscriptions].map(({ regionId, start, end, queue, bytes, position }) => ({
+        consumer: name,
+        kind,
+        regionId,
+        start,
+        end,
+        state: !queue.isScanning ? 'live' : queue.hasScanBegun ? 'catching-up' : 'waiting',
+        isPaused,
+        resolvedTs: position,
+        delayMs: this.#delayMs(position),
+        queuedBytes: bytes,
+      })),
+    )
+  }
+
+  metrics(): Readonly<Record<string, number>> {
+    let oldestTs: Ts | undefined
+    let catchingUp = 0
+    for (const { kind, subscriptions } of this.#sessions) {
+      for (const { queue, position } of subscriptions) {
+        if (queue.isScanning) catchingUp++
+        if (kind === 'feed' && (oldestTs === undefined || position < oldestTs)) oldestTs = position
+      }
+    }
+    const { changes, scannedRows, overflows } = this.#parts.counters
+    return {
+      change_stream_subscriptions: this.#count,
+      change_stream_catching_up: catchingUp,
+      change_stream_bytes: this.#bytes,
+      change_stream_delay_seconds: oldestTs === undefined ? 0 : this.#delayMs(oldestTs) / 1_000,
+      change_stream_changes_total: changes,
+      change_stream_scanned_rows_total: scannedRows,
+      change_stream_overflows_total: overflows,
+      change_stream_resolved_locks_total: this.#clearer.resolvedCount,
+    }
+  }
+}
