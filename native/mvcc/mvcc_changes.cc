@@ -61,9 +61,12 @@ void ScanNewer(RecordSource& source, const rocksdb::ReadOptions& options, const 
   search.end = end.ToString();
   search.afterTs = TsAt(request.ts);
   std::string resume;
+  uint32_t iterated = 0;
   if (!SearchIndexes(source.engine(), &search)) {
     search.found.clear();
+    const uint32_t before = search.examined;
     resume = SearchRows(source, options, request, &search);
+    iterated = search.examined - before;
   }
   std::vector<std::string>& keys = search.found;
   std::sort(keys.begin(), keys.end());
@@ -71,17 +74,19 @@ void ScanNewer(RecordSource& source, const rocksdb::ReadOptions& options, const 
   RowsAnswer rows(sink);
   rocksdb::PinnableSlice record;
   size_t bytes = 0;
+  uint32_t fetched = 0;
   for (size_t i = 0; i < keys.size() && !source.isOver() && (resume.empty() || keys[i] < resume); i++) {
     if (i == request.count || bytes >= request.bytesMax) {
       resume = keys[i];
       break;
     }
     // The search ignores deletions and the snapshot, so each key is read.
+    fetched++;
     if (!source.Get(kFamilyWrite, keys[i], &record)) continue;
     rows.AddRow(keys[i], record, nullptr);
     bytes += keys[i].size() + record.size();
   }
-  *answer = rows.Finish(resume.empty() ? 0U : uint32_t{RowsAnswer::kResume}, 0, search.examined, resume);
+  *answer = rows.Finish(resume.empty() ? 0U : uint32_t{RowsAnswer::kResume}, std::max(iterated, fetched), search.examined, resume);
 }
 
 void ReadChanges(RecordSource& source, const ReadRequest& request, const Sink& sink, int32_t* answer) {

@@ -35,6 +35,8 @@ export interface NewerPage {
   readonly resume: Uint8Array | undefined
   /** The rows and index entries that the read examined. */
   readonly examined: number
+  /** The part of `examined` that was read from the range, and not only compared in an index. */
+  readonly rowsRead: number
 }
 
 /** A page of the changes above a timestamp. The reference reads every version. The addon has indexes that skip most of the older ones. */
@@ -58,12 +60,13 @@ export const packedNewer = (scan: NewerScan): PackedRead<NewerPage> => ({
     changes: changesAbove(rowsOf(output), scan.afterTs),
     resume: readU32(output, 20) & outputFlag.resume ? output.slice(outputHeaderBytes + readU32(output, 4)) : undefined,
     examined: readU32(output, 16),
+    rowsRead: readU32(output, 12),
   }),
   reference: source => {
     const { start, end, afterTs, rowsMax } = scan
     const { rows, more } = source.scan({ cf: Cf.Write, start, end, rowsMax, bytesMax: pageBytes })
     const resume = more ? afterKey(rows.at(-1)!.key) : undefined
-    return { changes: changesAbove(rows, afterTs), resume, examined: rows.length }
+    return { changes: changesAbove(rows, afterTs), resume, examined: rows.length, rowsRead: rows.length }
   },
 })
 

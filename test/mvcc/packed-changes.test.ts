@@ -134,6 +134,8 @@ await t.test('20 changes among 50,000 rows are found without a scan, wherever th
   }
   engine.write(changed.finish())
   check('in the memtable')
+  const one = native(engine)(packedNewer({ start: keyOf(0), end: keyOf(1), afterTs, rowsMax: 1_024 }))
+  t.same([one.changes.length, one.rowsRead], [1, 1], 'the changes of other ranges do not count as rows')
   await flushed(engine)
   check('in one file with all other rows')
   await engine.close()
@@ -151,6 +153,8 @@ await t.test('20 changes among 50,000 rows are found without a scan, wherever th
   for (let at = 0; at < 2_000; at++) add(burst, keyOf(at * 25), 30)
   engine.write(burst.finish())
   await flushed(engine)
+  const iterated = native(engine)(packedNewer({ start: emptyBytes, end: emptyBytes, afterTs, rowsMax: 1_024 }))
+  t.ok(iterated.rowsRead >= 1_024, 'the rows of a file that is iterated do')
   for (const [from, count] of [[burstTs, 2_000] as const, [afterTs, 2_020] as const]) {
     const { changes, examined } = scanAll(native(engine), { afterTs: from })
     t.equal(changes.length, count)

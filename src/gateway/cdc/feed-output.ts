@@ -48,6 +48,8 @@ export class FeedOutput implements FeedFlow {
   #last: { readonly target: Target; readonly entries: Sent<Row>[] } | undefined
   readonly #resolved = new Map<Target, bigint>()
   #resolvedTimer: Timer | undefined
+  /** A pause has withheld resolved timestamps. They are sent after the resume, even if new rows have filled the stream again. */
+  #isResolvedOwed = false
   #busyTimer: Timer | undefined
   #isFlushDeferred = false
   /** The bytes of `#events`, and of the responses that have not left. */
@@ -109,7 +111,9 @@ export class FeedOutput implements FeedFlow {
     if (isPaused === this.isPaused || this.#call.isEnded) return
     this.isPaused = isPaused
     this.#onPaused(isPaused)
-    if (!isPaused && this.#resolved.size > 0) this.#flushSoon()
+    if (isPaused || this.#resolved.size === 0) return
+    this.#isResolvedOwed = true
+    this.#flushSoon()
   }
 
   /** Called once, when the call has ended. */
@@ -155,7 +159,7 @@ export class FeedOutput implements FeedFlow {
       this.#isFlushDeferred = false
       this.contained(() => {
         this.#flushEvents()
-        if (this.#resolvedTimer === undefined && !this.isPaused) this.#flushResolved()
+        if (this.#resolvedTimer === undefined && (!this.isPaused || this.#isResolvedOwed)) this.#flushResolved()
       })
     })
   }
@@ -172,6 +176,7 @@ export class FeedOutput implements FeedFlow {
 
   /** The rows that the timestamps cover must have been written. */
   #flushResolved(): void {
+    this.#isResolvedOwed = false
     const regions = this.#resolved.size
     if (regions === 0) return
     const messages = this.resolvedForm === 'single' ? this.#writeSingle() : this.#writeBatches()

@@ -24,6 +24,8 @@ const pageRows = 1_024
 /** The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was examined. */
 const pageCostBytes = 1_024
 const rowCostBytes = 64
+/** An index entry is only compared. A page may examine 65,536 of other ranges, because all regions share a memtable. */
+const entryCostBytes = 4
 /** The limits of one delivery. */
 const batchChangesMax = 256
 const batchBytes = 1 << 20
@@ -217,9 +219,9 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.#read<NewerPage>(
       (view, then) => readNewer(view, scan, then),
       found => {
-        const examined = found.ok ? found.value.examined : 0
+        const { examined, rowsRead } = found.ok ? found.value : { examined: 0, rowsRead: 0 }
         this.#parts.counters.scannedRows += examined
-        done(pageCostBytes + rowCostBytes * examined)
+        done(pageCostBytes + rowCostBytes * rowsRead + entryCostBytes * (examined - rowsRead))
         if (generation !== queue.generation || !this.verify()) return
         queue.endPage(found.ok ? found.value : undefined)
         this.#count()

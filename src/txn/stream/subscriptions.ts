@@ -32,7 +32,7 @@ import { Session } from './session.js'
 import type { SessionHost } from './session.js'
 import { SubscribedRegion } from './subscribed-region.js'
 import { RegionSubscription } from './subscription.js'
-import type { StreamParts } from './subscription.js'
+import type { Owner, StreamParts } from './subscription.js'
 
 const subscriptionsMax = 200_000
 /** Each subscription lengthens the interval at which idle regions advance by this much, which bounds the CPU time that they take. */
@@ -44,6 +44,9 @@ const checkMs = 500
 const evictedToShare = 0.75
 /** How far the commits of one iteration of the event loop may take the queues beyond their limit. */
 const overshootBytesMax = 32 << 20
+
+/** Until then nothing records an ingest, so a consumer that was away could miss one without an error. */
+const notUpgraded = 'the change stream starts when every node runs 0.5.0 or later: finish the upgrade'
 
 type Followed = SubscribedRegion<RegionSubscription>
 
@@ -72,8 +75,9 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   readonly #clearer: LockClearer
   readonly #sessions = new Set<Session>()
   readonly #regions = new Map<RegionId, Followed>()
-  /** The subscriptions that may not have caught up yet. */
-  readonly #starting = new Set<RegionSubscription>()
+  /** The subscriptions that have not caught up yet, by session. */
+  readonly #starting = new Map<Owner, Set<RegionSubscription>>()
+  #startingCount = 0
   #settings = defaultStreamSettings
   #count = 0
   #bytes = 0
@@ -92,7 +96,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       env,
       admit: (owner, request, tag) => this.#admit(owner, request, tag),
       release: subscription => this.#release(subscription),
-      onCaughtUp: subscription => this.#starting.delete(subscription),
+      onCaughtUp: subscription => this.#endStart(subscription),
       onBytes: added => this.#onBytes(added),
       isOutOfMemory: () => this.#bytes > this.#settings.memoryBytes + overshootBytesMax,
       onClosed: session => this.#sessions.delete(session),
@@ -134,9 +138,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     }
     const { region } = led
     const { scansMax } = this.#settings
+    if (!this.#ports.store.supports('ingestHistory')) return { kind: 'busy', reason: notUpgraded }
     if (this.#count >= subscriptionsMax)
       return { kind: 'busy', reason: `this store has reached its limit of ${subscriptionsMax} subscriptions` }
-    if (this.#starting.size >= scansMax)
+    if (this.#startingCount >= scansMax && this.#startingAhead(owner) >= scansMax)
       return { kind: 'busy', reason: `this store has reached its limit of ${scansMax} subscriptions that catch up` }
     const start = compareBytes(request.start, region.startKey) > 0 ? request.start : region.startKey
     const end = endWithin(request.end, region)
@@ -149,10 +154,25 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const clipped = { ...request, start: new Uint8Array(start), end: new Uint8Array(end) }
     const subscription = new RegionSubscription(this.#parts, owner, followed, clipped, tag)
     followed.subscribers.add(subscription)
-    this.#starting.add(subscription)
+    this.#starting.set(owner, (this.#starting.get(owner) ?? new Set<RegionSubscription>()).add(subscription))
+    this.#startingCount++
     this.#count++
     this.#tickSoon()
     return subscription
+  }
+
+  /** The first scans that count against a session. Those of another one that is paused may never end. */
+  #startingAhead(session: Owner): number {
+    let count = 0
+    for (const [owner, { size }] of this.#starting) if (owner === session || !owner.isPaused) count += size
+    return count
+  }
+
+  #endStart(subscription: RegionSubscription): void {
+    const starting = this.#starting.get(subscription.owner)
+    if (starting?.delete(subscription) !== true) return
+    this.#startingCount--
+    if (starting.size === 0) this.#starting.delete(subscription.owner)
   }
 
   #notLed(regionId: RegionId, version: number): ServerError {
@@ -175,7 +195,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   #release(subscription: RegionSubscription): void {
     const { region, regionId } = subscription
     this.#count--
-    this.#starting.delete(subscription)
+    this.#endStart(subscription)
     region.subscribers.delete(subscription)
     if (region.subscribers.size > 0) return
     this.#regions.delete(regionId)

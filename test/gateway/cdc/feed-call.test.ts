@@ -376,6 +376,25 @@ t.test('a consumer with 10,000 subscriptions stops reading, at a bounded cost, a
   t.ok(server.streams.waiting.heldBytes < 2_000)
 })
 
+t.test('a stream that is full again after every resume still sends its resolved timestamps', async t => {
+  const { subscribe } = await start(t)
+  const { client, session, consumer, all } = await subscribe([{ header, regionId: 1n }])
+  const wide = change('a', { commitTs: ts(1_000n), value: Buffer.alloc(600_000) })
+  let rounds = 0
+  const produce = (): void => {
+    consumer.onResolved(ts(BigInt(++rounds)), all)
+    consumer.onChanges(all[0]!, [wide])
+  }
+  // The store's session also delivers in a deferred call.
+  session.resume = () => {
+    session.isPaused = false
+    if (rounds < 10) setImmediate(produce)
+  }
+  produce()
+  await client.untilResolved(10n)
+  t.ok(client.batches[0]!.ts < 10n, 'a timestamp came before the backlog ended')
+})
+
 t.test('the streams of a connection share a limit of unread bytes', async t => {
   const { subscribe, dial } = await start(t, undefined, { connectionBytesMax: 300_000 })
   const [grpc, request] = [dial(), [{ header, regionId: 1n }]]

@@ -321,6 +321,34 @@ scenario('a consumer that always overflows still advances', (t, world) => {
   t.equal(new Set(received.changes.map(nameOf).filter(name => name !== 'a')).size, 2_000)
 })
 
+scenario('a consumer that stalls in its first scans does not keep the others out', (t, world) => {
+  world.stream.configure({ scansMax: 2 })
+  const stalled = world.consumer()
+  stalled.pause()
+  const waiting = [1, 2, 3].map(() => world.subscribe(world.now(), {}, stalled))
+  const other = world.subscribe(world.now())
+  world.reach(other)
+  t.same(
+    [...waiting, other].map(({ error }) => error?.kind),
+    [undefined, undefined, 'busy', undefined],
+  )
+})
+
+scenario('subscriptions are refused until every node records its ingests', (t, world) => {
+  const store = world.cluster.leader()!.store!
+  const supports = store.supports.bind(store)
+  store.supports = feature => feature !== 'ingestHistory' && supports(feature)
+  const from = world.now()
+  t.match(world.ingest('row1', tsPrevious(from)), /"ok":true/)
+  const early = world.subscribe(from)
+  world.reach(early)
+  t.match(early.error, { kind: 'busy', reason: /upgrade/ })
+  store.supports = supports
+  const late = world.subscribe(world.now())
+  world.reach(late)
+  t.equal(late.error, undefined)
+})
+
 scenario('scans are limited in number and rate, and slow down while the store is saturated', (t, world) => {
   const from = world.now()
   for (const prefix of 'abcde') world.writeRows(prefix, 1_000, 'v'.repeat(100))
