@@ -6,8 +6,8 @@
  */
 declare class ByteSlab {
     #private;
-    /** @param slabBytes  at least `slabPieceBytesMax` */
-    constructor(slabBytes?: number);
+    /** @param slabBytes  at least `pieceBytesMax` */
+    constructor(slabBytes?: number, pieceBytesMax?: number);
     /** @returns zeroed bytes that no other caller receives */
     take(length: number): Uint8Array;
     copy(bytes: Uint8Array): Uint8Array;
@@ -1507,6 +1507,8 @@ interface TxnRequests {
     /** Only the gateway sets `tag`, and it is not part of the frame. */
     KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & {
         readonly waitMs: number;
+        /** The transaction holds no lock, so its wait cannot be part of a deadlock. Only the gateway sets it: it is not in the schema. */
+        readonly isFirstLock?: boolean;
     };
     /** Releases pessimistic locks. Without keys: all that the transaction has in this region. */
     KvPessimisticRollback: InRegion & PessimisticRollbackRequest;
@@ -1574,6 +1576,7 @@ interface TxnRequests {
         readonly waitMs: number;
         /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
         readonly bounds?: readonly Ts[] | undefined;
+        readonly withOldValues?: boolean | undefined;
     };
     /** [start, end) in engine keys. An empty end is unbounded. */
     GetSafeTs: {
@@ -1674,6 +1677,8 @@ interface TxnResponses {
         readonly alsoHeldBy?: readonly LockInfo[] | undefined;
         /** The time of the last ingest into the range, if that is after the request's cursor. */
         readonly ingestedTs?: Ts | undefined;
+        /** With `withOldValues`: a row for each change. Its key is empty if the change has no old value. */
+        readonly oldValues?: PackedRows | undefined;
     };
     /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
     GetSafeTs: {
@@ -1780,6 +1785,25 @@ interface MaintenanceResponses {
         readonly reason: string;
         readonly parts: readonly string[];
     };
+}
+
+/** The list of subscriptions to a store's change stream. schemas/feed.fbs describes the fields. */
+
+interface FeedSubscription {
+    readonly consumer: string;
+    readonly kind: string;
+    readonly regionId: RegionId;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly state: string;
+    readonly isPaused: boolean;
+    readonly resolvedTs: Ts;
+    readonly delayMs: number;
+    readonly queuedBytes: number;
+}
+interface SubscriptionList {
+    readonly count: number;
+    readonly subscriptions: readonly FeedSubscription[];
 }
 
 /** A histogram of durations since the process started. */
@@ -2156,6 +2180,9 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, Maintenanc
         readonly regionId: RegionId;
     };
     /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
+    ListSubscriptions: {
+        readonly subscriptionsMax: number;
+    };
     StoreVitals: {
         readonly slowMax: number;
         readonly slowWithinMs: number;
@@ -2302,6 +2329,7 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Mainte
     ListPeers: {
         readonly peers: readonly PeerInfo[];
     };
+    ListSubscriptions: SubscriptionList;
     StoreVitals: StoreVitals;
     /** `generation` increases each time PD is rebuilt from the stores. */
     GetMembers: {
@@ -3717,6 +3745,8 @@ interface Change {
     readonly value: Uint8Array | undefined;
     /** The commit timestamp, which all changes of one transaction share. */
     readonly commitTs: bigint;
+    /** Only with the option `withOldValues`: the value before this change, or undefined if the key did not exist. */
+    readonly oldValue?: Uint8Array | undefined;
 }
 /** A position in the changes, ordered by timestamp and then by engine key. An empty key means after all changes at `ts`. */
 interface Cursor {
@@ -3740,7 +3770,7 @@ declare class WatchFeed {
     constructor(calls: TxnCalls, blockers: WatchBlockers, range: {
         readonly start: Uint8Array;
         readonly end: Uint8Array;
-    }, cursor: Cursor);
+    }, cursor: Cursor, withOldValues: boolean);
     /** Resolves with new changes or a later resolved timestamp. Rejects with the error that ended the feed. */
     next(): Promise<Batch>;
     close(): void;
@@ -3788,6 +3818,8 @@ interface WatchOptions {
      * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
      */
     readonly withState?: boolean;
+    /** Give each change its `oldValue`. That costs the store a read for each change. A store of 0.4.0 fails the watch with UnsupportedError. */
+    readonly withOldValues?: boolean;
     readonly signal?: AbortSignal;
 }
 /** What the watches of one client share. */
@@ -3801,9 +3833,9 @@ declare class WatchFeeds {
     readonly running: Set<(reason: Error) => void>;
     constructor(context: WatchFeeds['context'], barrier: WatchBarrier);
     get isClosed(): boolean;
-    open(range: Range, cursor: Cursor): WatchFeed;
+    open(range: Range, cursor: Cursor, withOldValues: boolean): WatchFeed;
     /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
-    join(range: Range, from: Ts): Listener | undefined;
+    join(range: Range, from: Ts, withOldValues: boolean): Listener | undefined;
     closeAll(): void;
 }
 interface Range {

@@ -1,4 +1,7 @@
-/** The two reads of the change stream. The addon implements them in native/mvcc/mvcc_changes.cc, and LAYOUT.md has their format. */
+/**
+ * The two reads of the change stream. The addon implements them in native/mvcc/mvcc_changes.cc, and LAYOUT.md has their
+ * format.
+ */
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { Row } from '../common/encoding/rows.js'
@@ -39,7 +42,10 @@ export interface NewerPage {
   readonly rowsRead: number
 }
 
-/** A page of the changes above a timestamp. The reference reads every version. The addon has indexes that skip most of the older ones. */
+/**
+ * A page of the changes above a timestamp. The reference reads every version. The addon has indexes that skip most of
+ * the older ones.
+ */
 export const packedNewer = (scan: NewerScan): PackedRead<NewerPage> => ({
   request: () => {
     const { start, end, afterTs, rowsMax } = scan
@@ -99,8 +105,8 @@ export interface ChangeValues {
 type Version = Pick<Change, 'engineKey' | 'commitTs'>
 
 /**
- * The values of a prefix of the changes: until they reach `bytesMax`, and at least one. An element is undefined if the change's commit
- * record no longer exists.
+ * The values of a prefix of the changes: until they reach `bytesMax`, and at least one. An element is undefined if the
+ * change's commit record no longer exists.
  */
 export const packedValues = (
   changes: readonly Version[],

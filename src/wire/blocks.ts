@@ -137,8 +137,8 @@ export function writeRows(w: FrameWriter, slot: number, rows: PackedRows): void 
 }
 
 /** Validates the lengths, without creating an object per row. */
-export function readRows(r: BodyReader, vector: number): PackedRows {
-  if (vector === 0) return PackedRows.of([])
+export function readRows(r: BodyReader, vector: number): PackedRows | undefined {
+  if (vector === 0) return undefined
   const end = vector + 4 + r.u32(vector)
   const start = vector + 8
   const count = readCount(r, vector + 4, end, rowHeaderBytes, 'rows')

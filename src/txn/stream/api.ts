@@ -1,8 +1,14 @@
-/** A store's stream of committed changes (docs/design/change-stream.md). All keys are engine keys, and an empty end is unbounded. */
+/**
+ * A store's stream of committed changes (docs/design/change-stream.md). All keys are engine keys, and an empty end is
+ * unbounded.
+ */
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 
-/** One committed version. Its bytes may be shared with other consumers: keep them as long as needed, but do not modify them. */
+/**
+ * One committed version. Its bytes may be shared with other consumers: keep them as long as needed, but do not modify
+ * them.
+ */
 export interface CommittedChange {
   readonly engineKey: Uint8Array
   readonly startTs: Ts
@@ -18,7 +24,8 @@ export interface CommittedChange {
 /**
  * How a consumer relates to writes that bypass transactions.
  * - `feed`: an ingest into its range is refused, or ends the subscription. It is not told about range destruction.
- * - `backup`: it refuses nothing, and gets `onBulkWrite` for both. It advances at `resolvedIntervalMs`, also after a commit.
+ * - `backup`: it refuses nothing, and gets `onBulkWrite` for both. It advances at `resolvedIntervalMs`, also after a
+ *   commit.
  */
 export type ConsumerKind = 'feed' | 'backup'
 
@@ -34,7 +41,10 @@ export interface SubscribeRequest {
   readonly wantsOldValues: boolean
 }
 
-/** An ingest or a range destruction. Neighbouring ones may have been coalesced: the result is a destruction if any of them is. */
+/**
+ * An ingest or a range destruction. Neighbouring ones may have been coalesced: the result is a destruction if any of
+ * them is.
+ */
 export interface BulkWrite {
   readonly kind: 'ingest' | 'destruction'
   /** The affected keys. The range overlaps the subscription's, and is not clipped to it. */
@@ -64,11 +74,13 @@ export interface Subscription<Tag> {
 }
 
 /**
- * Receives the events of a session's subscriptions. No callback runs during a call to the session, and each may call the session.
+ * Receives the events of a session's subscriptions. No callback runs during a call to the session, and each may call
+ * the session.
  *
- * - Before `onResolved(ts)`, a subscription has received every commit of its range in (checkpoint, ts], and afterwards none at or below ts.
- * - Changes come in no particular order. One above the last resolved timestamp is repeated only if the consumer has fallen so far behind
- *   that the store dropped its queue.
+ * - Before `onResolved(ts)`, a subscription has received every commit of its range in (checkpoint, ts], and afterwards
+ *   none at or below ts.
+ * - Changes come in no particular order. One above the last resolved timestamp is repeated only if the consumer has
+ *   fallen so far behind that the store dropped its queue.
  * - `onCaughtUp` comes once, before the first `onResolved`. Nothing follows `onError`.
  */
 export interface ChangeConsumer<Tag> {
@@ -78,8 +90,9 @@ export interface ChangeConsumer<Tag> {
   /** @param ts  above the checkpoint and the previous resolved timestamp of each subscription */
   onResolved(ts: Ts, subscriptions: readonly Subscription<Tag>[]): void
   /**
-   * Kind `backup` only: reports each bulk write whose `doneTs` is above the checkpoint, before a resolved timestamp reaches `doneTs`. It may
-   * be reported again. Some of an ingest's versions may also arrive as changes, and the changes that a destruction removed may be missing.
+   * Kind `backup` only: reports each bulk write whose `doneTs` is above the checkpoint, before a resolved timestamp
+   * reaches `doneTs`. It may be reported again. Some of an ingest's versions may also arrive as changes, and the
+   * changes that a destruction removed may be missing.
    */
   onBulkWrite?(subscription: Subscription<Tag>, write: BulkWrite): void
   /** The only callback that also runs while the session is paused. */

@@ -16,9 +16,15 @@ interface Scan {
   cursor: Uint8Array | undefined
   /** The page whose changes are queued: its start, and their places, counted like `ChangeQueue.#taken`. */
   page: { readonly start: Uint8Array; readonly from: number; readonly to: number } | undefined
-  /** While a page is being read: the commits from the cursor on that were applied meanwhile. The page may or may not have them. */
+  /**
+   * While a page is being read: the commits from the cursor on that were applied meanwhile. The page may or may not
+   * have them.
+   */
   meanwhile: Change[] | undefined
-  /** The region's resolved timestamp when the pass began: the pass finds every commit up to it. Undefined before the first page. */
+  /**
+   * The region's resolved timestamp when the pass began: the pass finds every commit up to it. Undefined before the
+   * first page.
+   */
   coversTs: Ts | undefined
   /** Applied commits have been dropped, so the pass proves nothing above `coversTs`. */
   isPartial: boolean
@@ -27,8 +33,9 @@ interface Scan {
 /**
  * The changes that one subscription has yet to receive. It does no I/O.
  *
- * A subscription begins with a scan. A commit that is applied behind the scan's cursor is queued, and one ahead of it is left to the scan, so
- * each change is queued once, and a scan that waits holds no memory. After `drop`, a new scan finds the changes again.
+ * A subscription begins with a scan. A commit that is applied behind the scan's cursor is queued, and one ahead of it
+ * is left to the scan, so each change is queued once, and a scan that waits holds no memory. After `drop`, a new scan
+ * finds the changes again.
  */
 export class ChangeQueue {
   readonly #start: Uint8Array
@@ -45,7 +52,10 @@ export class ChangeQueue {
   /** The number of changes that were ever taken or dropped. */
   #taken = 0
   #scan: Scan | undefined
-  /** A resolved timestamp that is reached when `#taken` is `at`. Without it, a consumer that never empties the queue would never get one. */
+  /**
+   * A resolved timestamp that is reached when `#taken` is `at`. Without it, a consumer that never empties the queue
+   * would never get one.
+   */
   #mark: { readonly ts: Ts; readonly at: number } | undefined
 
   constructor(start: Uint8Array, checkpointTs: Ts) {
@@ -163,14 +173,20 @@ export class ChangeQueue {
     this.#restart()
   }
 
-  /** Raises `deliveredTs`, now or when the changes that are queued now have been taken. @param resolvedTs  that of the region */
+  /**
+   * Raises `deliveredTs`, now or when the changes that are queued now have been taken.
+   * @param resolvedTs  that of the region
+   */
   resolve(resolvedTs: Ts): void {
     if (this.#scan !== undefined || resolvedTs <= this.deliveredTs) return
     if (this.length === 0) this.deliveredTs = resolvedTs
     else this.#mark ??= { ts: resolvedTs, at: this.#taken + this.length }
   }
 
-  /** Frees all memory. A scan in progress continues up to `coversTs`, so that a consumer that is too slow still advances. */
+  /**
+   * Frees all memory. A scan in progress continues up to `coversTs`, so that a consumer that is too slow still
+   * advances.
+   */
   drop(): void {
     const scan = this.#scan
     const cursor = scan && this.#firstUntaken(scan)

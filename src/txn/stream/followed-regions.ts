@@ -12,7 +12,9 @@ import type { Timestamps } from '../timestamps.js'
 /** The delay that batches commits. It grows with the number of responses, which compete with other work for the CPU. */
 const gapMsMin = 4
 const gapMsMax = 80
-/** A commit this soon after the last responses suggests a stream of commits. The next round then waits this long too. */
+/**
+ * A commit this soon after the last responses suggests a stream of commits. The next round then waits this long too.
+ */
 const streamGapMs = 15
 const gapMsPerResponse = 0.06
 const againMs = 50
@@ -45,8 +47,9 @@ export const contextOf = ({ region: { regionId, epoch } }: LedRegion, timeoutMs 
 })
 
 /**
- * The source of all change streams of a store. It decodes the commits of the followed regions as they are applied, and resolves them in
- * rounds: one timestamp from PD for all regions, then a leader read in each, which confirms that no other store led it at that time.
+ * The source of all change streams of a store. It decodes the commits of the followed regions as they are applied, and
+ * resolves them in rounds: one timestamp from PD for all regions, then a leader read in each, which confirms that no
+ * other store led it at that time.
  */
 export class FollowedRegions implements RegionObserver {
   readonly #ports: FollowPorts

@@ -28,7 +28,10 @@ export interface LeaderCallPorts {
   readonly handlers: () => RpcHandlers
 }
 
-/** Sends a store's own transactional requests to the leader of a key's region, which may be the store itself. It never retries. */
+/**
+ * Sends a store's own transactional requests to the leader of a key's region, which may be the store itself. It never
+ * retries.
+ */
 export class LeaderCalls {
   readonly #ports: LeaderCallPorts
 

@@ -52,9 +52,9 @@ const hasExpired = (startTs: Ts, ttlMs: bigint, now: Ts): boolean =>
   BigInt(physicalOf(startTs)) + ttlMs < BigInt(physicalOf(now))
 
 /**
- * Deals with the transactions that hold subscriptions back, as a reader would. It checks each at its primary key, which pushes the
- * `min_commit_ts` of a live one, and resolves the region's locks of one that has ended or expired. What fails is tried again when the region
- * is next found lagging.
+ * Deals with the transactions that hold subscriptions back, as a reader would. It checks each at its primary key, which
+ * pushes the `min_commit_ts` of a live one, and resolves the region's locks of one that has ended or expired. What
+ * fails is tried again when the region is next found lagging.
  */
 export class LockClearer {
   readonly #calls: LeaderCalls
@@ -143,7 +143,8 @@ export class LockClearer {
   }
 
   /**
-   * An async commit is committed if and only if all its keys were prewritten. The keys are checked one region at a time.
+   * An async commit is committed if and only if all its keys were prewritten. The keys are checked one region at a
+   * time.
    * @param done  `isAsync` is false if the transaction has fallen back to two phases, so that its primary key decides
    */
   #checkSecondaries(

@@ -13,8 +13,8 @@ export interface PageReader {
 }
 
 /**
- * Admits the reads of subscriptions that catch up. Each gets one page and then queues again, so a short scan never waits for a long one, and
- * a consumer that stops reading holds no slot.
+ * Admits the reads of subscriptions that catch up. Each gets one page and then queues again, so a short scan never
+ * waits for a long one, and a consumer that stops reading holds no slot.
  */
 export class ScanQueue {
   readonly #env: Env

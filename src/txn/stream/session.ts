@@ -41,7 +41,10 @@ export class Session implements ChangeSession<unknown>, Owner {
   readonly #ready = new Set<RegionSubscription>()
   /** The subscriptions whose changes wait for one of the session's reads to end. */
   readonly #unread = new Set<RegionSubscription>()
-  /** The subscriptions whose progress a pause has withheld. It goes first, or a consumer that pauses after all changes would get none. */
+  /**
+   * The subscriptions whose progress a pause has withheld. It goes first, or a consumer that pauses after all changes
+   * would get none.
+   */
   readonly #owed = new Set<RegionSubscription>()
   /** The subscriptions that are reading or delivering a page, and those that wait for their turn to. */
   readonly #paging = new Set<RegionSubscription>()

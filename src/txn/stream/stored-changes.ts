@@ -1,8 +1,9 @@
 /** Reads of changes from the engine. None blocks the event loop. */
 import type { ServerError } from '../../common/errors.js'
 import type { Result } from '../../common/result.js'
-import { packedNewer } from '../../mvcc/packed-changes.js'
-import type { NewerPage, NewerScan } from '../../mvcc/packed-changes.js'
+import type { Change } from '../../mvcc/changes.js'
+import { packedNewer, packedValues } from '../../mvcc/packed-changes.js'
+import type { ChangeValues, NewerPage, NewerScan } from '../../mvcc/packed-changes.js'
 import type { RegionView } from '../../store/api.js'
 import { readPacked, readRecords } from '../read/records.js'
 
@@ -14,4 +15,19 @@ export function readNewer(
   const read = packedNewer(scan)
   if (view.reader.records === undefined) readRecords(view, true, read.reference, done)
   else readPacked(view, read, done)
+}
+
+/** An engine without the addon repeats the whole read after each cache miss, so it reads few changes at once. */
+const referenceChangesMax = 16
+
+/** Reads the values of a prefix of the changes, as `packedValues` describes. */
+export function readChangeValues(
+  view: RegionView,
+  changes: readonly Change[],
+  wantsOldValues: boolean,
+  bytesMax: number,
+  done: (result: Result<(ChangeValues | undefined)[], ServerError>) => void,
+): void {
+  const first = view.reader.records === undefined ? changes.slice(0, referenceChangesMax) : changes
+  readPacked(view, packedValues(first, wantsOldValues, bytesMax), done)
 }

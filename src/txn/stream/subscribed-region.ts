@@ -21,7 +21,10 @@ export interface Subscriber extends Span {
   onResolved(): void
 }
 
-/** A region with subscriptions, during one leadership and one version of its epoch. A commit costs nothing for those of other keys. */
+/**
+ * A region with subscriptions, during one leadership and one version of its epoch. A commit costs nothing for those of
+ * other keys.
+ */
 export class SubscribedRegion<S extends Subscriber> implements RegionReader {
   readonly led: LedRegion
   readonly subscribers = new Set<S>()
@@ -34,7 +37,9 @@ export class SubscribedRegion<S extends Subscriber> implements RegionReader {
   /** The subscribers that take commits. The others will find them in the engine. */
   readonly #listeners = new Set<S>()
   readonly #byRange = new RangeIndex<S>()
-  /** The eager subscribers with commits up to `#wantedTs`. The region is resolved by leader reads until it gets there. */
+  /**
+   * The eager subscribers with commits up to `#wantedTs`. The region is resolved by leader reads until it gets there.
+   */
   readonly #eager = new Set<S>()
   #wantedTs = tsZero
   /** The resolved timestamp that all subscribers have been told about. */

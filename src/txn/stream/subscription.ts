@@ -8,20 +8,21 @@ import { laterTs } from '../../common/keys/ts-codec.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { Change } from '../../mvcc/changes.js'
-import { packedValues } from '../../mvcc/packed-changes.js'
 import type { ChangeValues, NewerPage } from '../../mvcc/packed-changes.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
-import { readPacked } from '../read/records.js'
 import type { CommittedChange, ConsumerKind, StreamError, SubscribeRequest, Subscription } from './api.js'
 import { ChangeQueue } from './change-queue.js'
 import { contextOf } from './followed-regions.js'
 import { bulkWritesAfter, ingestGap, safePointGap } from './gaps.js'
 import type { PageReader, ScanQueue } from './scan-queue.js'
-import { readNewer } from './stored-changes.js'
+import { readChangeValues, readNewer } from './stored-changes.js'
 import type { SubscribedRegion, Subscriber } from './subscribed-region.js'
 
 const pageRows = 1_024
-/** The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was examined. */
+/**
+ * The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was
+ * examined.
+ */
 const pageCostBytes = 1_024
 const rowCostBytes = 64
 /** An index entry is only compared. A page may examine 65,536 of other ranges, because all regions share a memtable. */
@@ -169,7 +170,10 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
 
   // --- gaps ------------------------------------------------------------------------------------------------------------
 
-  /** Ends the subscription if changes after its position may be missing. Call it after each read. @returns whether it goes on */
+  /**
+   * Ends the subscription if changes after its position may be missing. Call it after each read.
+   * @returns whether it goes on
+   */
   verify(): boolean {
     if (this.isEnded) return false
     const { store } = this.#parts
@@ -196,7 +200,10 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     return write
   }
 
-  /** The resolved timestamp to send; undefined if there is no new one. A bulk write in progress holds it back: its time is not known yet. */
+  /**
+   * The resolved timestamp to send; undefined if there is no new one. A bulk write in progress holds it back: its time
+   * is not known yet.
+   */
   dueTs(): Ts | undefined {
     this.queue.resolve(this.region.resolvedTs)
     const ts = this.queue.deliveredTs
@@ -246,14 +253,16 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
       this.#keep(changes, values)
       return done()
     }
-    const read = packedValues(changes, this.#wantsOldValues, batchBytes)
     this.isReading = true
     const finish = (): void => {
       this.isReading = false
       done()
     }
     this.#read<(ChangeValues | undefined)[]>(
-      (view, then) => (this.verify() ? readPacked(view, read, then) : then(err({ kind: 'StaleCommand' }))),
+      (view, then) =>
+        this.verify()
+          ? readChangeValues(view, changes, this.#wantsOldValues, batchBytes, then)
+          : then(err({ kind: 'StaleCommand' })),
       found => {
         if (generation !== queue.generation || !this.verify()) return finish()
         if (!found.ok) return this.#retry(found.error, finish)

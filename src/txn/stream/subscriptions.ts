@@ -35,10 +35,16 @@ import { RegionSubscription } from './subscription.js'
 import type { Owner, StreamParts } from './subscription.js'
 
 const subscriptionsMax = 200_000
-/** Each subscription lengthens the interval at which idle regions advance by this much, which bounds the CPU time that they take. */
+/**
+ * Each subscription lengthens the interval at which idle regions advance by this much, which bounds the CPU time that
+ * they take.
+ */
 const intervalMsPerSubscription = 0.05
 const intervalMsMax = 1_000
-/** A region that is this far behind PD's time has its transactions checked and its leadership confirmed, at the interval `checkMs`. */
+/**
+ * A region that is this far behind PD's time has its transactions checked and its leadership confirmed, at the interval
+ * `checkMs`.
+ */
 const lagMsMax = 1_000
 const checkMs = 500
 const evictedToShare = 0.75
@@ -67,7 +73,10 @@ export interface SubscriptionPorts extends FollowPorts {
   readonly isSaturated: () => boolean
 }
 
-/** The subscriptions of a store: their admission, their memory, and the progress of their regions while those have no commits. */
+/**
+ * The subscriptions of a store: their admission, their memory, and the progress of their regions while those have no
+ * commits.
+ */
 export class Subscriptions implements ChangeStream, RegionObserver {
   readonly #ports: SubscriptionPorts
   readonly #parts: StreamParts
@@ -242,7 +251,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     this.#ports.env.defer(this.#evict)
   }
 
-  /** Drops the longest queues of the largest sessions. A consumer that is reading keeps the pages of its scans, so that it advances. */
+  /**
+   * Drops the longest queues of the largest sessions. A consumer that is reading keeps the pages of its scans, so that
+   * it advances.
+   */
   readonly #evict = (): void => {
     this.#isEvictionDue = false
     const bySize = (left: { bytes: number }, right: { bytes: number }): number => right.bytes - left.bytes

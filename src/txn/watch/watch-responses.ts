@@ -14,16 +14,15 @@ import { Cf } from '../../engine/api.js'
 import { changeBytes, changeOf, neededTs, packChanges } from '../../mvcc/changes.js'
 import type { Change, Cursor, Part } from '../../mvcc/changes.js'
 import { versionKey } from '../../mvcc/keys.js'
-import { packedValues } from '../../mvcc/packed-changes.js'
 import type { ChangeValues } from '../../mvcc/packed-changes.js'
 import { PastChanges } from '../../mvcc/past-changes.js'
 import type { Backlog } from '../../mvcc/past-changes.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import type { Responses, RpcResult } from '../../wire/messages.js'
 import { checkLostValues } from '../read/lost-values.js'
-import { readPacked, readValues } from '../read/records.js'
+import { readValues } from '../read/records.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
-import { readNewer } from '../stream/stored-changes.js'
+import { readChangeValues, readNewer } from '../stream/stored-changes.js'
 import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
 import { watchMemory } from './watch-memory.js'
 
@@ -241,11 +240,10 @@ export class WatchResponses {
   }
 
   #withOldValues(watched: Watched, part: Part, done: RespondToWatch): void {
-    const read = packedValues(part.changes.slice(0, valuesMax), true, responseBytesMax)
     this.#view(watched, done, view => {
       const tooOld = this.tooOld(watched.cursor)
       if (tooOld !== undefined) return done(tooOld)
-      readPacked(view, read, found => {
+      readChangeValues(view, part.changes.slice(0, valuesMax), true, responseBytesMax, found => {
         done(this.tooOld(watched.cursor) ?? (found.ok ? responseWithOldValues(part, found.value) : found))
       })
     })

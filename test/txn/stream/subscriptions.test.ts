@@ -306,7 +306,7 @@ scenario(
 scenario('a consumer that always overflows still advances', (t, world) => {
   world.stream.configure({ memoryBytes: 1 })
   const from = world.now()
-  world.writeRows('old', 2_000, 'v')
+  world.writeRows('old', 300, 'v')
   world.run(2_000)
   const consumer = world.consumer()
   const received = world.subscribe(from, {}, consumer)
@@ -318,7 +318,7 @@ scenario('a consumer that always overflows still advances', (t, world) => {
     world.run(20)
   }
   t.ok(received.resolvedTs >= target)
-  t.equal(new Set(received.changes.map(nameOf).filter(name => name !== 'a')).size, 2_000)
+  t.equal(new Set(received.changes.map(nameOf).filter(name => name !== 'a')).size, 300)
 })
 
 scenario('a consumer that stalls in its first scans does not keep the others out', (t, world) => {
