@@ -140,7 +140,11 @@ function storeReady(source: StorePageSource): readonly ReadyCheck[] {
   ]
   if (store === undefined) return checks
   const peers = store.peers(0)
-  const leaderless = peers.filter(peer => peer.leaderId === 0)
+  // A learner or an empty replica is in no quorum. It never campaigns, so it may learn only after minutes that it was removed.
+  const leaderless = peers.filter(
+    ({ leaderId, peerId, region }) =>
+      leaderId === 0 && region.peers.some(one => one.peerId === peerId && one.role !== 'learner'),
+  )
   const shown = leaderless
     .slice(0, 5)
     .map(peer => peer.region.regionId)
@@ -150,7 +154,7 @@ function storeReady(source: StorePageSource): readonly ReadyCheck[] {
     ok: leaderless.length === 0,
     detail:
       leaderless.length === 0
-        ? `${peers.length} with a leader`
+        ? `${peers.filter(peer => peer.leaderId !== 0).length} with a leader`
         : `${leaderless.length} of ${peers.length} without a leader: ${shown}`,
   })
   const { freeBytes } = source
