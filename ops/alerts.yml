@@ -169,6 +169,14 @@ groups:
           summary: 'Watches and stale reads on store {{ $labels.store }} are {{ $value | humanizeDuration }} behind'
           runbook: 'karst ctl resolved shows the blocking lock. If there is none, check that the store can reach PD and the other stores.'
 
+      - alert: KarstChangeFeedLagging
+        expr: max by (store) (karst_change_stream_delay_seconds) > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A change feed on store {{ $labels.store }} is {{ $value | humanizeDuration }} behind'
+          runbook: 'karst ctl feed shows the consumer, and whether it is catching up or not reading. If neither, karst ctl resolved shows the blocking lock.'
+
       - alert: KarstGcStalled
         expr: max(karst_pd_gc_lag_seconds) > 1800
         for: 1m

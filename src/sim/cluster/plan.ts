@@ -2,6 +2,7 @@ import { defaultPdConfig } from '../../pd/config.js'
 import type { PdConfig } from '../../pd/config.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
+import type { StreamSettings } from '../../txn/stream/api.js'
 import type { FaultKind, FaultPlan } from '../faults.js'
 import { describePlan, drawFaults } from '../faults.js'
 import type { GeoPlan } from '../geography.js'
@@ -65,6 +66,25 @@ export interface ClusterPlan {
   readonly degraded?: readonly Degradation[]
   /** If undefined, all clients use karst's own protocol. */
   readonly gateway?: GatewayPlan
+  /** If undefined, no consumer follows the change feed. */
+  readonly feed?: FeedPlan
+}
+
+/**
+ * - `ticdc`: one multiplexed stream to each store
+ * - `java`: a stream for each region, and unencoded keys
+ * - `old`: one stream to each store, with an event for each resolved timestamp
+ */
+export type ConsumerStyle = 'ticdc' | 'java' | 'old'
+
+/** Consumers follow the transactions through the gateway's `ChangeData` service. */
+export interface FeedPlan {
+  readonly consumers: readonly ConsumerStyle[]
+  /** The unread output at which a stream pauses. */
+  readonly streamBytesMax: number
+  /** The probability that a consumer leaves a response unread for a long time. */
+  readonly stallChance: number
+  readonly settings: Pick<StreamSettings, 'resolvedIntervalMs' | 'memoryBytes' | 'scanConcurrency' | 'scansMax'>
 }
 
 /** The workloads' clients send kvproto messages through the gateway. */

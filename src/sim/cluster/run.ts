@@ -4,6 +4,7 @@ import { runUnlessCut } from '../cut.js'
 import type { RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
+import { describeFeed, withFeed } from '../feed/plan.js'
 import { describeGateway, withGateway } from '../gateway/plan.js'
 import type { Outcome } from '../outcome.js'
 import { lastEventsOf } from '../outcome.js'
@@ -39,7 +40,7 @@ const gcRoundEvents = 4
 const stepMs = 250
 /** The share of seeds that spread over distant zones. */
 const zonesShare = 0.3
-const describers = [describeZones, describeHosts, describeTimings, describeDegradation, describeGateway]
+const describers = [describeZones, describeHosts, describeTimings, describeDegradation, describeGateway, describeFeed]
 
 /** Runs one seed at cluster level: bootstrap, faults, degraded machines, healing, an idle period, and the history check. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
@@ -48,6 +49,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const plan = drawPlan(random, options)
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan))
+  if (plan.feed !== undefined) world.feeds = new (await import('../feed/feeds.js')).SimFeeds(world, plan.feed)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
   const isCut = (): boolean => options.untilMs !== undefined && world.scheduler.now >= options.untilMs
   const runUntil: RunUntil = until =>
@@ -80,6 +82,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
       world.transactions.check(world.book, world.oracles.safety.regionIds)
       world.book.checkKept(world.ledRanges(), world.oracles.safety.regionIds)
       world.replicaProber.check(versionsIn(world.book))
+      world.feeds?.check(versionsIn(world.book))
       world.watcher?.check(versionsIn(world.book), world.oracles.safety.regionIds)
     }
     state.phase = 'done'
@@ -99,7 +102,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     events: world.scheduler.events,
     operations: operationsOf(world),
     faults: Object.fromEntries(world.nemesis.counts),
-    logged: Object.fromEntries(world.logged),
+    logged: { ...Object.fromEntries(world.logged), ...(world.feeds && { 'feed.row': world.feeds.rows }) },
     plan: `${describeCluster(plan)}; ${describers.map(describe => describe(plan)).join('')}`,
     ...(options.disksFail === true && { disksFail: true }),
     ...(options.isOneZone === true && { isOneZone: true }),
@@ -118,6 +121,7 @@ export function drawPlan(
   plan = withHosts(plan, random.fork('host-plan'))
   plan = withTimings(plan, random.fork('timing-plan'))
   plan = withGateway(plan, random.fork('gateway-plan'))
+  plan = withFeed(plan, random.fork('feed-plan'))
   return withDegradation(plan, random.fork('degradation-plan'))
 }
 
@@ -182,9 +186,12 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
     }
   } while (unwritten.size > 0 || missing !== undefined)
   const pass = (): Promise<void> => runUntil(world.scheduler.now + stepMs)
+  // Before the transactions settle, because a feed must get past the locks of dead ones without help.
+  if (world.feeds !== undefined) await world.feeds.catchUp(pass)
   await world.transactions.settle(() => world.ledRanges(), pass)
   await world.watchedIngests?.settle(() => versionsIn(world.book), pass)
   await world.watcher?.settle(() => versionsIn(world.book), pass)
+  if (world.feeds !== undefined) await world.feeds.settle(pass)
   for (const key of world.keys) void writer.read(key)
   void writer.scan(false)
   // A region that loses its old versions may become small enough to be merged.
@@ -288,6 +295,7 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const open = world.history.open - world.expiringValues.expiries
   if (open > 0) throw new OracleFailure('each call of a client ends', file, `${open} are open`)
   world.gateway?.checkIdle()
+  world.feeds?.checkIdle()
 }
 
 const leaderships = (world: ClusterWorld): ReadonlyMap<number, string> =>

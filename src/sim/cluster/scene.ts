@@ -1,10 +1,12 @@
 import type { KarstClient } from '../../client/client.js'
-import type { RegionId, StoreId } from '../../common/ids.js'
+import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { StoreCallsOptions } from '../../gateway/kv/store-calls.js'
 import type { PdMember } from '../../pd/config.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
+import type { ChangeStream } from '../../txn/stream/api.js'
+import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
 import type { Operator, PeerInfo, RaftEnvelope } from '../../wire/messages.js'
 import type { Nemesis } from '../faults.js'
 import type { SimHistory } from '../history.js'
@@ -36,6 +38,20 @@ export interface Gateway {
   checkIdle(): void
 }
 
+/** The change feeds of a run. Methods that take `pass` call it to advance the simulation, and all checks throw OracleFailure. */
+export interface Feeds {
+  /** The number of changes that the consumers have received. */
+  readonly rows: number
+  serveStore(env: SimEnv, address: string, clusterId: bigint, changes: ChangeStream): Promise<void>
+  start(): void
+  /** Waits until every consumer has passed the present. */
+  catchUp(pass: () => Promise<void>): Promise<void>
+  /** Catches up, and closes the consumers. */
+  settle(pass: () => Promise<void>): Promise<void>
+  checkIdle(): void
+  check(versions: readonly StoredVersion[]): void
+}
+
 /** The view that simulated machines, clients and administrators have of their world. */
 export interface Scene {
   readonly plan: ClusterPlan
@@ -48,6 +64,7 @@ export interface Scene {
   readonly nemesis: Nemesis
   readonly secret: ClusterSecret
   readonly gateway: Gateway | undefined
+  readonly feeds: Feeds | undefined
   /** The member of each PD machine: the initial members, then the spares. */
   readonly members: readonly PdMember[]
   readonly pdAddresses: readonly string[]
@@ -59,7 +76,7 @@ export interface Scene {
   readonly storeHosts: readonly {
     readonly node: SimNode
     readonly address: string
-    readonly identity: { readonly storeId: StoreId } | undefined
+    readonly identity: { readonly storeId: StoreId; readonly clusterId: bigint } | undefined
   }[]
   readonly expiringValues: { act(client: KarstClient): Promise<void> }
   readonly splitFaults: { onSplitRequested(regionId: RegionId): void; isLost(regionId: RegionId, to: StoreId): boolean }
@@ -67,6 +84,7 @@ export interface Scene {
   readonly delayedMessages: MessageSink
   readonly delayedPdMessages: MessageSink
   nextValue(): number
+  latestSafePoint(): Ts
   leaders(): readonly PeerInfo[]
   infos(): readonly { readonly host: StoreMachine; readonly info: PeerInfo }[]
   storeIds(): readonly StoreId[]

@@ -134,6 +134,7 @@ export class StoreHost {
     const { storeId, clusterId } = assembly.identity!
     const store = { handlers: assembly.handlers, storeId: () => storeId, clusterId: () => clusterId }
     await world.gateway?.serveStore(env, this.address, store)
+    if (world.feeds !== undefined) await world.feeds.serveStore(env, this.address, clusterId, assembly.changes!)
   }
 
   /** If the log is corrupt, follows the advice in server/data/storage.ts and starts a new store on an empty disk. */

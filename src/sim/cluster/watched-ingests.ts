@@ -80,6 +80,15 @@ export class WatchedIngests {
     this.#client.pd.setGcBarrier = () => Promise.reject(new Error('this watcher sets no barrier'))
   }
 
+  /** The keys that are ingested. */
+  get range(): { readonly start: string; readonly end: string } {
+    return { start: this.#prefix, end: `${this.#prefix}~` }
+  }
+  /** The acknowledged ingests. */
+  get ingested(): readonly Omit<Ingested, 'sentIn'>[] {
+    return this.#ingested
+  }
+
   start(): void {
     const { node } = this.#env
     node.enter(this.#env, () => {

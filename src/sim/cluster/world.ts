@@ -51,7 +51,7 @@ import type { LogOp } from '../../engine/log-records.js'
 import { checkTiling } from './region-audit.js'
 import { RegionChecker } from './region-checker.js'
 import { ReplicaProber } from './replica-prober.js'
-import type { Gateway, Scene } from './scene.js'
+import type { Feeds, Gateway, Scene } from './scene.js'
 import { SplitFaults } from './split-faults.js'
 import { StoreHost } from './store-host.js'
 import { Times } from './times.js'
@@ -84,6 +84,8 @@ const stepOf = (op: LogOp, isPd: boolean): string => {
 export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly scheduler: Scheduler
   readonly gateway: Gateway | undefined
+  /** Set before `boot` in runs with consumers of the change feed. */
+  feeds: Feeds | undefined
   readonly geography: Geography
   readonly links: Links
   readonly network: SimNetwork
@@ -155,7 +157,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       slackMs: longestElectionMs(plan),
       nowMs: () => this.scheduler.now,
       infosOf: id => this.infos(id),
-      safePoint: () => this.#latestSafePoint(),
+      safePoint: () => this.latestSafePoint(),
       silentMs: id => this.#silentMs(id),
       hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id),
       onLeader: host => {
@@ -323,6 +325,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
     this.watchedIngests?.start()
+    this.feeds?.start()
     this.watcher?.start(() => {
       this.scheduler.after(0, () => {
         if (!this.isHealed) this.transactions.start()
@@ -359,7 +362,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
 
   /** The highest safe point, read from PD's members, because stores may run GC at it before the next periodic check records it. */
-  #latestSafePoint(): Ts {
+  latestSafePoint(): Ts {
     return this.pdHosts.reduce(
       (ts, { pd }) => (pd === undefined ? ts : laterTs(ts, pd.state.gc.safePoint)),
       this.book.safePoint,
@@ -367,7 +370,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
 
   check(): void {
-    this.book.safePoint = this.#latestSafePoint()
+    this.book.safePoint = this.latestSafePoint()
     if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined))
       this.slowStoreAtMs = this.scheduler.now
     this.barriers.check()

@@ -9,7 +9,7 @@ export interface Frame {
   readonly callId: number
   /** For `open`: the call's timeout in ms, or 0 for none. For `status`: the status code. */
   readonly number?: number
-  /** The method's path, a message, or the text of a status. */
+  /** The method's path with a line `name=value` for each item of metadata, a message, or the text of a status. */
   readonly bytes?: Uint8Array
 }
 

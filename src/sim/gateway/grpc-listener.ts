@@ -20,13 +20,16 @@ interface Accepted {
   readonly connection: Connection
   readonly responses: ResponseAccount
   readonly calls: Map<number, ServerCall>
+  readonly stallMs: () => number | undefined
 }
 
+/** @param stallMs  how long the client leaves a response unread, if that is longer than usual */
 export async function listenGrpc(
   env: SimEnv,
   address: string,
   methods: MethodTable,
   budget: ResponseBudget,
+  stallMs = (): number | undefined => undefined,
 ): Promise<void> {
   const random = env.random.fork(address)
   await env.network.listen(address, connection => {
@@ -34,12 +37,13 @@ export async function listenGrpc(
       connection.close('the client does not read its responses')
     })
     const calls = new Map<number, ServerCall>()
-    const accepted = { env, random, connection, responses, calls }
+    const accepted = { env, random, connection, responses, calls, stallMs }
     return {
       onMessage: borrowed => {
         const { kind, callId, number, bytes } = decodeFrame(borrowed)
-        if (kind === 'open') methods.handlerOf(bytes.toString())!.serve(new ServerCall(accepted, callId, number))
-        else calls.get(callId)?.deliver(kind === 'message' ? bytes : undefined)
+        if (kind !== 'open') return calls.get(callId)?.deliver(kind === 'message' ? bytes : undefined)
+        const [path, ...metadata] = bytes.toString().split('\n')
+        methods.handlerOf(path!)!.serve(new ServerCall(accepted, callId, number, metadata))
       },
       onClose: () => {
         for (const call of calls.values()) call.end()
@@ -57,11 +61,13 @@ class ServerCall implements MessageStream {
   isEnded = false
   readonly #accepted: Accepted
   readonly #callId: number
+  readonly #metadata: readonly string[]
   readonly #timer: Timer | undefined
   #abort: AbortController | undefined
   #receiver: MessageReceiver | undefined
 
-  constructor(accepted: Accepted, callId: number, timeoutMs: number) {
+  constructor(accepted: Accepted, callId: number, timeoutMs: number, metadata: readonly string[]) {
+    this.#metadata = metadata
     const { env, connection, calls } = (this.#accepted = accepted)
     this.#callId = callId
     this.remote = connection.remote
@@ -77,8 +83,8 @@ class ServerCall implements MessageStream {
     return this.isEnded ? AbortSignal.abort() : (this.#abort ??= new AbortController()).signal
   }
 
-  metadata(): undefined {
-    return undefined
+  metadata(name: string): string | undefined {
+    return this.#metadata.find(line => line.startsWith(`${name}=`))?.substring(name.length + 1)
   }
   setPaused(): void {}
   release(): void {}
@@ -110,9 +116,10 @@ class ServerCall implements MessageStream {
     if (this.isEnded) return false
     const { env, random, responses } = this.#accepted
     this.#send({ kind: 'message', bytes: message })
-    if (!random.chance(backpressureChance)) return true
+    const stallMs = this.#accepted.stallMs()
+    if (stallMs === undefined && !random.chance(backpressureChance)) return true
     responses.onSent(message.length)
-    env.setTimer(random.exponential(backpressureMeanMs), () => {
+    env.setTimer(stallMs ?? random.exponential(backpressureMeanMs), () => {
       responses.onRead(message.length)
       if (!this.isEnded) onWritten()
     })

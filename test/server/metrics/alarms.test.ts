@@ -228,6 +228,26 @@ t.test('a transaction has written and does not end', t =>
   }),
 )
 
+t.test('the consumer of a change feed stops reading', t =>
+  watch(t, oneStore, async (c, expect) => {
+    const { regionId, epoch, startKey: start, endKey: end } = c.stores.get('store-1')!.peers(0)[0]!.region
+    const skip = (): void => {}
+    const consumer = { onChanges: skip, onCaughtUp: skip, onResolved: skip, onError: () => t.fail('the feed ended') }
+    const changes = c.changes.get('store-1')!
+    changes.configure({ resolvedIntervalMs: 1_000 })
+    const session = changes.open('consumer', 'feed', consumer)
+    const checkpointTs = await c.pd.tso(1)
+    session.subscribe({ regionId, version: epoch.version, start, end, checkpointTs, wantsOldValues: true }, 0)
+    await c.sleep(130_000)
+    expect()
+    session.pause()
+    await c.sleep(130_000)
+    expect('ChangeFeedLagging store-1')
+    session.resume()
+    await c.sleep(10_000)
+  }),
+)
+
 t.test('others wait for a pessimistic lock for minutes', t =>
   watch(t, oneStore, async (c, expect) => {
     const [holder, waiter] = [1, 2].map(() => c.client().begin({ pessimistic: true, idleMs: 10 * minute }))
@@ -405,6 +425,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 24)
+  t.equal(named.length, 25)
   t.same(named.sort(), [...fired].sort())
 })
