@@ -32,7 +32,6 @@ import type { StoreApi, StoreConfig } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import type { RpcChannel } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
-import type { ChangeStream } from '../../src/txn/stream/api.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { Hello, RegionRoute } from '../../src/wire/messages.js'
 
@@ -73,7 +72,6 @@ export class Cluster implements SimWorld {
   readonly stores = new Map<string, StoreApi>()
   readonly txns = new Map<string, Txns>()
   readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
-  readonly changes = new Map<string, ChangeStream>()
   readonly storeIds = new Map<string, StoreId>()
   /** `name: reason` of processes that ended by themselves. A script takes out what it expects. */
   readonly ended: string[] = []
@@ -264,7 +262,6 @@ export class Cluster implements SimWorld {
     this.stores.set(name, assembly.store!)
     this.txns.set(name, assembly.txns!)
     this.figures.set(name, () => assembly.metrics())
-    this.changes.set(name, assembly.changes!)
     this.storeIds.set(name, assembly.identity!.storeId)
   }
 

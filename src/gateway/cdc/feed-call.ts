@@ -1,5 +1,5 @@
 /** One call of `EventFeed` or `EventFeedV2`: its subscriptions, on a session of the store's change stream. */
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, concatBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { overQuota } from '../../common/flow/quota.js'
 import type { Share } from '../../common/flow/quota.js'
@@ -10,6 +10,7 @@ import type {
   ChangeStream,
   CommittedChange,
   StreamError,
+  SubscribeRequest,
   Subscription,
 } from '../../txn/stream/api.js'
 import { KvAPI, LogType, OpType } from '../generated/cdcpb.js'
@@ -37,10 +38,13 @@ export interface FeedPort {
 }
 
 interface Followed extends Target {
+  readonly position: Pick<SubscribeRequest, 'regionId' | 'version' | 'checkpointTs'>
   readonly filtersLoop: boolean
   readonly share: Share
   readonly bytes: number
   subscription?: Subscription<Followed>
+  /** The range has no key in the region, so the consumer gets only resolved timestamps. */
+  isEmpty?: true
 }
 
 /** The heap of a subscription, here and in the change stream, besides its range. */
@@ -126,19 +130,14 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
     const range = keys!.engineRange(...clientBounds(request.startKey, request.endKey, isOld))
     const end = compareBytes(range.start, range.end) < 0 ? range.end : range.start
     const bytes = subscriptionBytes + range.start.length + end.length
-    const followed: Followed = { regionId, requestId, filtersLoop: request.filterLoop, share, bytes }
+    const position = {
+      regionId: Number(regionId) as RegionId,
+      version: Number(request.regionEpoch?.version ?? 0n),
+      checkpointTs: request.checkpointTs as Ts,
+    }
+    const followed: Followed = { regionId, requestId, position, filtersLoop: request.filterLoop, share, bytes }
     this.#add(followed)
-    followed.subscription = session.subscribe(
-      {
-        regionId: Number(regionId) as RegionId,
-        version: Number(request.regionEpoch?.version ?? 0n),
-        start: range.start,
-        end,
-        checkpointTs: request.checkpointTs as Ts,
-        wantsOldValues: true,
-      },
-      followed,
-    )
+    followed.subscription = session.subscribe({ ...position, start: range.start, end, wantsOldValues: true }, followed)
     this.#call.retain((this.#retainedBytes += bytes))
   }
 
@@ -197,6 +196,7 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
   // --- events of the change stream ---------------------------------------------------------------------------------
 
   onChanges({ tag }: Subscription<Followed>, changes: readonly CommittedChange[]): void {
+    if (tag.isEmpty) return
     this.#output.contained(() => {
       const { keys, consumers } = this.#port
       for (const { engineKey, startTs, commitTs, isDelete, value, oldValue, txnSource } of changes) {
@@ -231,10 +231,22 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
 
   onError({ tag }: Subscription<Followed>, error: StreamError): void {
     this.#output.contained(() => {
+      if (error.kind === 'region' && error.error.kind === 'KeyNotInRegion' && !tag.isEmpty)
+        return this.#followEmpty(tag, error.error.startKey)
       if (error.kind === 'gap') this.#logGap(tag, error.cause, error.reason)
       this.#output.sendError(tag, feedErrorOut(error, tag.regionId))
       this.#remove(tag)
     })
+  }
+
+  /**
+   * A consumer's range may cover a region that has no key of its view, and it would retry an error there for ever. The change stream
+   * refuses an empty range, so follow the smallest one at the region's start, for its resolved timestamps and region errors.
+   */
+  #followEmpty(followed: Followed, start: Uint8Array): void {
+    followed.isEmpty = true
+    const end = concatBytes(start, Uint8Array.of(0))
+    followed.subscription = this.#session!.subscribe({ ...followed.position, start, end, wantsOldValues: false }, followed)
   }
 
   /** Thousands of a consumer's subscriptions may fail together, so a connection logs each cause at most once a second. */

@@ -233,7 +233,7 @@ t.test('the consumer of a change feed stops reading', t =>
     const { regionId, epoch, startKey: start, endKey: end } = c.stores.get('store-1')!.peers(0)[0]!.region
     const skip = (): void => {}
     const consumer = { onChanges: skip, onCaughtUp: skip, onResolved: skip, onError: () => t.fail('the feed ended') }
-    const changes = c.changes.get('store-1')!
+    const { changes } = c.txns.get('store-1')!
     changes.configure({ resolvedIntervalMs: 1_000 })
     const session = changes.open('consumer', 'feed', consumer)
     const checkpointTs = await c.pd.tso(1)
