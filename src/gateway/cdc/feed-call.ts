@@ -246,7 +246,10 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
   #followEmpty(followed: Followed, start: Uint8Array): void {
     followed.isEmpty = true
     const end = concatBytes(start, Uint8Array.of(0))
-    followed.subscription = this.#session!.subscribe({ ...followed.position, start, end, wantsOldValues: false }, followed)
+    followed.subscription = this.#session!.subscribe(
+      { ...followed.position, start, end, wantsOldValues: false },
+      followed,
+    )
   }
 
   /** Thousands of a consumer's subscriptions may fail together, so a connection logs each cause at most once a second. */

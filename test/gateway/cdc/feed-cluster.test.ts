@@ -15,7 +15,7 @@ import type { FeedRequest } from './feed-client.js'
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({
   stores: 1,
-  storeConfig: { 'server.grpc-addr': anyPort, 'server.labels': 'host=one' },
+  storeConfig: { 'server.grpc-addr': anyPort, 'raftstore.pd-store-heartbeat-tick-interval': '200ms' },
   pdConfig: { 'grpc-addr': anyPort },
 })
 const [store, native] = [cluster.stores[0]!, cluster.client()]
@@ -108,7 +108,7 @@ await t.test('karst ctl and the metrics show the subscriptions', async t => {
   const clients = [follow(v1, fromTs, range), follow(v1, fromTs, range)]
   for (const client of clients) await client.untilResolved(fromTs + 1n)
   t.match((await ctl('--limit', '1')).out, /127\.0\.0\.1:\d+ +live +"?ta"? \(v1-txn\) +"?tb"? \(v1-txn\)\s+and 1 more/)
-  for (const filter of [[], ['--store', String(store.storeId)], ['--node', 'one']]) {
+  for (const filter of [[], ['--store', String(store.storeId)], ['--node', `store-${store.storeId}`]]) {
     const subscription = { storeId: store.storeId, regionId: Number(region!.id), kind: 'feed', resolvedTs: /^\d+$/ }
     t.match(JSON.parse((await ctl('--json', ...filter)).out), { count: 2, subscriptions: [subscription, subscription] })
   }
@@ -134,7 +134,7 @@ await t.test('a wrong epoch or region gets a region error, and a split ends the 
 
 await t.test('a checkpoint below the GC safe point stops the consumer, with the reason', async t => {
   const fromTs = await now()
-  await pd.call('UpdateGCSafePoint', { header: pdHeader, safePoint: await now() })
+  await native.pd.raiseSafePoint(await native.pd.tso(1))
   let client!: FeedClient
   // The store learns the safe point from its next heartbeat.
   await until(async () => {
