@@ -37,7 +37,7 @@ const harmless: Readonly<Record<string, string>> = {
     BatchCommandsRequest.clientSendTimeNs CommitRequest.commitRole CommitRequest.primaryKey CommitRequest.useAsyncCommit`,
   'hints for caches': 'Context.notFillCache BroadcastTxnStatusRequest.txnStatus',
   'every write is synced': 'Context.syncLog',
-  'allows a shortcut that karst does not take': `Context.appliedIndex Context.busyThresholdMs PessimisticLockRequest.isFirstLock
+  'allows a shortcut that karst does not take': `Context.appliedIndex Context.busyThresholdMs
     ResolveLockRequest.isAsync ScatterRegionRequest.skipStoreLimit`,
   'the kind of write decides what a full disk accepts; the rest gets DiskFull': 'Context.diskFullOpt',
   'the keyspace is the prefix of each key': 'Context.keyspaceName',
