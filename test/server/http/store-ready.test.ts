@@ -1,6 +1,7 @@
 import t from 'tap'
 import { storePages } from '../../../src/server/http/store-pages.js'
 import type { StorePageSource } from '../../../src/server/http/store-pages.js'
+import type { ReadyCheck } from '../../../src/server/http/status-http.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
 
 /** @param role  of the store's one replica, which knows no leader; undefined if it has not received its Raft snapshot */
@@ -18,7 +19,7 @@ function isReady(role: string | undefined): boolean | undefined {
     store: { peers: () => [peer] },
   }
   const { ready } = storePages(source as unknown as StorePageSource, undefined as never)
-  return ready().find(({ name }) => name === 'regions')?.ok
+  return (ready() as readonly ReadyCheck[]).find(({ name }) => name === 'regions')?.ok
 }
 
 void t.test('only a replica that votes needs a leader for the store to be ready', t => {
