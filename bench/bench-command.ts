@@ -1,6 +1,7 @@
 import { isAbsolute } from 'node:path'
 import { Option, type Command } from 'commander'
 import { bulkParts } from './bulk/parts.js'
+import { feedParts } from './feed/parts.js'
 import { geoClients, geoRows } from './geo/rows.js'
 import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
@@ -186,6 +187,10 @@ bulk [PART...] measures backup, restore and import. It defaults to 2,048 --mib o
 It exits with 1 if a part is invalid or misses its ratio.
 ${bulkParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+feed [PART...] measures the change feed with a gRPC consumer in Go. It runs 9 rounds of 2 s on 16 regions, and exits with 1 if a part
+misses its required value.
+${feedParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 shape [ROW...] measures a store's background work with a tenth of --mib and with all of it. The store is scaled down, so that the default
 of 2,048 has the files, levels and regions of 1 TiB. It exits with 1 if a row is invalid, or if its cost grows with the data.
 ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
@@ -221,6 +226,7 @@ Examples:
   karst bench geo                               geo-replication, in about six minutes
   karst bench scale-out                         throughput from 3 stores to 12
   karst bench bulk --vs ../karst-0.3.0          backup, restore and IMPORT INTO
+  karst bench feed delay cpu                    the delay of the change feed, and its cost in CPU time
   karst bench shape gc import --mib 400         two rows of background work on a smaller store
   karst bench failover --vs etcd                kill the leader of each system five times`
 
@@ -315,6 +321,7 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['targets', targetsOf],
   ['scale-out', scaleOutOf],
   ['bulk', bulkOf],
+  ['feed', feedOf],
   ['geo', geoOf],
   ['shape', shapeOf],
   ['sql', sqlOf],
@@ -485,6 +492,16 @@ function bulkOf(names: readonly string[], options: BenchOptions, command: Comman
     names.length > 0 ? names.includes(name) : name !== 'command' || options.vs !== undefined,
   )
   return { name: 'bulk', run: async (...of) => await (await import('./bulk/run.js')).runBulk(parts, ...of) }
+}
+
+function feedOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = feedParts.map(part => part.name)
+  const unknown = names.find(name => !known.some(one => one === name))
+  if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.vs !== undefined || options.rate > 0 || options.client.length > 0)
+    command.error('error: feed starts its own clusters and clients; remove --pd, --vs, --rate and --client', usage)
+  const parts = known.filter(name => names.length === 0 || names.includes(name))
+  return { name: 'feed', run: async (...of) => await (await import('./feed/run.js')).runFeed(parts, ...of) }
 }
 
 function shapeOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {

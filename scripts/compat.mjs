@@ -4,7 +4,7 @@
 //   npm run compat -- client-go-suite FOLDER [REGEXP]
 //   npm run compat -- client-rust [--faults] [--moves] [NAME …]
 //   npm run compat -- go-ycsb [--faults] [--moves] [--workload a…f] [-p KEY=VALUE]
-//   npm run compat -- java | python | etcdctl
+//   npm run compat -- java | python | etcdctl | flink-cdc
 //   npm run compat -- tidb [CHECK]
 // It builds the program, starts a playground on free ports, runs every case, and ends with the program's exit code.
 // --faults: three members of PD; a store is killed about every 10 s, PD's leader after 5 s and then about once a minute; each is started
@@ -178,10 +178,11 @@ function optionsOf(given) {
 
 const [name, ...given] = process.argv.slice(2)
 if (name === 'tidb') process.exit(await (await import('../dist/test/compat/tidb/main.js')).runChecks(given))
+if (name === 'flink-cdc') process.exit(await (await import('../dist/test/compat/flink-cdc/main.js')).runFlinkCdc())
 if (name === 'client-go-suite') process.exit(await (await import('../dist/test/compat/client-go-suite/main.js')).runSuite(given))
 const judge = judges[name]
 if (judge === undefined) {
-  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  client-go-suite  the integration tests of a checkout of tikv/client-go; add its folder\n  tidb             TiDB; add help for its checks`)
+  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  client-go-suite  the integration tests of a checkout of tikv/client-go; add its folder\n  flink-cdc        the TiDB connector of Flink CDC (needs Maven and a JDK)\n  tidb             TiDB; add help for its checks`)
 }
 const options = optionsOf(given)
 const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))

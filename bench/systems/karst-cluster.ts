@@ -43,6 +43,9 @@ export interface KarstOptions {
   readonly program?: string | undefined
   /** The Node.js binary of the servers. Default: that of this process. */
   readonly runtime?: string | undefined
+  /** The size of a cluster that the benchmark starts. Default: one PD member and three stores. */
+  readonly members?: number
+  readonly stores?: number
   /** Extra flags of the stores of our own. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
@@ -84,9 +87,10 @@ export class KarstCluster {
   static async open(options: KarstOptions): Promise<KarstCluster> {
     const { folder, keyspace, environment = {}, program, runtime, flags = [], pdFlags = [] } = options
     const isOwn = options.pd.length === 0
-    const own = { folder, stores: ownStores, environment, program, runtime, flags, pdFlags, mapsSources: false }
+    const { members = 1, stores = ownStores } = options
+    const own = { folder, members, stores, environment, program, runtime, flags, pdFlags, mapsSources: false }
     const processes = isOwn ? await ProcessCluster.start(own) : undefined
-    const pd = processes ? [processes.pd.address] : options.pd
+    const pd = processes ? processes.pdAddresses : options.pd
     const connection = openConnection({
       name: 'bench',
       log: noLog,

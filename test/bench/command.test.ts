@@ -30,6 +30,8 @@ async function refusal(...args: string[]): Promise<{ code: number; said: string 
 t.test('invalid usage is reported before anything starts', async t => {
   const wrong: readonly (readonly [RegExp, ...string[]])[] = [
     [/unknown workload putt; choose from put get/, 'putt'],
+    [/unknown part lag; choose from delay restart cpu memory/, 'feed', 'lag'],
+    [/feed starts its own clusters and clients/, 'feed', '--pd', '127.0.0.1:1'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '1,x'],
     [/above 0, up to/, 'put', '--rate', '-5'],

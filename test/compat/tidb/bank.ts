@@ -30,12 +30,14 @@ async function keepRunning(
   }
 }
 
+/** @param running  the TiDB servers to use. Default: two new ones. */
 export async function runBank(
   testbed: Testbed,
   seconds: number,
   underFaults: (work: () => Promise<unknown>) => Promise<unknown>,
+  running?: readonly TidbProcess[],
 ): Promise<void> {
-  const servers = [await testbed.startTidb(), await testbed.startTidb()]
+  const servers = running ?? [await testbed.startTidb(), await testbed.startTidb()]
   const sql = await connectSql(servers[0]!)
   await sql.query(`create table accounts (id int primary key, balance bigint, key (balance));
     create table transfers (id int primary key, payer int, payee int, amount int);

@@ -1,0 +1,19 @@
+import t from 'tap'
+import { isMet, sectionOf, type FeedResult } from '../../bench/feed/report.js'
+import { inTurn } from '../../bench/feed/trial.js'
+
+t.test('a limit applies to the median, or to the worst round', async t => {
+  const result: FeedResult = { name: 'delay', unit: 'ms', rounds: [100, 300, 120], required: 200, note: '' }
+  t.ok(isMet(result))
+  t.notOk(isMet({ ...result, isWorstCase: true }))
+  t.notOk(isMet({ ...result, required: 119 }))
+  t.notOk(isMet({ ...result, rounds: [], isWorstCase: true }))
+  t.strictSame(sectionOf([result]).rows, [['delay', 'ms', '3', '120', '100–300', '300', '200', 'met']])
+})
+
+t.test('the sides of a round take turns to go first, and keep their places in the result', async t => {
+  const order: string[] = []
+  const side = (name: string) => () => Promise.resolve(`${name} ran as number ${order.push(name)}`)
+  t.strictSame(await inTurn(0, side('feed'), side('plain')), ['feed ran as number 1', 'plain ran as number 2'])
+  t.strictSame(await inTurn(1, side('feed'), side('plain')), ['feed ran as number 4', 'plain ran as number 3'])
+})

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import { isolateProcess } from '../../../backup/s3-server.js'
+import { runBank } from '../bank.js'
+import { connectSql, Testbed } from '../kit.js'
+import type { Sql } from '../kit.js'
+import type { Check } from '../main.js'
+import { runProgram } from '../programs.js'
+import { compareAtEnd, compareAtSyncPoints } from '../ticdc/compare.js'
+import { startMovingCluster, withDisruption } from '../ticdc/disruption.js'
+import { checkImport, checkSafePoint, currentTs } from '../ticdc/gaps.js'
+import { TicdcServer } from '../ticdc/server.js'
+import { createTables, Workload } from '../ticdc/workload.js'
+
+const parts = ['replicate', 'import', 'gc']
+const changefeed = 'standby'
+/** TiCDC accepts no shorter interval. */
+const syncPointSeconds = 30
+
+/** Lets `tidb_snapshot` read the whole run. It needs a safe point in this table, which TiDB writes only at its first GC. */
+async function keepVersions(sql: Sql): Promise<void> {
+  await sql.query(`set global tidb_gc_life_time = '1h';
+    insert ignore into mysql.tidb values ('tikv_gc_safe_point', '20200101-00:00:00 +0000', '')`)
+}
+
+async function replicate(testbed: Testbed, ticdc: TicdcServer, tidb: TidbProcess, seconds: number): Promise<void> {
+  const standby = await testbed.startUnistore()
+  const [source, target] = [await connectSql(tidb), await connectSql(standby)]
+  // unistore cannot ingest files.
+  await target.query('set global tidb_enable_dist_task = off; set global tidb_ddl_enable_fast_reorg = off')
+  await Promise.all([source, target].map(keepVersions))
+  const config = `enable-sync-point = true\nsync-point-interval = "${syncPointSeconds}s"\n`
+  await ticdc.create(changefeed, `mysql://root@127.0.0.1:${standby.port}/`, config)
+  await createTables(source)
+  let [firstTs, lastTs] = [0n, 0n]
+  const underFaults = async (transfers: () => Promise<unknown>): Promise<void> => {
+    firstTs = await currentTs(source)
+    await withDisruption(testbed, ticdc, changefeed, () => new Workload(tidb).run(transfers()))
+    lastTs = await currentTs(source)
+  }
+  await runBank(testbed, seconds, underFaults, [tidb])
+
+  const startedMs = performance.now()
+  await ticdc.untilCheckpoint(changefeed, await currentTs(source))
+  console.log(`# the changefeed caught up in ${Math.round((performance.now() - startedMs) / 1_000)} s`)
+  await ticdc.changefeed('remove', changefeed)
+  await compareAtEnd(source, target)
+  const during = (await compareAtSyncPoints(source, target)).filter(ts => ts > firstTs && ts < lastTs).length
+  assert.ok(during >= Math.max(1, seconds / syncPointSeconds - 1), `only ${during} sync points lie within the faults`)
+  for (const sql of [source, target]) sql.destroy()
+  await standby.kill()
+}
+
+export const check: Check = {
+  about: `TiCDC replicates under faults, and stops at a gap: PATH of cdc [${parts.join('] [')}] [--seconds 120]`,
+  run: async args => {
+    const { values, positionals } = parseArgs({
+      args,
+      allowPositionals: true,
+      options: { seconds: { type: 'string' } },
+    })
+    const [path, ...named] = positionals
+    assert.ok(path !== undefined, 'name the path of the cdc program')
+    for (const name of named) assert.ok(parts.includes(name), `unknown part ${name}; choose from ${parts.join(' ')}`)
+    const seconds = Number(values.seconds ?? 120)
+    assert.ok(seconds > 0, `--seconds must be a positive number, not ${values.seconds}`)
+    const chosen = named.length === 0 ? parts : named
+    const program = resolve(path)
+    console.log(`# TiCDC ${/Release Version: (.*)/.exec(await runProgram(program, ['version'], { quiet: true }))?.[1]}`)
+    isolateProcess()
+    await Testbed.run(async testbed => {
+      const cluster = await (chosen.includes('replicate') ? startMovingCluster(testbed) : testbed.startCluster())
+      const tidb = await testbed.startTidb()
+      const ticdc = await TicdcServer.start(program, join(testbed.folder, 'ticdc'), cluster.pdAddresses)
+      try {
+        if (chosen.includes('replicate')) await replicate(testbed, ticdc, tidb, seconds)
+        const sql = await connectSql(tidb)
+        if (chosen.includes('import')) await checkImport(testbed, ticdc, sql)
+        if (chosen.includes('gc')) await checkSafePoint(testbed, ticdc, sql)
+        sql.destroy()
+        ticdc.assertRunning()
+      } finally {
+        await ticdc.stop()
+      }
+    })
+  },
+}
