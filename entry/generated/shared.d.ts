@@ -3818,7 +3818,7 @@ interface WatchOptions {
      * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
      */
     readonly withState?: boolean;
-    /** Give each change its `oldValue`. That costs the store a read for each change. A store of 0.4.0 fails the watch with UnsupportedError. */
+    /** Give each change its `oldValue`, which the store has to read. A store of 0.4.0 causes an UnsupportedError. */
     readonly withOldValues?: boolean;
     readonly signal?: AbortSignal;
 }
