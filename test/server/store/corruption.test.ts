@@ -184,6 +184,9 @@ t.test(
       const after = await waitFor(`a new replica on store ${index + 1}`, patienceMs, async () => {
         const { region } = await regionOf(running, 'h')
         const peer = region.peers.find(one => one.storeId === before.storeId)
+        // The first store may meet its damaged file again, and give up its new replica too. PD then has to replace both.
+        const damaged = events.filter(event => event.includes(`peer.damaged {"region":${region.regionId},`))
+        if (damaged.length > index + 1 && region.peers.length < 3) return undefined
         return peer !== undefined && peer.peerId !== before.peerId && peer.role === 'voter' ? region : undefined
       })
       t.equal(after.peers.length, 3)
