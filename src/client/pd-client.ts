@@ -5,6 +5,7 @@ import type { ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
+import { PackedRows } from '../common/encoding/rows.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { GcBarrierRequest, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
@@ -371,6 +372,9 @@ class RemotePdClient implements PdClient {
   }
   async dropGcBarrier(owner: string): Promise<GcStatus> {
     return await this.#call('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
+  }
+  async advanceTso(afterTs: Ts): Promise<void> {
+    await this.#call('PdIngest', { afterTs, rows: PackedRows.of([]) })
   }
   async getPlacement(): Promise<string> {
     return (await this.#call('GetPlacement', {})).rules

@@ -63,7 +63,7 @@ const table: Readonly<Record<Role, Routes>> = {
   },
   admin: {
     // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/auth/access.ts).
-    binary: `StageRows StageBackup IngestFiles
+    binary: `StageRows StageBackup IngestFiles KvReplay
       KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
       AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
       Export ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember

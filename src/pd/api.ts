@@ -158,6 +158,8 @@ export interface PdClient {
   raiseSafePoint(safePoint: Ts): Promise<GcStatus>
   /** Forgets `requestedAgeMs`, so that automatic GC follows `gc.life-time` alone. */
   resetGcAge(): Promise<GcStatus>
+  /** Makes the leader move its timestamps above `afterTs`, by at most 24 hours. A new leader may not know of that. */
+  advanceTso(afterTs: Ts): Promise<void>
   /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
   configure(changes: string): Promise<Responses['Configure']>
   /** @returns all placement rule groups, in PD's JSON format */

@@ -1,6 +1,7 @@
 import { shellWord } from '../common/shell.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
+import { gcPauseText, isGcPause } from '../common/files/gc-pause.js'
 import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
@@ -150,8 +151,10 @@ export class GcKeeper {
   }
 
   problems(): readonly HealthProblem[] {
-    return this.#barriers().flatMap(({ owner, unmovedMs = 0 }) =>
-      unmovedMs < unmovedMsMax
+    return this.#barriers().flatMap((barrier): HealthProblem | [] => {
+      const { owner, unmovedMs = 0 } = barrier
+      if (isGcPause(barrier)) return { kind: 'gc-paused', subject: 0, text: gcPauseText(owner) }
+      return unmovedMs < unmovedMsMax
         ? []
         : {
             kind: 'gc-hold-stale',
@@ -159,8 +162,8 @@ export class GcKeeper {
             text:
               `GC is held by ${owner}, which has no time limit and has not moved for ${Math.floor(unmovedMs / 3_600_000)} h. ` +
               `If its owner is gone, run: karst ctl gc drop ${owner.startsWith('-') ? '-- ' : ''}${shellWord(owner)}`,
-          },
-    )
+          }
+    })
   }
 
   /** The safe point for stores, which can follow the published one after a delay. */

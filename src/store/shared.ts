@@ -284,7 +284,8 @@ export class StoreShared {
   stableReplicaAt(key: Uint8Array): ReplicaState | undefined {
     const region = this.table.at(key)
     const peer = region && this.peers.get(region.regionId)
-    return peer === undefined || !peer.hasRowsInPlace || this.ingests.isIngesting(peer) ? undefined : peer.state
+    if (peer === undefined || !peer.hasRowsInPlace || this.ingests.isIngesting(peer)) return undefined
+    return peer.state?.ingests.gcPauseTs === undefined ? peer.state : undefined
   }
 
   /** Whether every node of the cluster supports the feature. */

@@ -34,6 +34,8 @@ type Shared = Pick<
   | 'neighbours'
   | 'observers'
   | 'onCheckPoint'
+  | 'pins'
+  | 'safePoint'
   | 'peers'
   | 'reclaimer'
   | 'syncLatency'

@@ -71,6 +71,13 @@ export interface BulkRequests extends IngestRequests {
     /** The rows are ascending, and no client uses their range, so the store takes no latches if it is empty. */
     readonly isRangeUnused?: boolean
   }
+  /** Writes versions from a log (common/files/replayed-rows.ts) at their own timestamps. It needs the GC pause. */
+  KvReplay: {
+    readonly context: RequestContext
+    readonly rows: PackedRows
+    /** No transaction has used the keys since their range was destroyed, so the store reads nothing. */
+    readonly isRangeUnused: boolean
+  }
   /** Writes rows as RawExport returns them. */
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }
   /** One page of the live raw rows in [start, end), of any keyspace. An empty end means the end of the region. */
@@ -90,6 +97,7 @@ export interface BulkRequests extends IngestRequests {
 
 export interface BulkResponses extends IngestResponses {
   KvIngest: { readonly errors: readonly KeyError[] }
+  KvReplay: { readonly kind?: undefined }
   RawIngest: { readonly kind?: undefined }
   /** Values are in their stored form (rawkv/codec.ts). `resume`: the next page's start, or undefined at the end of the range or region. */
   RawExport: { readonly rows: PackedRows; readonly resume: Uint8Array | undefined }

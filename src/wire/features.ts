@@ -55,6 +55,8 @@ export const features = {
   ingestHistory: 1n << 29n,
   /** PD stores the labels above `host`, which stores showed that it had three nodes, and nodes in maintenance or removal. */
   nodeState: 1n << 30n,
+  /** Stores replay logged versions, and a region records in its ingest history that its GC is paused meanwhile. */
+  logReplay: 1n << 34n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -563,6 +563,7 @@ export const FrameKind = {
   Salvage: 38,
   StoreVitals: 49,
   KvIngest: 44,
+  KvReplay: 50,
   RawIngest: 45,
   RawExport: 46,
   PdExport: 54,

@@ -47,6 +47,7 @@ const peersOnly: readonly RpcName[] = [
 ]
 const adminsOnly: readonly RpcName[] = [
   'KvIngest',
+  'KvReplay',
   'RawIngest',
   'StageRows',
   'IngestFiles',

@@ -53,6 +53,7 @@ const file = { part: 'write', sha256: key, storedBytes: 1, rows: 2, rowBytes: 3,
 
 export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRequests[N][] } = {
   KvIngest: [{ context, commitTs: ts(1n << 60n), rows, deletes: [key], isRangeUnused: true }],
+  KvReplay: [{ context, rows, isRangeUnused: true }],
   RawIngest: [{ context, rows }],
   RawExport: [{ context, start: key, end: emptyBytes }],
   Export: [
@@ -70,6 +71,7 @@ export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRe
 
 export const bulkResponses: { readonly [N in keyof BulkResponses]: readonly BulkResponses[N][] } = {
   KvIngest: [{ errors: [] }],
+  KvReplay: [{}],
   RawIngest: [{}],
   RawExport: [
     { rows, resume: key },

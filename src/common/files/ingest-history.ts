@@ -28,6 +28,11 @@ export interface IngestHistory {
   readonly ranges: readonly IngestedRange[]
   /** A GC safe point. Ranges that were ingested up to it may have been dropped, so no stream may continue from below it. */
   readonly floorTs: Ts
+  /**
+   * Set while a log is being replayed into the region: the timestamp of the GC pause (gc-pause.ts) that it runs under.
+   * Versions then arrive in any order, so no replica may collect a Delete or a long value of the region.
+   */
+  readonly gcPauseTs?: Ts
 }
 
 export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
@@ -70,13 +75,29 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
 
 /**
  * A change that a leader proposes. `open` names the ranges of running watches, which coalescing avoids. `close` ends
- * all open ranges, and drops those that were ingested up to `safePoint`.
+ * all open ranges, and drops those that were ingested up to `safePoint`. `pause` comes in one entry with replayed
+ * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
  */
 export type IngestNote =
   | (Span & { readonly kind: 'open'; readonly oldestTs: Ts; readonly watched?: readonly Span[] })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
+  | PauseNote
 
-export function withNote({ ranges, floorTs }: IngestHistory, note: IngestNote): IngestHistory {
+type PauseNote =
+  | { readonly kind: 'pause'; readonly pauseTs: Ts; readonly oldestTs: Ts }
+  | { readonly kind: 'resume'; readonly pauseTs: Ts }
+
+const withPause = (history: IngestHistory, gcPauseTs = tsZero): IngestHistory =>
+  gcPauseTs > (history.gcPauseTs ?? tsZero) ? { ...history, gcPauseTs } : history
+
+export function withNote(history: IngestHistory, note: IngestNote): IngestHistory {
+  const { gcPauseTs, ...unpaused } = history
+  if (note.kind === 'pause') return withPause(history, note.pauseTs)
+  if (note.kind === 'resume') return gcPauseTs !== undefined && gcPauseTs <= note.pauseTs ? unpaused : history
+  return withPause(withRangeNote(unpaused, note), gcPauseTs)
+}
+
+function withRangeNote({ ranges, floorTs }: IngestHistory, note: Exclude<IngestNote, PauseNote>): IngestHistory {
   if (note.kind === 'open') {
     const { start, end, oldestTs, watched } = note
     return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }], watched), floorTs }
@@ -93,13 +114,14 @@ export function historyWithin(
 ): IngestHistory {
   if (history === noIngests) return noIngests
   // The ranges are not clipped: a region's boundary may be longer than their keys, which would break the size limit.
-  return { ranges: ingestsIn(history, { start: startKey, end: endKey }), floorTs: history.floorTs }
+  return { ...history, ranges: ingestsIn(history, { start: startKey, end: endKey }) }
 }
 
 /** The history of two merged regions. */
 export function joinedHistory(one: IngestHistory, other: IngestHistory): IngestHistory {
   if (one === noIngests && other === noIngests) return noIngests
-  return { ranges: bounded([...one.ranges, ...other.ranges]), floorTs: laterTs(one.floorTs, other.floorTs) }
+  const joined = { ranges: bounded([...one.ranges, ...other.ranges]), floorTs: laterTs(one.floorTs, other.floorTs) }
+  return withPause(withPause(joined, one.gcPauseTs), other.gcPauseTs)
 }
 
 const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
@@ -138,12 +160,13 @@ const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => 
 // --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
 
 const recordVersion = 1
-const noteKinds = ['open', 'close'] as const
+const noteKinds = ['open', 'close', 'pause', 'resume'] as const
 
-export function encodeIngestHistory({ ranges, floorTs }: IngestHistory): Uint8Array {
+export function encodeIngestHistory({ ranges, floorTs, gcPauseTs }: IngestHistory): Uint8Array {
   const writer = new ByteWriter('wide').u8(recordVersion).u64(floorTs).uint(ranges.length)
   for (const { start, end, oldestTs, ingestedTs } of ranges)
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
+  if (gcPauseTs !== undefined) writer.u64(gcPauseTs)
   return writer.finish()
 }
 
@@ -161,12 +184,15 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
       oldestTs: ts(reader.u64()),
       ingestedTs: ts(reader.u64()),
     })
+  const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
   reader.end()
-  return { ranges, floorTs }
+  return withPause({ ranges, floorTs }, gcPauseTs)
 }
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
   const writer = new ByteWriter('wide').u8(noteKinds.indexOf(note.kind))
+  if (note.kind === 'pause') return writer.u64(note.pauseTs).u64(note.oldestTs).finish()
+  if (note.kind === 'resume') return writer.u64(note.pauseTs).finish()
   if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
   writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
   for (const { start, end } of note.watched ?? []) writer.bytes(start).bytes(end)
@@ -177,8 +203,11 @@ export function encodeIngestNote(note: IngestNote): Uint8Array {
 export function decodeIngestNote(bytes: Uint8Array): IngestNote {
   const reader = new ByteReader(bytes, 'ingest note', 'wide')
   const watched: Span[] = []
+  const kind = reader.choice(noteKinds)
+  if (kind === 'pause') return { kind, pauseTs: ts(reader.u64()), oldestTs: ts(reader.u64()) }
+  if (kind === 'resume') return { kind, pauseTs: ts(reader.u64()) }
   const note: IngestNote =
-    reader.choice(noteKinds) === 'open'
+    kind === 'open'
       ? { kind: 'open', start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()), watched }
       : { kind: 'close', ingestedTs: ts(reader.u64()), safePoint: ts(reader.u64()) }
   while (note.kind === 'open' && !reader.isAtEnd) watched.push({ start: reader.bytes(), end: reader.bytes() })

@@ -35,6 +35,8 @@ export interface StatusPages {
   live?(): readonly ReadyCheck[]
   /** The response to `GET /config`. `POST /config` goes to `page`. */
   config(headers: IncomingHttpHeaders): unknown
+  /** For a node that learns TiDB's hosts from PD: whether an address is one. Only `POST /config` asks. */
+  readonly isTidbHost?: ((address: string) => Promise<boolean>) | undefined
   /** The pages specific to this kind of node. Returns undefined if there is no such page. */
   page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
 }
@@ -231,9 +233,10 @@ export class StatusServer {
     // The operator chose this name and it resolved to loopback, so it is as good as localhost.
     const isOwnName = isLocal && headers.host?.toLowerCase() === `${this.#host}:${portOf(this.address)}`
     const named = isOwnName ? { ...headers, host: 'localhost' } : headers
-    const trust =
-      identity?.role ??
-      trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost, this.#isAdminHost)
+    const remote = request.socket.remoteAddress ?? ''
+    let trust = identity?.role ?? trustOf(remote, named, this.#token, this.#isTidbHost, this.#isAdminHost)
+    if (trust === 'none' && method === 'POST' && path === '/config' && (await this.#pages?.isTidbHost?.(remote)))
+      trust = trustOf(remote, named, undefined, () => true)
     // A web page can point its own name at loopback (DNS rebinding), and must not read what only this machine can reach.
     if (isLocal && !isCalledLoopback(named) && trust !== 'token' && !isForAnyHost(path)) {
       const advice = 'use 127.0.0.1 or localhost, or have the reverse proxy send this address as the Host'
@@ -274,7 +277,7 @@ export class StatusServer {
       case '/status':
         return sendJson(response, 200, pages.status())
       case '/config':
-        return sendJson(response, 200, pages.config(request.headers))
+        return sendJson(response, 200, await pages.config(request.headers))
       case '/ready':
         return sendChecks(response, 'ready', await pages.ready(), query.has('verbose'))
       case '/live':

@@ -12,6 +12,8 @@ import type { StoreSettings } from '../config/store-schema.js'
 import type { LiveConfig } from '../config/live.js'
 import { changeSettings } from '../store/store-config.js'
 import { withSections } from './config-page.js'
+import { gcRatioIn, gcRatioPage, setGcRatio } from './gc-ratio.js'
+import type { BrGcPause } from '../store/gc-pause.js'
 import { storeHtml } from './store-html.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
 import type { NodeState, ReadyCheck, StatusPage, StatusPages, StatusRequest } from './status-http.js'
@@ -47,17 +49,26 @@ const cacheKey = 'storage.block-cache.capacity'
 const importThreads = { 'import.num-threads': 2 }
 const regionsShownMax = 1_000
 
+/** What BR's point-in-time restore needs from the pages. */
+export interface RestorePorts {
+  readonly gcPause: BrGcPause
+  readonly isTidbHost: (address: string) => Promise<boolean>
+}
+
 export function storePages(
   source: StorePageSource,
   metrics: NodeMetrics,
   standardView = (): KeyView => '1',
+  restore?: RestorePorts,
 ): StatusPages {
   return {
     metrics,
     status: () => storeStatus(source),
     ready: () => storeReady(source),
     live: () => [{ name: 'state', ok: source.state !== 'stopping', detail: source.state }],
-    config: headers => {
+    isTidbHost: restore?.isTidbHost,
+    config: async headers => {
+      const gcRatio = restore && (await gcRatioPage(restore.gcPause))
       const isTidb = isClusterConfigQuery(headers)
       const flat = Object.fromEntries(
         Object.entries(source.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))),
@@ -69,14 +80,14 @@ export function storePages(
         [cacheKey]: `${Math.round(cacheBytesOf(source.config.values.number(cacheKey)) / 2 ** 20)}MiB`,
       }
       const api = { 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' }
-      const page = withSections({ ...flat, ...cache, ...api, ...importThreads })
+      const page = withSections({ ...flat, ...cache, ...api, ...gcRatio, ...importThreads })
       return isTidb ? page : { ...page, ...flat }
     },
     page: request =>
       request.method === 'GET'
         ? storePage(source, request.path, request.query)
         : request.path === '/config'
-          ? setConfig(source, request)
+          ? setConfig(source, request, restore?.gcPause)
           : undefined,
   }
 }
@@ -92,12 +103,23 @@ const perNodeKeys = new Set([
 /** TiDB sends this header, which has no meaning for a store, when it fills CLUSTER_CONFIG. */
 const isClusterConfigQuery = (headers: StatusRequest['headers']): boolean => 'pd-allow-follower-handle' in headers
 
-/** A store has no status token and no TiDB hosts, so only admins get here. */
-function setConfig({ env, config }: StorePageSource, { body, query }: StatusRequest): StatusPage | undefined {
-  if (config === undefined) return undefined
+/** A store has no status token, so only admins get here, and TiDB's hosts, which may only pause and resume GC. */
+async function setConfig(
+  { env, config }: StorePageSource,
+  { body, query, trust }: StatusRequest,
+  gcPause: BrGcPause | undefined,
+): Promise<StatusPage | undefined> {
+  const gcRatio = gcPause && gcRatioIn(body)
+  if (gcRatio === undefined && trust === 'tidb') {
+    const error =
+      'POST is accepted from this machine only: send it to 127.0.0.1 or localhost, or list the sender in security.admin-hosts'
+    return { kind: 'json', code: 403, body: { error } }
+  }
   try {
     const isSaved = new Input('persist', query.get('persist') ?? 'true').pick({ true: true, false: false })
-    changeSettings(env, config, body, isSaved)
+    if (gcRatio !== undefined) await setGcRatio(gcPause!, gcRatio)
+    else if (config === undefined) return undefined
+    else changeSettings(env, config, body, isSaved)
     return { kind: 'json', body: 'The configuration is updated.' }
   } catch (error) {
     if (!(error instanceof ApiError)) throw error

@@ -63,6 +63,7 @@ export const storeRequests = [
   'StoreVitals',
   'ListSubscriptions',
   'KvIngest',
+  'KvReplay',
   'RawIngest',
   'RawExport',
   'GetRegion',

@@ -25,6 +25,7 @@ import { listenRpc } from '../../transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
+import { replayHandler } from '../../txn/ingest/replay.js'
 import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
@@ -36,6 +37,7 @@ import { ClockSources } from './clock-sources.js'
 import { Closers } from '../process/closers.js'
 import { ClusterClock } from './cluster-clock.js'
 import { containedEnv, containedHandler } from './contained-requests.js'
+import { replayPdOf } from './gc-pause.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
@@ -264,6 +266,7 @@ export class StoreAssembly {
       ...storeHandlers(store, serviceEnv, this.txns, clock),
       ...this.#v1.watching(this.txns.handlers),
       ...checks.handlers,
+      KvReplay: replayHandler({ env: serviceEnv, store, ...this.txns.ingestGuards, ...replayPdOf(env, pd) }),
       StoreVitals: this.latencies.handler,
       ListSubscriptions: subscriptionList(() => this.changes),
       CompactRange: compactRange(this.#place.engine),

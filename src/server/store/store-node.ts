@@ -42,6 +42,7 @@ import { diskIdOf } from '../data/files.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
 import { withRoleLimits } from './role-limits.js'
+import { BrGcPause } from './gc-pause.js'
 import { StoreAssembly } from './store-assembly.js'
 import { configureHandler, onlineFileIn } from './store-config.js'
 import type { StoreFaults } from './store-faults.js'
@@ -426,7 +427,9 @@ export class StoreNode implements StorePageSource {
     metrics.add(() => exports.metrics())
     metrics.add(() => consumers.metrics())
     metrics.addCoresQuota(this.#options.cores)
-    await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard')))
+    const gcPause = new BrGcPause(this.env, () => assembly.store && assembly.pd)
+    const restore = { gcPause, isTidbHost: (address: string) => external.isTidbHost(address) }
+    await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard'), restore))
   }
 
   async #listenStatus(pages: ReturnType<typeof storePages>): Promise<void> {

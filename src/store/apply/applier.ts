@@ -2,7 +2,8 @@ import { assert } from '../../common/assert.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import { logIndex, term } from '../../common/ids.js'
-import type { LogIndex, RegionId, Term } from '../../common/ids.js'
+import type { LogIndex, RegionId, Term, Ts } from '../../common/ids.js'
+import { tsMax } from '../../common/keys/ts-codec.js'
 import {
   decodeIngestNote,
   encodeIngestHistory,
@@ -75,8 +76,15 @@ export interface ApplyWork {
 
 /** The outcome of applying one entry, for its proposer and for the store. */
 export type Applied =
-  /** `results`: one list for each request, in order; undefined when no request has any. */
-  | { readonly kind: 'data'; readonly results: readonly (readonly Uint8Array[])[] | undefined }
+  /**
+   * `results`: one list for each request, in order; undefined when no request has any.
+   * `replayedTs`: the oldest timestamp of the versions that the entry replays from a log, if it has any.
+   */
+  | {
+      readonly kind: 'data'
+      readonly results: readonly (readonly Uint8Array[])[] | undefined
+      readonly replayedTs?: Ts | undefined
+    }
   /** The entry had no effect, because the region's epoch changed after it was proposed. */
   | { readonly kind: 'stale' }
   /** The regions after a split, in key order. The last keeps the parent's id. `ingests` is the history before the split. */
@@ -359,7 +367,7 @@ export class Applier {
   #conditional(state: ReplicaState, records: Uint8Array, wallMs: number): Applied {
     const { bytes, count } = this.#writer
     try {
-      return { kind: 'data', results: this.#evaluateAll(state, records, wallMs) }
+      return this.#evaluateAll(state, records, wallMs)
     } catch (error) {
       if (!isUnreadable(error)) throw error
       this.#writer.cut(bytes, count)
@@ -368,18 +376,22 @@ export class Applier {
   }
 
   /** Evaluates a conditional entry. Reads see earlier entries in the engine, and this entry's writes in an overlay, so it stays atomic. */
-  #evaluateAll(state: ReplicaState, records: Uint8Array, wallMs: number): readonly (readonly Uint8Array[])[] {
+  #evaluateAll(state: ReplicaState, records: Uint8Array, wallMs: number): Applied {
     const overlay = new Overlay()
     const results: Uint8Array[][] = []
     let { ingests } = state
+    let replayedTs: Ts | undefined
     for (const { op, cf, key, value } of readBatch(records)) {
       if (op === ApplyOp.Section) results.push([])
       else if (op <= BatchOp.DeleteRange) this.#plain(op, cf, key, value, overlay)
-      else if (op === ApplyOp.NoteIngest) ingests = withNote(ingests, decodeIngestNote(value))
-      else results[results.length - 1]!.push(this.#evaluate(op, key, value, wallMs, overlay))
+      else if (op === ApplyOp.NoteIngest) {
+        const note = decodeIngestNote(value)
+        ingests = withNote(ingests, note)
+        if (note.kind === 'pause' && note.oldestTs < (replayedTs ?? tsMax)) replayedTs = note.oldestTs
+      } else results[results.length - 1]!.push(this.#evaluate(op, key, value, wallMs, overlay))
     }
     this.#setIngests(state, ingests)
-    return results
+    return { kind: 'data', results, replayedTs }
   }
 
   #setIngests(state: ReplicaState, ingests: IngestHistory): void {

@@ -1,4 +1,5 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { EntryType } from '../../raft/types.js'
 import type { Entry, Message } from '../../raft/types.js'
@@ -6,6 +7,7 @@ import type { Applied, ApplyWork, ReplicaState } from './applier.js'
 import { storeLimits } from '../config.js'
 import { EntryKind } from './entry.js'
 import { isIngest } from '../ingest/ingest-entry.js'
+import { busy } from '../ingest/limits.js'
 import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import { epochNotMatch } from '../requests.js'
@@ -13,7 +15,7 @@ import type { StoreShared } from '../shared.js'
 
 type Shared = Pick<
   StoreShared,
-  'applier' | 'config' | 'env' | 'ingests' | 'observers' | 'onCheckPoint' | 'reclaimer' | 'table'
+  'applier' | 'config' | 'env' | 'ingests' | 'observers' | 'onCheckPoint' | 'pins' | 'reclaimer' | 'safePoint' | 'table'
 >
 
 const staleCommand: ServerError = { kind: 'StaleCommand' }
@@ -197,6 +199,7 @@ export class ApplyPump {
     else if (applied.kind === 'data') {
       this.#shared.observers.applied(peer.regionId, entry)
       this.#shared.reclaimer.onApplied(peer, entry.data)
+      if (applied.replayedTs !== undefined) this.#endReads(peer, applied.replayedTs)
     } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown')
       this.#events.onMerge(peer, applied)
     else if (applied.kind === 'check') this.#shared.onCheckPoint(applied.region, entry)
@@ -205,6 +208,16 @@ export class ApplyPump {
     const refusal = applied.kind === 'stale' ? this.#refusal(peer) : staleCommand
     const respond = peer.pending.applied(entry.index, entry.term, applied, refusal)
     if (respond !== undefined) this.#shared.applier.whenVisible(respond)
+  }
+
+  /** A compaction may at once drop what an old version hides, even from the engine snapshots that lack that version. */
+  #endReads(peer: Peer, fromTs: Ts): void {
+    const { applier, pins, safePoint } = this.#shared
+    const { startKey: start, endKey: end } = peer.state!.region
+    applier.whenVisible(() => {
+      if (fromTs <= safePoint.ts)
+        pins.end({ start, end, fromTs }, busy('old versions were restored during the read', 20))
+    })
   }
 
   #refusal(peer: Peer): ServerError {

@@ -18,7 +18,7 @@ export interface CollectorPorts {
   readonly safePoint: { readonly ts: Ts; readonly durable: Ts }
   readonly pins: Pick<Pins, 'oldestReadTs' | 'end'>
   readonly applier: Pick<Applier, 'write'>
-  /** The replica that holds the key. Undefined while a Raft snapshot or an ingest may still bring older versions. */
+  /** The replica that holds the key. Undefined while a Raft snapshot, an ingest or a replay may bring older versions. */
   stableReplicaAt(key: Uint8Array): Replica | undefined
   onReadFailed(regionId: RegionId, error: StorageError): void
   guarded(run: () => void): void

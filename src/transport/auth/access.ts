@@ -72,6 +72,7 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
   KvWatch: anyRole,
   Query: anyRole,
   KvIngest: admins,
+  KvReplay: admins,
   RawIngest: admins,
   RawExport: anyRole,
   StageRows: admins,

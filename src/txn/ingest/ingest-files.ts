@@ -6,20 +6,17 @@ import { ceilDecoded } from '../../common/encoding/memcomparable.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
-import { laterTs, readTs, tsBytes, tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { Row } from '../../engine/api.js'
-import { BatchWriter } from '../../engine/batch-writer.js'
 import { afterVersions, engineKeyOfVersion } from '../../mvcc/keys.js'
-import { unknownChange } from '../../mvcc/last-change.js'
-import { decodeLock, encodeLock } from '../../mvcc/lock.js'
-import { decodeWrite, encodeWrite, lastChangeAt } from '../../mvcc/write.js'
 import { readFailure } from '../../store/api.js'
 import type { PreparedIngest, RegionView, StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { RegionBar } from '../range-deletes.js'
 import type { RecordedIngest } from './ingest-recorder.js'
+import { withoutPointers } from './last-changes.js'
 
 type Done = (result: Result<unknown, ServerError>) => void
 
@@ -147,7 +144,7 @@ class VersionIngest {
     const visit = (rows: readonly Row[], next: () => void): void => {
       let records: Uint8Array
       try {
-        records = this.#withoutPointers(cf, rows)
+        records = withoutPointers(cf, rows, this.#oldestTs)
       } catch (error) {
         return this.#fail(err(readFailure(view, error)))
       }
@@ -163,19 +160,6 @@ class VersionIngest {
         this.#fail(err({ kind: 'InvalidArgument', reason: error.message, code: 'FileNotStaged' }))
       else this.#fail(err(readFailure(view, error)))
     })
-  }
-
-  #withoutPointers(cf: Cf, rows: readonly Row[]): Uint8Array {
-    const writer = new BatchWriter()
-    for (const { key, value } of rows) {
-      if (cf === Cf.Lock) {
-        const lock = decodeLock(value)
-        if (lock.lastChange.versions > 0) writer.put(cf, key, encodeLock({ ...lock, lastChange: unknownChange }))
-      } else if (lastChangeAt(value) >= 0 && readTs(key, key.length - tsBytes) > this.#oldestTs) {
-        writer.put(cf, key, encodeWrite({ ...decodeWrite(value), lastChange: unknownChange }))
-      }
-    }
-    return writer.view()
   }
 
   #propose(): void {

@@ -64,6 +64,23 @@ export function readKvIngestRequest(r: BodyReader, t: number): Requests['KvInges
   }
 }
 
+export function writeKvReplayRequest(w: FrameWriter, v: Requests['KvReplay']): number {
+  const t = w.table(layouts.kvReplayRequestLayout)
+  w.link(t + 4, writeRequestContext(w, v.context))
+  blocks.writeRows(w, t + 8, v.rows)
+  w.setU8(t + 12, v.isRangeUnused ? 1 : 0)
+  return t
+}
+
+export function readKvReplayRequest(r: BodyReader, t: number): Requests['KvReplay'] {
+  const vt = r.vtable(t)
+  return {
+    context: readRequestContext(r, r.target(t, vt, 4)),
+    rows: blocks.readRows(r, r.target(t, vt, 6))!,
+    isRangeUnused: r.fieldU8(t, vt, 8) !== 0,
+  }
+}
+
 export function writeRawIngestRequest(w: FrameWriter, v: Requests['RawIngest']): number {
   const t = w.table(layouts.rawIngestRequestLayout)
   w.link(t + 4, writeRequestContext(w, v.context))
@@ -5291,6 +5308,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.storeVitalsRequestLayout, responseLayout: layouts.storeVitalsResponseLayout,
     writeRequest: writeStoreVitalsRequest, readRequest: readStoreVitalsRequest,
     writeResponse: writeStoreVitalsResponse, readResponse: readStoreVitalsResponse,
+  },
+  KvReplay: {
+    name: 'KvReplay', kind: 50,
+    requestLayout: layouts.kvReplayRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeKvReplayRequest, readRequest: readKvReplayRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   PdExport: {
     name: 'PdExport', kind: 54,

@@ -248,6 +248,15 @@ export const kvIngestRequestLayout: Layout = {
   ],
 }
 
+export const kvReplayRequestLayout: Layout = {
+  name: 'KvReplayRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
+    { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isRangeUnused', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const rawIngestRequestLayout: Layout = {
   name: 'RawIngestRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
