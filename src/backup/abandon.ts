@@ -10,8 +10,9 @@ import { compareTarget } from './compare.js'
 import { contentsOf, firstKeyIn } from './contents.js'
 import type { Contents, Space } from './contents.js'
 import { BackupError, isDamage } from './errors.js'
+import { findChange } from './foreign-changes.js'
 import { locationArguments, RestoreState } from './restore-state.js'
-import { describeKey, describeSpace, prefixRange } from './spaces.js'
+import { describeKey, describeSpace, destroyableRanges, prefixRange } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import type { WorkOptions } from './tasks.js'
 
@@ -58,8 +59,18 @@ export async function abandonRestore(
     await state.confirm()
     await deleteSpace(link, space)
   }
-  for (const { kind, prefix } of contents.spaces) {
-    const key = await firstKeyIn(link, kind, prefixRange(prefix))
+  // A log may have written to any transactional keyspace.
+  const logRanges = record.point === undefined ? [] : destroyableRanges
+  for (const range of logRanges) {
+    await state.confirm()
+    await destroyRange(link.router, link.pd, range, link.timeoutMs)
+  }
+  const emptied = [
+    ...contents.spaces.map(({ kind, prefix }) => [kind, prefixRange(prefix)] as const),
+    ...logRanges.map(range => ['txn', range] as const),
+  ]
+  for (const [kind, range] of emptied) {
+    const key = await firstKeyIn(link, kind, range)
     if (key === undefined) continue
     throw new BackupError(
       'TargetNotEmpty',
@@ -68,14 +79,22 @@ export async function abandonRestore(
     )
   }
   await state.clear()
-  return { name: record.name, emptied: [...new Set(contents.spaces.map(({ prefix }) => describeSpace(prefix)))] }
+  const names = [
+    ...contents.spaces.map(({ prefix }) => describeSpace(prefix)),
+    ...logRanges.map(() => 'all transactional keys'),
+  ]
+  return { name: record.name, emptied: [...new Set(names)] }
 }
 
-async function contentsFor({ name, clusterId, ts }: RestoreRecord, storage: BackupStorage): Promise<Contents> {
+/** For a restore to a point it has only the raw rows, because the log has changed the others. */
+async function contentsFor({ name, clusterId, ts, point }: RestoreRecord, storage: BackupStorage): Promise<Contents> {
   try {
     const chain = await chainOf(storage, name)
     const { folder, manifest } = chain.at(-1)!
-    if (manifest.clusterId === clusterId && manifest.ts === ts) return contentsOf(chain)
+    const contents = contentsOf(chain)
+    if (manifest.clusterId === clusterId && point !== undefined)
+      return { ...contents, steps: [], spaces: contents.spaces.filter(({ kind }) => kind === 'raw') }
+    if (manifest.clusterId === clusterId && manifest.ts === ts) return contents
     throw new BackupError('LocationMismatch', `${folder.describe('')} is not the backup that was being restored`)
   } catch (cause) {
     if (!(cause instanceof BackupError)) throw cause
@@ -90,7 +109,7 @@ async function contentsFor({ name, clusterId, ts }: RestoreRecord, storage: Back
 async function checkOnlyRestored(
   link: ClusterLink,
   contents: Contents,
-  { firstTs }: RestoreRecord,
+  { firstTs, ts, point }: RestoreRecord,
   options: WorkOptions,
 ): Promise<void> {
   const advice = `Nothing was deleted. To delete all rows of the backup's keyspaces anyway, pass --force. ${keepAdvice}`
@@ -108,6 +127,8 @@ async function checkOnlyRestored(
   })
   if (foreign !== undefined)
     throw new BackupError('TargetMismatch', `${foreign} in the cluster is not from the backup. ${advice}`)
+  const change = point && (await findChange(link, BigInt(ts) as Ts, undefined, options)).change
+  if (change !== undefined) throw new BackupError('TargetMismatch', `${change}. ${advice}`)
 }
 
 async function deleteSpace(link: ClusterLink, { kind, prefix }: Space): Promise<void> {

@@ -9,6 +9,7 @@ export type BackupErrorCode =
   | 'NoBackup'
   | 'BackupIncomplete'
   | 'BaseUnusable'
+  | 'PointUnavailable'
   | 'TargetNotEmpty'
   | 'TargetMismatch'
   | 'LocationMismatch'

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { KarstError } from '../client/errors.js'
 import { emptyBytes, equalBytes, fromUtf8, utf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
+import { gcPauseOwners } from '../common/files/gc-pause.js'
 import { parseRestoreRecord, restoreRecordKey } from '../common/files/restore-record.js'
 import type { RestoreRecord } from '../common/files/restore-record.js'
 import { shellWord } from '../common/shell.js'
@@ -82,13 +83,20 @@ export class RestoreState {
     throw displaced()
   }
 
-  /** Removes this command's restore record and the checkpoints. */
+  /** Removes this command's restore record and the checkpoints, and then ends the GC pause of a restore to a point. */
   async clear(): Promise<void> {
     await this.confirm()
+    const isPaused = (await this.pauseTs()) !== undefined
     // Delete the checkpoint keys, which start with a digit.
     await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })
     if (!(await this.#swap(this.#stored, undefined))) throw displaced()
     await this.#sendToPd(emptyBytes)
+    if (isPaused) await this.#link.pd.dropGcBarrier(gcPauseOwners.karst)
+  }
+
+  /** The timestamp of the GC pause that a restore to a point has set; undefined if there is none. */
+  async pauseTs(): Promise<Ts | undefined> {
+    return (await this.#link.pd.getGcStatus()).barriers.find(({ owner }) => owner === gcPauseOwners.karst)?.ts
   }
 
   async #sendToPd(value: Uint8Array): Promise<void> {

@@ -18,10 +18,11 @@ import { BackupError } from './errors.js'
 import type { DataFile, Manifest } from './format.js'
 import { ingestFile } from './ingest-file.js'
 import { checkOneCluster } from './location.js'
+import { logFoldersOf, timeText } from './log/intervals.js'
 import { presplit } from './presplit.js'
 import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
-import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange } from './spaces.js'
+import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange, spaceOf } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import { StoreAccess } from './store-access.js'
 import { Tasks } from './tasks.js'
@@ -64,43 +65,35 @@ export async function restoreBackup(
   const chain = await chainOf(storage, options.name)
   const backup = chain.at(-1)!
   const warnings = options.name === undefined ? await checkDefaultChoice(storage, backup) : []
-  const contents = contentsOf(chain)
-  for (const { folder, files } of [...contents.steps, contents.raw, ...(options.withMetadata ? [contents.etcd] : [])]) {
-    const [problem] = await folder.checkSizes(files)
-    if (problem !== undefined) throw problem
-  }
-  await checkKeyView(link, contents, backup.manifest)
-  const restore = new Restore(link, backup, contents, options)
+  const restore = await Restore.open(link, chain, options)
   const isResumed = await restore.begin()
-  try {
-    const { keys, warnings: more } = await restore.finish(isResumed)
-    const files = [...contents.steps, contents.raw].flatMap(set => set.files)
-    const total = (field: 'rows' | 'bytes'): number => files.reduce((sum, file) => sum + file[field], 0)
-    const {
-      folder: { name },
-      manifest: { ts },
-    } = backup
-    return { name, ts, rows: total('rows'), bytes: total('bytes'), keys, isResumed, warnings: [...warnings, ...more] }
-  } catch (error) {
-    if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
-      ;(error as Error).message += `\n${unfinishedRestoreText(restore.record)}`
-    }
-    throw error
-  }
+  return await restore.whileUnfinished(async () => {
+    const { keys, warnings: dataWarnings } = await restore.restoreData(isResumed)
+    const all = [...warnings, ...dataWarnings, ...(await restore.finish())]
+    return { ...restore.totals, keys, isResumed, warnings: all }
+  })
 }
 
 /** Checks that the newest finished backup is a safe default when the user has named none. @returns warnings */
-async function checkDefaultChoice(storage: BackupStorage, { folder }: Backup): Promise<string[]> {
+async function checkDefaultChoice(storage: BackupStorage, { folder, manifest }: Backup): Promise<string[]> {
   await checkOneCluster(storage)
   const [newest] = await backupFolders(storage)
-  return newest === undefined || newest.name === folder.name
-    ? []
-    : [`the newer backup ${newest.name} is incomplete, and was not used`]
+  const warnings =
+    newest === undefined || newest.name === folder.name
+      ? []
+      : [`the newer backup ${newest.name} is incomplete, and was not used`]
+  const { checkpoint } = (await (await logFoldersOf(storage)).at(-1)?.readCheckpoint()) ?? {}
+  if (checkpoint !== undefined && checkpoint.checkpointTs > BigInt(manifest.ts))
+    warnings.push(
+      `the location's log, which reaches ${timeText(checkpoint.checkpointTs)}, was not used: \`--to latest\` restores it too`,
+    )
+  return warnings
 }
 
-async function checkKeyView(link: ClusterLink, { spaces }: Contents, { keyView }: Manifest): Promise<void> {
+/** @throws BackupError */
+export async function checkKeyView(link: ClusterLink, { keyView }: Manifest): Promise<void> {
   const targetView = await link.keyView()
-  if (targetView === keyView || !spaces.some(({ prefix }) => dependsOnView(prefix))) return
+  if (targetView === keyView) return
   throw new BackupError(
     'TargetMismatch',
     `the backup's cluster served API version ${keyView} on its standard ports, and the target ` +
@@ -108,22 +101,65 @@ async function checkKeyView(link: ClusterLink, { spaces }: Contents, { keyView }
   )
 }
 
-class Restore {
+/** Moves PD's timestamps past `afterTs`. */
+export async function passTimestamp(link: ClusterLink, afterTs: Ts): Promise<void> {
+  // The request is repeated because a new PD leader forgets it.
+  do {
+    await link.callPd('PdIngest', { afterTs, rows: noRows })
+    await sleep(10)
+  } while ((await link.pd.tso(1)) <= afterTs)
+}
+
+/** The steps of the restore of a chain of backups. A restore to a point adds its own between them (restore-point.ts). */
+export class Restore {
   readonly #link: ClusterLink
   readonly #backup: Backup
   readonly #contents: Contents
   readonly #options: RestoreOptions
-  readonly #state: RestoreState
+  readonly state: RestoreState
   #verified: ReadonlySet<DataFile> | undefined
-  /** The restore's record, which `begin` sets. */
+  /** The restore's record, which `claim` sets. */
   record!: RestoreRecord
 
-  constructor(link: ClusterLink, backup: Backup, contents: Contents, options: RestoreOptions) {
+  private constructor(link: ClusterLink, backup: Backup, contents: Contents, options: RestoreOptions) {
     this.#link = link
     this.#backup = backup
     this.#contents = contents
     this.#options = options
-    this.#state = new RestoreState(link)
+    this.state = new RestoreState(link)
+  }
+
+  /** Checks that the chain's files are present, and that the target can serve its keys. It writes nothing. */
+  static async open(link: ClusterLink, chain: readonly Backup[], options: RestoreOptions): Promise<Restore> {
+    const [backup, contents] = [chain.at(-1)!, contentsOf(chain)]
+    for (const { folder, files } of [
+      ...contents.steps,
+      contents.raw,
+      ...(options.withMetadata ? [contents.etcd] : []),
+    ]) {
+      const [problem] = await folder.checkSizes(files)
+      if (problem !== undefined) throw problem
+    }
+    if (contents.spaces.some(({ prefix }) => dependsOnView(prefix))) await checkKeyView(link, backup.manifest)
+    return new Restore(link, backup, contents, options)
+  }
+
+  get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {
+    const files = [...this.#contents.steps, this.#contents.raw].flatMap(set => set.files)
+    const total = (field: 'rows' | 'bytes'): number => files.reduce((sum, file) => sum + file[field], 0)
+    return { name: this.#backup.folder.name, ts: this.#backup.manifest.ts, rows: total('rows'), bytes: total('bytes') }
+  }
+
+  /** Runs the work that follows `claim`. Its errors tell the user how to go on. */
+  async whileUnfinished<Value>(work: () => Promise<Value>): Promise<Value> {
+    try {
+      return await work()
+    } catch (error) {
+      if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
+        ;(error as Error).message += `\n${unfinishedRestoreText(this.record)}`
+      }
+      throw error
+    }
   }
 
   get #comparing(): WorkOptions {
@@ -136,20 +172,18 @@ class Restore {
   /** Marks the target as unfinished. @returns whether it was marked for this backup before */
   async begin(): Promise<boolean> {
     const { clusterId, ts } = this.#backup.manifest
-    const earlier = await this.#state.read()
-    if (earlier?.clusterId === clusterId && earlier.ts === ts) {
-      await this.#claim(earlier.firstTs)
+    const earlier = await this.state.read()
+    if (earlier?.clusterId === clusterId && earlier.ts === ts && earlier.point === undefined) {
+      await this.claim(earlier.firstTs)
       return true
     }
-    if (earlier !== undefined && (await this.#hasAnyRow()))
-      throw new BackupError('TargetNotEmpty', unfinishedRestoreText(earlier))
-    await this.#checkEmpty()
-    await this.#claim(await this.#newTimestamps())
+    await this.checkEmpty(earlier)
+    await this.claim(await this.#newTimestamps())
     return false
   }
 
-  async finish(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'>> {
-    const { withMetadata } = this.#options
+  /** Writes the rows that the target lacks, and compares it with the backup. */
+  async restoreData(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'>> {
     const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : () => true)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
@@ -160,21 +194,33 @@ class Restore {
         }`,
       )
     }
-    await this.#state.confirm()
-    if (withMetadata) await restoreEtcdKeys(this.#link, this.#contents.etcd)
-    const placementWarnings = withMetadata ? await restorePlacement(this.#link.pd, this.#backup.manifest.placement) : []
-    await this.#state.clear()
     const expiryWarning = expired === 0 ? undefined : `${expired} of the backup's raw rows have expired`
-    const warnings = [...writeWarnings, expiryWarning, ...placementWarnings].filter(text => text !== undefined)
-    return { keys: keys.txn + keys.raw, warnings }
+    return { keys: keys.txn + keys.raw, warnings: [...writeWarnings, expiryWarning].filter(text => text !== undefined) }
   }
 
-  async #claim(firstTs: string): Promise<void> {
+  /** Restores the metadata, and removes the mark. @returns warnings */
+  async finish(): Promise<readonly string[]> {
+    const { withMetadata } = this.#options
+    await this.state.confirm()
+    if (withMetadata) await restoreEtcdKeys(this.#link, this.#contents.etcd)
+    const warnings = withMetadata ? await restorePlacement(this.#link.pd, this.#backup.manifest.placement) : []
+    await this.state.clear()
+    return warnings
+  }
+
+  async claim(firstTs: string, toPoint?: Pick<RestoreRecord, 'ts' | 'point'>): Promise<void> {
     const {
       folder: { name, storage },
       manifest: { clusterId, ts },
     } = this.#backup
-    this.record = await this.#state.claim({ clusterId, ts, name, location: locationArguments(storage), firstTs })
+    this.record = await this.state.claim({
+      clusterId,
+      ts,
+      name,
+      location: locationArguments(storage),
+      firstTs,
+      ...toPoint,
+    })
   }
 
   async #hasAnyRow(): Promise<boolean> {
@@ -184,15 +230,24 @@ class Restore {
     return false
   }
 
-  async #checkEmpty(): Promise<void> {
-    for (const { kind, prefix } of this.#contents.spaces) {
-      const key = await firstKeyIn(this.#link, kind, prefixRange(prefix))
+  /**
+   * @param earlier  the record of another unfinished restore
+   * @param withAllTxn  checks all transactional keys, and not only the backup's keyspaces
+   */
+  async checkEmpty(earlier: RestoreRecord | undefined, withAllTxn = false): Promise<void> {
+    if (earlier !== undefined && (await this.#hasAnyRow()))
+      throw new BackupError('TargetNotEmpty', unfinishedRestoreText(earlier))
+    const ranges = [
+      ...this.#contents.spaces.map(({ kind, prefix }) => [kind, prefixRange(prefix)] as const),
+      ...(withAllTxn ? dataRanges.txn : []).map(range => ['txn', range] as const),
+    ]
+    for (const [kind, range] of ranges) {
+      const key = await firstKeyIn(this.#link, kind, range)
       if (key === undefined) continue
       throw new BackupError(
         'TargetNotEmpty',
-        `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(
-          prefix,
-        )} (${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any ` +
+        `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(spaceOf(key))} ` +
+          `(${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any ` +
           'application starts on it',
       )
     }
@@ -200,12 +255,7 @@ class Restore {
 
   /** One commit timestamp for each step, above the backup's and above whatever the target once held and has deleted. */
   async #newTimestamps(): Promise<string> {
-    const afterTs = BigInt(this.#backup.manifest.ts) as Ts
-    // The request is repeated because a new PD leader forgets it.
-    do {
-      await this.#link.callPd('PdIngest', { afterTs, rows: noRows })
-      await sleep(10)
-    } while ((await this.#link.pd.tso(1)) <= afterTs)
+    await passTimestamp(this.#link, BigInt(this.#backup.manifest.ts) as Ts)
     return String(await this.#link.pd.tso(this.#contents.steps.length))
   }
 
@@ -231,7 +281,7 @@ class Restore {
       )
     }
     // If a client has deleted the rows, its deletes would hide rows at the earlier timestamps.
-    if (keys.txn === 0) await this.#claim(await this.#newTimestamps())
+    if (keys.txn === 0 && this.record.point === undefined) await this.claim(await this.#newTimestamps())
     // The deletes have to follow the rows that are written again.
     return file => file.kind === 'delete' || incomplete.has(file)
   }
@@ -254,12 +304,12 @@ class Restore {
       const commitTs = (this.#firstTs + BigInt(step)) as Ts
       await tasks.run(interleaved(files, tasks.lanes), async file => {
         if (access !== undefined) {
-          await this.#state.confirm()
+          await this.state.confirm()
           if (await ingestDirectly({ link, access, folder }, file, commitTs)) return await tasks.paceStores(file.bytes)
         }
         await tasks.inCommand(async () => {
           const rows = await folder.readData(file)
-          await this.#state.confirm()
+          await this.state.confirm()
           await ingestFile({ link, tasks, commitTs }, file.kind, rows)
         })
       })

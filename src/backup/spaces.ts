@@ -19,6 +19,11 @@ export const dataRanges: Readonly<Record<RowKind, readonly EngineRange[]>> = {
   raw: [utf8('r'), sharedSpace].map(prefixRange),
 }
 
+/** The ranges of `dataRanges.txn`, cut so that destroying one leaves the raw rows of API V1 alone. */
+export const destroyableRanges: readonly EngineRange[] = dataRanges.txn.flatMap(range =>
+  cutRange(range, [prefixRange(sharedSpace).start, prefixRange(sharedSpace).end]),
+)
+
 export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] === 0x72 || key[0] === 0x78 ? 4 : 1)
 
 /** Where a restore keeps its record, in the last raw keyspace. */

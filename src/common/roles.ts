@@ -74,7 +74,7 @@ const table: Readonly<Record<Role, Routes>> = {
         'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
       'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
       'import_sstpb.ImportSST': `Write RawWrite Download SetDownloadSpeedLimit Ingest MultiIngest DuplicateDetect SwitchMode GetMode
-        Compact`,
+        Compact Apply ClearFiles`,
       'backup.Backup': 'backup',
       'diagnosticspb.Diagnostics': 'search_log server_info',
       // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.

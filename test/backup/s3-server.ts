@@ -149,18 +149,21 @@ export class S3Server {
     const isHidden = action === 'get' && !this.objects.has(key) && !may('s3:ListBucket')
     if (isHidden || !may(permissionOf[action])) return errorReply(403, 'AccessDenied', 'Access Denied')
     if (action === 'list') return this.#list(query)
-    if (action === 'get') return this.#get(key)
+    if (action === 'get') return this.#get(key, request.headers.range)
     if (action === 'objectLock') return errorReply(404, 'ObjectLockConfigurationNotFoundError')
     if (action === 'put' && request.headers['content-md5'] !== createHash('md5').update(body).digest('base64'))
       return errorReply(400, 'BadDigest')
     return { status: action === 'delete' ? 204 : 200, body: '' }
   }
 
-  #get(key: string): Reply {
+  #get(key: string, range = ''): Reply {
     const body = this.objects.get(key)
-    return body === undefined
-      ? errorReply(404, 'NoSuchKey', 'The specified key does not exist.')
-      : { status: 200, body }
+    if (body === undefined) return errorReply(404, 'NoSuchKey', 'The specified key does not exist.')
+    const [, start, end] = /^bytes=(\d+)-(\d+)$/.exec(range) ?? []
+    if (start === undefined) return { status: 200, body }
+    return Number(start) < body.length
+      ? { status: 206, body: body.subarray(Number(start), Number(end) + 1) }
+      : errorReply(416, 'InvalidRange', 'The requested range is not satisfiable')
   }
 
   #list(query: URLSearchParams): Reply {

@@ -9,9 +9,11 @@ import { inspect } from 'node:util'
 import protobuf from 'protobufjs/light.js'
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
-import { storeId } from '../../src/common/ids.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { storeId, ts } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
+import { logCodec } from '../../src/engine/log-codec.js'
 import type { Exports } from '../../src/gateway/backup/api.js'
 import type { ExternalStorage, ExternalStorages } from '../../src/gateway/backup/storage.js'
 import { definitions } from '../../src/gateway/generated/definitions.js'
@@ -19,6 +21,7 @@ import { methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Staging } from '../../src/gateway/import/staging.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
+import { PartWriter } from '../../src/logbackup/format/entries.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { GrpcClient } from './grpc-client.js'
 
@@ -56,10 +59,26 @@ const recording =
 
 const region = { regionId: 7, startKey: none, endKey: none, epoch: { confVer: 1, version: 2 }, peers: [{}] }
 const follower = { region, peerId: 8, leaderId: 9 }
+const logPart = new PartWriter()
+for (const [name, at] of [
+  ['a1', 4n],
+  ['az', 5n],
+  ['a3', 6n],
+] as const)
+  logPart.addLongValue({
+    key: encodeBytes(bytes(name)),
+    startTs: ts(at),
+    commitTs: ts(9n),
+    isDelete: false,
+    value: bytes('v'),
+  })
 const storage: ExternalStorage = {
   describe: name => name,
   write: recording('write', 1, undefined),
-  read: recording('read', 1, bytes('')),
+  read: (name, bytesMax, _signal, offset) => {
+    calls.push(['read', name, bytesMax, offset])
+    return Promise.resolve(Buffer.from(name.endsWith('.log') ? logPart.plain : none))
+  },
   download: async (name, _path, { pace }: { readonly pace?: (bytes: number, offset: number) => unknown }) => {
     calls.push(['download', name])
     await pace?.(100, 0)
@@ -156,6 +175,16 @@ const usualBackup = {
   rateLimit: 40,
 }
 const rewriteRule = { oldKeyPrefix: bytes('a'), newKeyPrefix: bytes('b'), newTimestamp: 3 }
+const meta = {
+  name: 'v1/1.log',
+  cf: 'default',
+  length: logPart.length,
+  rangeLength: logPart.length,
+  sha256: logCodec.sha256(logPart.plain),
+  startTs: 4,
+  restoreTs: 5,
+}
+const prefixRule = { oldKeyPrefix: bytes('a'), newKeyPrefix: bytes('a') }
 
 /** Valid calls. The messages of a stream are sent in turn. */
 const usual: readonly (readonly [method: string, ...messages: Message[]])[] = [
@@ -171,6 +200,9 @@ const usual: readonly (readonly [method: string, ...messages: Message[]])[] = [
   ['MultiIngest', { context, ssts: [sst] }],
   ['DuplicateDetect', { context, ...range, minCommitTs: 5 }],
   ['SetDownloadSpeedLimit', { speedLimit: 200 }],
+  ['Apply', { context, storageBackend: { s3 }, meta, rewriteRule: prefixRule }],
+  ['Apply', { context, storageBackend: { s3 }, metas: [meta], rewriteRules: [prefixRule] }],
+  ['ClearFiles', {}],
   ['SwitchMode', {}],
   ['GetMode', {}],
   ['Compact', {}],

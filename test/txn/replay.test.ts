@@ -130,7 +130,7 @@ t.test('a replay is refused without the pause, and with a malformed row', t =>
       row(ReplayKind.put, 'a', tsMax),
     ]
     for (const one of bad) t.match(await send(c, [good, one]), /InvalidArgument.*cannot replay the row/)
-    t.match(await send(c, [], good.key), /no rows/)
+    t.equal(await send(c, [], good.key), 'ok')
     t.match(await send(c, [row(ReplayKind.put, 'a', 20, 'v'.repeat(8 << 20))]), /RaftEntryTooLarge/)
     await c.pd.dropGcBarrier(gcPauseOwners.br)
     t.match(await send(c, [good]), /GC is not paused/)
@@ -151,7 +151,7 @@ t.test('versions are visible under Lock records and locks, and later rows replac
     const txn = c.client()
     const names = Array.from({ length: 40 }, (_, at) => `k${at + 10}`)
     for (let round = 0; round < 10; round++) await txn.transact(one => one.lock(names))
-    const open = txn.begin({ mode: 'pessimistic' })
+    const open = txn.begin({ pessimistic: true })
     await open.lock(['k10'])
     await c.sleep(2_000)
     const chosen = ['k10', 'k11', 'k30', 'k49']

@@ -18,4 +18,10 @@ export interface BackupStorage {
   folders(): Promise<string[]>
   /** The sizes of the files in a folder, by name. */
   sizes(folder: string): Promise<Map<string, number>>
+  /** The paths of all files below a folder, relative to it and in any order. It does not hold the listing in memory. */
+  files(folder: string): AsyncIterable<string>
+  /** Deletes files, durably and in any order. A file that does not exist is no error. */
+  delete(paths: readonly string[]): Promise<void>
+  /** Removes a folder whose files have been deleted, in a storage that has empty folders. */
+  removeFolder?(folder: string): Promise<void>
 }

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { mkdir, open, opendir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
@@ -58,6 +58,34 @@ export class DirectoryStorage implements BackupStorage {
       if (found !== undefined) sizes.set(name, found.size)
     }
     return sizes
+  }
+
+  async *files(folder: string): AsyncGenerator<string, void> {
+    try {
+      for await (const entry of await opendir(this.describe(folder), { bufferSize: 1_024 })) {
+        if (!entry.isDirectory()) yield entry.name
+        else for await (const path of this.files(`${folder}/${entry.name}`)) yield `${entry.name}/${path}`
+      }
+    } catch (error) {
+      if (error instanceof BackupError) throw error
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw failure('list', this.describe(folder), error)
+    }
+  }
+
+  async delete(paths: readonly string[]): Promise<void> {
+    for (const path of paths) await this.#remove(path, {})
+    for (const folder of new Set(paths.map(path => dirname(path))))
+      await this.#ifPresent(folder, async target => syncAndClose(await open(target)))
+  }
+
+  removeFolder(folder: string): Promise<void> {
+    return this.#remove(folder, { recursive: true })
+  }
+
+  async #remove(path: string, options: { readonly recursive?: true }): Promise<void> {
+    await rm(this.describe(path), { ...options, force: true }).catch((error: unknown) => {
+      throw failure('delete', this.describe(path), error)
+    })
   }
 
   async #ifPresent<T>(path: string, read: (target: string) => Promise<T>): Promise<T | undefined> {

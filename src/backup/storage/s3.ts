@@ -3,8 +3,15 @@ import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3ServiceException } from '@aws-sdk/client-s3'
+import {
+  DeleteObjectCommand,
+  GetObjectCommand,
+  ListObjectsV2Command,
+  PutObjectCommand,
+  S3ServiceException,
+} from '@aws-sdk/client-s3'
 import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
+import type { ByteRange } from '../../common/files/external-storage.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
 import { openClient } from './s3-client.js'
@@ -20,6 +27,8 @@ export interface S3Options extends ClientOptions {
   /** What error messages tell the user to do. */
   readonly advice?: typeof commandAdvice
 }
+
+const deletesAtOnce = 32
 
 const commandAdvice = {
   unavailable: 'Run the command again later, or raise --timeout',
@@ -232,16 +241,17 @@ export class S3Storage implements BackupStorage {
     path: string,
     consume: (chunks: AsyncIterable<Buffer>) => Promise<void>,
     signal: AbortSignal,
+    range?: ByteRange,
   ): Promise<boolean> {
-    return this.#get(path, (body, limit) => consume(downloading(body, limit)), signal)
+    return this.#get(path, (body, limit) => consume(downloading(body, limit)), signal, range)
   }
 
   close(): void {
     this.#client.destroy()
   }
 
-  #get(path: string, consume: Consume, signal?: AbortSignal): Promise<boolean> {
-    const command = new GetObjectCommand(this.#object(path))
+  #get(path: string, consume: Consume, signal?: AbortSignal, range?: ByteRange): Promise<boolean> {
+    const command = new GetObjectCommand({ ...this.#object(path), Range: range && `bytes=${range.start}-${range.end}` })
     return this.#request(
       'read',
       path,
@@ -265,14 +275,38 @@ export class S3Storage implements BackupStorage {
   }
 
   async folders(): Promise<string[]> {
-    return (await this.#list(''))
-      .flatMap(page => page.CommonPrefixes ?? [])
-      .map(({ Prefix: prefix }) => lastName(prefix))
+    const names: string[] = []
+    for await (const page of this.#list('', '/'))
+      names.push(...(page.CommonPrefixes ?? []).map(one => lastName(one.Prefix)))
+    return names
   }
 
   async sizes(folder: string): Promise<Map<string, number>> {
-    const objects = (await this.#list(`${folder}/`)).flatMap(page => page.Contents ?? [])
-    return new Map(objects.map(({ Key: key, Size: size }) => [lastName(key), Number(size)]))
+    const sizes = new Map<string, number>()
+    for await (const page of this.#list(`${folder}/`, '/'))
+      for (const { Key: key, Size: size } of page.Contents ?? []) sizes.set(lastName(key), Number(size))
+    return sizes
+  }
+
+  async *files(folder: string): AsyncGenerator<string, void> {
+    const prefixLength = `${this.#options.prefix}${folder}/`.length
+    for await (const page of this.#list(`${folder}/`)) {
+      // Copy each name, because a substring would keep its whole page in memory.
+      for (const { Key: key = '' } of page.Contents ?? []) yield Buffer.from(key.slice(prefixLength)).toString()
+    }
+  }
+
+  async delete(paths: readonly string[]): Promise<void> {
+    for (let at = 0; at < paths.length; at += deletesAtOnce) {
+      const deletes = paths.slice(at, at + deletesAtOnce).map(path => {
+        const command = new DeleteObjectCommand(this.#object(path))
+        return this.#request('delete', path, attempts => {
+          command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+          return this.#client.send(command, attempts)
+        })
+      })
+      await Promise.all(deletes)
+    }
   }
 
   #object(path: string): { readonly Bucket: string; readonly Key: string } {
@@ -283,24 +317,23 @@ export class S3Storage implements BackupStorage {
    * Lists objects page by page. The SDK's paginator is not used, because it ends without an error at a truncated page that lacks its
    * token.
    */
-  async #list(path: string): Promise<ListObjectsV2CommandOutput[]> {
+  async *#list(path: string, delimiter?: string): AsyncGenerator<ListObjectsV2CommandOutput, void> {
     const { bucket, prefix } = this.#options
-    const pages: ListObjectsV2CommandOutput[] = []
     const tokens = new Set<string>()
     for (let token: string | undefined; ; ) {
       const command = new ListObjectsV2Command({
         Bucket: bucket,
         Prefix: prefix + path,
-        Delimiter: '/',
+        Delimiter: delimiter,
         ContinuationToken: token,
       })
       const page = await this.#request('list', path, attempts => {
         command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
         return this.#client.send(command, attempts)
       })
-      pages.push(page)
+      yield page
       token = page.NextContinuationToken
-      if (page.IsTruncated === false) return pages
+      if (page.IsTruncated === false) return
       if (page.IsTruncated === undefined)
         throw this.#malformed('list', path, 'it does not say whether the listing is complete')
       if (!token || tokens.has(token))

@@ -1,19 +1,28 @@
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { abandonRestore, forgetRestore } from '../../backup/abandon.js'
-import { chainOf, listBackups, summaryOf, verifyChain } from '../../backup/catalog.js'
+import { listBackups } from '../../backup/catalog.js'
+import type { ClusterLink } from '../../backup/cluster-link.js'
 import { createBackup } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
+import { readLogs, summarizeLog } from '../../backup/log/intervals.js'
+import type { LogSummary } from '../../backup/log/intervals.js'
+import { prune as pruneLocation } from '../../backup/prune.js'
 import { restoreBackup } from '../../backup/restore.js'
+import type { Restored, RestoreOptions } from '../../backup/restore.js'
+import { restorePoint } from '../../backup/restore-point.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { openStorage } from '../../backup/storage/open.js'
-import type { WorkOptions } from '../../backup/tasks.js'
-import { parseBytes } from '../../server/config/units.js'
+import type { Progress, WorkOptions } from '../../backup/tasks.js'
+import { verifyLocation } from '../../backup/verify.js'
+import { parseBytes, parseDurationMs } from '../../server/config/units.js'
 import { karstVersion } from '../../server/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
-import { CommandError, exitCodes, printJson, printLine, printTable } from '../output.js'
+import { CommandError, exitCodes, printJson, printLine, printNote, printTable } from '../output.js'
 import { withLink } from './link.js'
 import type { LinkOptions } from './link.js'
+import { parsePoint } from './point-text.js'
+import type { TypedPoint } from './point-text.js'
 import { sizeText, withProgressBar } from './progress-bar.js'
 import type { OnProgress } from './progress-bar.js'
 
@@ -29,6 +38,9 @@ interface Options extends LinkOptions {
   readonly direct: boolean
   readonly keepData?: true
   readonly force?: true
+  readonly to?: TypedPoint
+  readonly keep: number
+  readonly dryRun?: true
 }
 
 type Action = (storage: BackupStorage, options: Options, name: string | undefined) => Promise<void>
@@ -45,12 +57,24 @@ Examples:
   karst backup list s3://bucket/karst            list backups
   karst backup verify /backups                   check every file of the newest backup
   karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster
+  karst backup restore /backups --to '10m ago'   restore a continuous backup to a point in time
+  karst backup prune /backups --keep 14d         delete what no point of the last 14 days needs
   karst backup abandon /backups --pd new:2379    delete the rows of an unfinished restore`
 
 function rateOption(text: string): number {
   const bytes = parseBytes(text)
   if (bytes === undefined) throw new InvalidArgumentError('Expected a size such as 64MiB, or 0 for no limit.')
   return bytes
+}
+
+const pointOption = (text: string): TypedPoint =>
+  parsePoint(text, Date.now(), Intl.DateTimeFormat().resolvedOptions().timeZone)
+
+/** Unlike a timeout, a period has no upper limit. */
+function periodOption(text: string): number {
+  const ms = parseDurationMs(text)
+  if (ms === undefined || ms <= 0) throw new InvalidArgumentError('Expected a duration such as 14d or 36h.')
+  return ms
 }
 
 export function register(program: Command): void {
@@ -110,12 +134,18 @@ export function register(program: Command): void {
   )
     .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
-  add('list', 'list the backups of a location', list)
-  paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)))
-  direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore))))).option(
-    '--no-metadata',
-    'leave out placement rules and etcd keys',
-  )
+  add('list', 'list the backups of a location, and the intervals that its logs can restore', list)
+  paced(named(add('verify', 'check every file of a backup, of those that it builds on, and of the logs', verify)))
+  direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)))))
+    .option('--no-metadata', 'leave out placement rules and etcd keys')
+    .option(
+      '--to <time>',
+      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",
+      pointOption,
+    )
+  add('prune', 'delete the backups and log files that no recent point needs', prune)
+    .requiredOption('--keep <duration>', 'the period to keep, back from the newest restorable point', periodOption)
+    .option('--dry-run', 'show what would be deleted, and delete nothing')
   connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon)))
     .option('--force', "delete all rows of the backup's keyspaces, even if clients have written some of them")
     .addOption(
@@ -176,61 +206,99 @@ const create: Action = async (storage, options) => {
 
 const list: Action = async (storage, options) => {
   const backups = await listBackups(storage)
-  if (options.json) return printJson({ backups })
-  if (backups.length === 0) return printLine(`no backups in ${storage.describe('')}`)
-  printTable(
-    ['NAME', 'STATUS', 'BASE', 'ROWS', 'STORED', 'TIMESTAMP'],
-    backups.map(({ name, status, base, rows, storedBytes, ts }) => [
-      name,
-      status,
-      base ?? '-',
-      rows,
-      storedBytes === undefined ? undefined : sizeText(storedBytes),
-      ts,
-    ]),
-  )
-  for (const { name, problem } of backups) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
+  const logs: LogSummary[] = []
+  for (const log of await readLogs(storage, backups)) logs.push(await summarizeLog(log))
+  if (options.json) return printJson({ backups, ...(logs.length > 0 && { logs }) })
+  if (backups.length === 0) printLine(`no backups in ${storage.describe('')}`)
+  else
+    printTable(
+      ['NAME', 'STATUS', 'BASE', 'ROWS', 'STORED', 'TIMESTAMP'],
+      backups.map(({ name, status, base, rows, storedBytes, ts }) => [
+        name,
+        status,
+        base ?? '-',
+        rows,
+        storedBytes === undefined ? undefined : sizeText(storedBytes),
+        ts,
+      ]),
+    )
+  if (logs.length > 0) {
+    printLine('')
+    printTable(
+      ['LOG', 'STATUS', 'FROM', 'TO'],
+      logs.map(({ name, status, from, to }) => [name, status, from ?? '-', to ?? '-']),
+    )
+  }
+  for (const { name, problem } of [...backups, ...logs]) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
 }
 
 const verify: Action = async (storage, options, name) => {
-  const chain = await chainOf(storage, name)
-  const problems = await working('files', options, work => verifyChain(chain, work))
-  const summary = summaryOf(chain.at(-1)!)
-  const messages = problems.map(({ message }) => message)
-  if (problems.length > 0) {
-    throw new CommandError(
-      problems[0]!.code,
-      `backup ${summary.name} cannot be restored:\n${messages.join('\n')}`,
-      exitCodes.failed,
-      { problems: messages },
-    )
+  const verified = await working('files', options, work => verifyLocation(storage, name, work))
+  const { summary, files, logs, failures } = verified
+  if (failures.length > 0) {
+    const problems = failures.flatMap(failure => failure.problems)
+    const lines = failures.flatMap(failure => [`${failure.text}:`, ...failure.problems.map(({ message }) => message)])
+    throw new CommandError(problems[0]!.code, lines.join('\n'), exitCodes.failed, {
+      problems: problems.map(({ message }) => message),
+    })
   }
-  const files = chain.reduce((sum, { manifest }) => sum + manifest.files.length, 0)
-  if (options.json) printJson({ ...summary, files })
-  else printLine(`backup ${summary.name} is intact: checked ${files} files`)
+  if (options.json) return printJson({ ...summary, files, ...(logs.length > 0 && { logs }) })
+  printLine(`backup ${summary.name} is intact: checked ${files} files`)
+  for (const log of logs) printLine(`${log.name} is intact from ${log.from} to ${log.to}: checked ${log.files} files`)
 }
 
 const restore: Action = async (storage, options, name) => {
-  const restored = await withLink(options, link =>
-    working('files', options, work =>
-      restoreBackup(link, storage, {
-        ...work,
-        name,
-        withMetadata: options.metadata,
-        isDirect: options.direct,
-        onCompareProgress: progress => {
-          work.onProgress(progress, 'files compared')
-        },
+  const { to } = options
+  if (to?.note !== undefined) printNote(to.note)
+  const restoring = <T>(
+    run: (link: ClusterLink, settings: RestoreOptions, onProgress: OnProgress) => Promise<T>,
+  ): Promise<T> =>
+    withLink(options, link =>
+      working('files', options, work => {
+        const onCompareProgress = (progress: Progress): void => work.onProgress(progress, 'files compared')
+        return run(
+          link,
+          { ...work, name, withMetadata: options.metadata, isDirect: options.direct, onCompareProgress },
+          work.onProgress,
+        )
       }),
-    ),
+    )
+  const printBackup = ({ name: restoredName, rows, bytes, isResumed }: Restored): void =>
+    printLine(
+      `${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restoredName}: ${rows} rows, ${sizeText(bytes)}`,
+    )
+  if (to === undefined) {
+    const restored = await restoring((link, settings) => restoreBackup(link, storage, settings))
+    if (options.json) return printJson(restored)
+    printBackup(restored)
+    printLine(`verified ${restored.keys} keys and their values in the target`)
+    for (const warning of restored.warnings) printLine(`! ${warning}`)
+    return
+  }
+  const restored = await restoring((link, settings, onProgress) =>
+    restorePoint(link, storage, {
+      ...settings,
+      to: to.wanted,
+      onLogProgress: (progress, step) => onProgress(progress, `log files ${step}`),
+    }),
   )
-  if (options.json) return printJson(restored)
-  const { rows, bytes, keys, isResumed, warnings } = restored
-  printLine(
-    `${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restored.name}: ${rows} rows, ${sizeText(bytes)}`,
-  )
-  printLine(`verified ${keys} keys and their values in the target`)
-  for (const warning of warnings) printLine(`! ${warning}`)
+  const unlogged = options.metadata ? 'raw keys, placement rules and etcd keys' : 'raw keys'
+  const baseNote = `${unlogged} are not in the log: they are those of the base backup, from ${restored.baseTime}`
+  if (options.json) return printJson({ ...restored, warnings: [baseNote, ...restored.warnings] })
+  printBackup(restored)
+  printLine(`replayed ${restored.changes} changes from ${restored.logFiles} log files`)
+  printLine(`the target has the ${restored.keys} transactional keys of ${restored.to}`)
+  for (const warning of [baseNote, ...restored.warnings]) printLine(`! ${warning}`)
+}
+
+const prune: Action = async (storage, options) => {
+  const pruned = await pruneLocation(storage, { keepMs: options.keep, isDryRun: options.dryRun === true })
+  if (options.json) return printJson(pruned)
+  const { keptFrom, newest, backups, logs, files, isDryRun } = pruned
+  const verb = isDryRun ? 'would delete' : 'deleted'
+  printLine(`keeping every restorable point from ${keptFrom} to the newest, ${newest}`)
+  for (const name of [...backups.map(one => `backup ${one}`), ...logs]) printLine(`${verb} ${name}`)
+  printLine(`${verb} ${files} files${backups.length + logs.length > 0 ? ' in all' : ''}`)
 }
 
 const abandon: Action = async (storage, options) => {

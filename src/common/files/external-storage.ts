@@ -19,6 +19,12 @@ export interface S3Location {
   readonly acl: string
 }
 
+/** A part of a file. Both bounds are inclusive, as in HTTP. */
+export interface ByteRange {
+  readonly start: number
+  readonly end: number
+}
+
 /** `noop` discards what is written to it. Never log a location: it may hold credentials. */
 export type StorageLocation =
   { readonly kind: 'directory'; readonly path: string } | { readonly kind: 'noop' } | S3Location

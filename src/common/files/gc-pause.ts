@@ -34,6 +34,10 @@ export const gcPauseBarrier = (
   reason: 'GC is paused for a point-in-time restore',
 })
 
+export const notPausedReason =
+  'GC is not paused, so deleted rows could come back during a point-in-time restore. Check that nobody has ended the ' +
+  "pause, and that BR can set gc.ratio-threshold on the stores' status ports"
+
 export function gcPauseText(owner: string): string {
   const [cause, afterwards] =
     owner === gcPauseOwners.br

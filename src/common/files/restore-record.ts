@@ -17,6 +17,15 @@ export interface RestoreRecord {
   readonly firstTs: string
   /** Identifies the command that worked on the restore last. */
   readonly run: string
+  /** Set for a restore to a point in time. `ts` is then the point, and `name` is its base backup. */
+  readonly point?: PointRecord | undefined
+}
+
+export interface PointRecord {
+  /** The timestamp of the GC pause, once the target is ready for the base. */
+  readonly pauseTs?: string
+  /** Set once the base is restored. The log files whose oldest timestamp is lower have been replayed. */
+  readonly nextTs?: string
 }
 
 const fields = [
@@ -37,6 +46,8 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   return isRecord ? (value as unknown as RestoreRecord) : undefined
 }
 
-export const unfinishedRestoreText = ({ name, location }: RestoreRecord): string =>
-  `the restore of backup ${name} is unfinished, so the cluster's data may be incomplete. If it is not running, finish it with ` +
-  `\`karst backup restore ${location} ${shellWord(name)}\`, or delete its rows with \`karst backup abandon ${location}\``
+export const unfinishedRestoreText = ({ name, location, ts, point }: RestoreRecord): string =>
+  `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +
+  'If it is not running, finish it with ' +
+  `\`karst backup restore ${location} ${shellWord(name)}${point ? ` --to ${shellWord(ts)}` : ''}\`, ` +
+  `or delete its rows with \`karst backup abandon ${location}\``

@@ -21,8 +21,8 @@ export function refuseCipher(cipher: CipherInfo | undefined): void {
   )
 }
 
-/** @throws ExternalStorageError */
-async function admit(external: ExternalStorages, client: Client): Promise<void> {
+/** Checks that the client may name a location. @throws ExternalStorageError */
+export async function admit(external: Pick<ExternalStorages, 'isTidbHost'>, client: Client): Promise<void> {
   const { identity, remote } = client
   const host = remote.substring(0, remote.lastIndexOf(':')).replace(/^\[|\]$/g, '')
   const hasHeader = (name: string): boolean => client.metadata(name) !== undefined

@@ -22,7 +22,8 @@ export interface ExternalStorage {
   write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void>
   /** Copies a file to `toPath`, which is created or truncated, is not synced, and is removed on failure. @returns its size */
   download(name: string, toPath: string, options: DownloadOptions): Promise<number>
-  read(name: string, bytesMax: number, signal: AbortSignal): Promise<Buffer>
+  /** @param offset  with it, only the `bytesMax` bytes from there on are read, or fewer at the end of the file */
+  read(name: string, bytesMax: number, signal: AbortSignal, offset?: number): Promise<Buffer>
   /** Closes its connections. */
   close(): void
 }

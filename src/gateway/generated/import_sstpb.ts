@@ -12,6 +12,8 @@ export interface ImportSSTService {
   Ingest: { readonly request: IngestRequest; readonly response: IngestResponse; readonly kind: 'unary' }
   MultiIngest: { readonly request: MultiIngestRequest; readonly response: IngestResponse; readonly kind: 'unary' }
   DuplicateDetect: { readonly request: DuplicateDetectRequest; readonly response: DuplicateDetectResponse; readonly kind: 'serverStream' }
+  Apply: { readonly request: ApplyRequest; readonly response: ApplyResponse; readonly kind: 'unary' }
+  ClearFiles: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
   SwitchMode: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
   GetMode: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
   Compact: { readonly request: Empty; readonly response: Empty; readonly kind: 'unary' }
@@ -23,6 +25,7 @@ export interface Empty {
 
 export interface Error {
   readonly message: string
+  readonly storeError: errorpb.Error | undefined
 }
 
 export interface Range {
@@ -109,6 +112,35 @@ export interface DownloadResponse {
 
 export interface SetDownloadSpeedLimitRequest {
   readonly speedLimit: bigint
+}
+
+export interface KVMeta {
+  readonly name: string
+  readonly length: bigint
+  readonly cf: string
+  readonly isDelete: boolean
+  readonly restoreTs: bigint
+  readonly startKey: Uint8Array
+  readonly endKey: Uint8Array
+  readonly sha256: Uint8Array
+  readonly startTs: bigint
+  readonly rangeOffset: bigint
+  readonly rangeLength: bigint
+  readonly compressionType: number
+  readonly fileEncryptionInfo: backup.UnsupportedEncryption | undefined
+}
+
+export interface ApplyRequest {
+  readonly meta: KVMeta | undefined
+  readonly rewriteRule: RewriteRule | undefined
+  readonly storageBackend: backup.StorageBackend | undefined
+  readonly context: kvrpcpb.Context | undefined
+  readonly metas: readonly KVMeta[]
+  readonly rewriteRules: readonly RewriteRule[]
+}
+
+export interface ApplyResponse {
+  readonly error: Error | undefined
 }
 
 export interface IngestRequest {

@@ -14,6 +14,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { responseOut } from '../keys/v1-calls.js'
 import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
+import { Applies } from './apply.js'
 import { unsupportedIn } from './backup-files.js'
 import { Downloads } from './downloads.js'
 import { duplicates } from './duplicates.js'
@@ -28,6 +29,7 @@ const busyMsMax = 60_000
 export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls, ports: ImportPorts): void {
   const service = new ImportService(env, calls, ports)
   const downloads = new Downloads(env, calls, ports)
+  const applies = new Applies(env, calls, ports.external)
   // karst has no import mode, and compacts by itself.
   const nothing = (): Promise<object> => Promise.resolve({})
   const onEventLoop =
@@ -48,6 +50,13 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
         downloads.setSpeedLimit(Number(speedLimit))
         return nothing()
       },
+      Apply: (request, caller) =>
+        applies.run(request, caller).then(nothing, (error: unknown) => {
+          const storeError = service.errorOut(error)
+          return { error: { message: storeError.message || 'region error', storeError } }
+        }),
+      // Apply keeps no files.
+      ClearFiles: nothing,
       SwitchMode: nothing,
       GetMode: nothing,
       Compact: nothing,
@@ -145,7 +154,7 @@ class ImportService {
       } catch (error) {
         const isBusy = error instanceof Refused && error.refusal.kind === 'ServerIsBusy'
         if (!isBusy || call?.isEnded === true || this.env.clock.monotonicMs() >= untilMs)
-          return { error: this.#errorOut(error) }
+          return { error: this.errorOut(error) }
         await this.calls.pause(100)
       }
     }
@@ -173,7 +182,7 @@ class ImportService {
       for await (const pairs of duplicates(this.calls, request, () => this.caller(stream.call)))
         await stream.send({ pairs })
     } catch (error) {
-      const out = this.#errorOut(error)
+      const out = this.errorOut(error)
       await stream.send(
         isRegionError((error as Refused).refusal) ? { regionError: out } : { keyError: { message: out.message } },
       )
@@ -185,7 +194,7 @@ class ImportService {
   }
 
   /** @throws `error`, unless it is a refusal */
-  #errorOut(error: unknown): Sent<errorpb.Error> {
+  errorOut(error: unknown): Sent<errorpb.Error> {
     if (!(error instanceof Refused)) throw error
     const { refusal } = error
     if (refusal.kind === 'Undetermined')

@@ -8,6 +8,8 @@ import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
 import type { MethodTable } from '../grpc/method-table.js'
+import { withSchemaPuts } from '../import/schema-puts.js'
+import type { ImportPorts } from '../import/staging.js'
 import { withLargeBatches } from './large-batches.js'
 import { largeRequests } from './large-requests.js'
 import { lockWaitCommands } from './lock-waits.js'
@@ -32,6 +34,8 @@ import { unsupportedCommands } from './unsupported.js'
 export interface TikvServiceOptions extends StoreCallsOptions {
   readonly destroyRange: DestroyRange
   readonly coprocessor?: Coprocessor
+  /** If absent, the port does not serve BR's raw puts of schema keys. */
+  readonly imports?: Pick<ImportPorts, 'external'>
 }
 
 /**
@@ -48,7 +52,10 @@ export function addTikvService(
   const all = withDetails({ ...whole, ...withLargeBatches(whole) }, calls)
   const mapped = options.v1Keys === undefined ? all : v1Commands(all, options.v1Keys)
   const running = new RunningRequests(requestBytesMax)
-  const commands = bounded(checkedCommands(mapped, calls), running)
+  const checked = checkedCommands(mapped, calls)
+  const { env, imports } = options
+  const schemaPuts = imports && { RawBatchPut: withSchemaPuts(checked.RawBatchPut, env, calls, imports.external) }
+  const commands = bounded({ ...checked, ...schemaPuts }, running)
   const BatchCommands = batchCommands(options.env, commands, new FastPath(options, calls, running))
   methods.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands }, largeRequests)
 }

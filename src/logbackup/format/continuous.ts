@@ -40,7 +40,7 @@ const hex = (ts: Ts): string => ts.toString(16).padStart(16, '0')
 const stemOf = (storeId: number, sequence: number): string => `${storeId}-${String(sequence).padStart(10, '0')}`
 const hashOf = (bytes: Uint8Array, codec: Hasher): string => toHex(codec.sha256(bytes).subarray(0, 8))
 /** The largest timestamp in a file and all files before it. */
-const reachOf = ({ maxTs, earlierMaxTs }: MetaFile): Ts => laterTs(maxTs, earlierMaxTs)
+export const reachOf = ({ maxTs, earlierMaxTs }: MetaFile): Ts => laterTs(maxTs, earlierMaxTs)
 
 /** @returns undefined if it is not the name of a `.meta` file */
 export function parseMetaName(name: string): MetaFile | undefined {

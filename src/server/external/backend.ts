@@ -1,3 +1,5 @@
+import type { ByteRange } from '../../common/files/external-storage.js'
+
 /** Consumes the chunks of a file. It is called again, from the start of the file, after a broken connection. */
 export type Consumer = (chunks: AsyncIterable<Buffer>) => Promise<void>
 
@@ -5,6 +7,6 @@ export type Consumer = (chunks: AsyncIterable<Buffer>) => Promise<void>
 export interface Backend {
   describe(name: string): string
   write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void>
-  stream(name: string, consume: Consumer, signal: AbortSignal): Promise<void>
+  stream(name: string, consume: Consumer, signal: AbortSignal, range?: ByteRange): Promise<void>
   close(): void
 }

@@ -4,7 +4,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
-import type { ExternalStorageErrorCode } from '../../common/files/external-storage.js'
+import type { ByteRange, ExternalStorageErrorCode } from '../../common/files/external-storage.js'
 import { isCode } from '../data/files.js'
 import type { Backend, Consumer } from './backend.js'
 
@@ -99,13 +99,13 @@ export class DirectoryBackend implements Backend {
     }
   }
 
-  async stream(name: string, consume: Consumer): Promise<void> {
+  async stream(name: string, consume: Consumer, _signal: AbortSignal, range?: ByteRange): Promise<void> {
     const shown = this.describe(name)
     const file = await this.#open(shown, asFile, shown).catch((error: unknown) => {
       throw failure('read', shown, error)
     })
     try {
-      await consume(chunksOf(file, shown))
+      await consume(chunksOf(file, shown, range))
     } finally {
       await file.close()
     }
@@ -145,11 +145,11 @@ async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSigna
   }
 }
 
-async function* chunksOf(file: FileHandle, shown: string): AsyncIterable<Buffer> {
+async function* chunksOf(file: FileHandle, shown: string, range: ByteRange | undefined): AsyncIterable<Buffer> {
   try {
     if (!(await file.stat()).isFile())
       throw new ExternalStorageError('invalid', `cannot read ${shown}: it is not a regular file`)
-    yield* file.createReadStream({ autoClose: false, highWaterMark: chunkBytes })
+    yield* file.createReadStream({ autoClose: false, highWaterMark: chunkBytes, ...range })
   } catch (error) {
     throw failure('read', shown, error)
   }

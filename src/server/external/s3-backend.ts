@@ -2,7 +2,7 @@ import type { BackupError } from '../../backup/errors.js'
 import { isEndpoint } from '../../backup/storage/open.js'
 import type { S3Storage } from '../../backup/storage/s3.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
-import type { ExternalStorageErrorCode, S3Location } from '../../common/files/external-storage.js'
+import type { ByteRange, ExternalStorageErrorCode, S3Location } from '../../common/files/external-storage.js'
 import { s3Url } from './allowed-locations.js'
 import type { Backend, Consumer } from './backend.js'
 
@@ -111,8 +111,8 @@ export class S3Backend implements Backend {
     return translated(this.#storage.write(name, bytes, signal))
   }
 
-  async stream(name: string, consume: Consumer, signal: AbortSignal): Promise<void> {
-    if (await translated(this.#storage.stream(name, consume, signal))) return
+  async stream(name: string, consume: Consumer, signal: AbortSignal, range?: ByteRange): Promise<void> {
+    if (await translated(this.#storage.stream(name, consume, signal, range))) return
     throw new ExternalStorageError('missing', `cannot read ${this.describe(name)}: there is no such object`)
   }
 

@@ -17,6 +17,9 @@ import { OwnPaths } from './own-paths.js'
 import { S3Backend } from './s3-backend.js'
 
 const nameBytesMax = 512
+const suffixes = /\.(sst|token)$/
+/** Other programs use these suffixes too, so such a file must also be where a log backup puts it. */
+const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/[\w-]+\.(log|meta|json))$/
 const defaultRetryMs = 300_000
 
 const noop: Backend = {
@@ -88,11 +91,11 @@ class StoreStorages implements ExternalStorages {
  */
 function checked(name: string): string {
   const isPlain = name.split('/').every(part => !['', '.', '..'].includes(part)) && !/[\\\p{Cc}]/u.test(name)
-  if (isPlain && /\.(sst|token)$/.test(name) && Buffer.byteLength(name) <= nameBytesMax) return name
+  if (isPlain && (suffixes.test(name) || logFiles.test(name)) && Buffer.byteLength(name) <= nameBytesMax) return name
   throw new ExternalStorageError(
     'invalid',
     `cannot use the file name ${JSON.stringify(name.substring(0, nameBytesMax))}: it must be a ` +
-      `relative path of at most ${nameBytesMax} bytes, without "." or ".." parts, that ends in .sst`,
+      `relative path of at most ${nameBytesMax} bytes, without "." or ".." parts, that ends in .sst or .log`,
   )
 }
 
@@ -112,7 +115,7 @@ class CheckedStorage implements ExternalStorage {
     await this.#backend.write(checked(name), bytes, signal)
   }
 
-  async read(name: string, bytesMax: number, signal: AbortSignal): Promise<Buffer> {
+  async read(name: string, bytesMax: number, signal: AbortSignal, offset?: number): Promise<Buffer> {
     const parts: Buffer[] = []
     await this.#backend.stream(
       checked(name),
@@ -121,6 +124,7 @@ class CheckedStorage implements ExternalStorage {
         for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(chunk)
       },
       signal,
+      offset === undefined ? undefined : { start: offset, end: offset + bytesMax - 1 },
     )
     return Buffer.concat(parts)
   }

@@ -427,9 +427,12 @@ export class StoreNode implements StorePageSource {
     metrics.add(() => exports.metrics())
     metrics.add(() => consumers.metrics())
     metrics.addCoresQuota(this.#options.cores)
-    const gcPause = new BrGcPause(this.env, () => assembly.store && assembly.pd)
-    const restore = { gcPause, isTidbHost: (address: string) => external.isTidbHost(address) }
-    await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard'), restore))
+    await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard'), this.#restorePorts(external)))
+  }
+
+  #restorePorts(external: ReturnType<typeof storeStorages>): Parameters<typeof storePages>[3] {
+    const gcPause = new BrGcPause(this.env, () => this.#assembly?.store && this.#assembly.pd)
+    return { gcPause, isTidbHost: address => external.isTidbHost(address) }
   }
 
   async #listenStatus(pages: ReturnType<typeof storePages>): Promise<void> {

@@ -60,8 +60,8 @@ const invalid = ({ key }: Row, mistake: string): RequestError => ({
   reason: `cannot replay the row ${toHex(key.subarray(0, 64))}: ${mistake}`,
 })
 
+/** @param packed  not empty */
 export function checkReplayed(packed: PackedRows): Replayed | RequestError {
-  if (packed.length === 0) return { kind: 'InvalidArgument', reason: 'the request has no rows' }
   if (packed.length > replayRowsMax)
     return { kind: 'LimitExceeded', limit: 'batchKeysMax', actual: packed.length, max: replayRowsMax }
   const rows = packed.unpack()

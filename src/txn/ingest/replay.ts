@@ -2,9 +2,12 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { ceilDecoded } from '../../common/encoding/memcomparable.js'
 import type { ServerError } from '../../common/errors.js'
+import { notPausedReason } from '../../common/files/gc-pause.js'
 import { isCommitKind } from '../../common/files/replayed-rows.js'
 import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
+import { wholeRegion } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -38,16 +41,17 @@ const busy = (reason: string): Result<never, ServerError> => err({ kind: 'Server
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 const disturbed = busy('a range of rows is being deleted or ingested')
 
-const notPausedReason =
-  'GC is not paused, so deleted rows could come back during a point-in-time restore. BR pauses it by setting ' +
-  "gc.ratio-threshold on the stores' status ports: check that it can reach them as an admin, and that nobody has ended the pause"
-
 export function replayHandler(ports: ReplayPorts): RpcHandler<'KvReplay'> {
   const replays = new Replays(ports)
   let heldBytes = 0
   return ({ context, rows, isRangeUnused }, respond) => {
     if (!ports.store.supports('logReplay'))
       return respond(err({ kind: 'Unimplemented', what: 'point-in-time restore, until every node is upgraded' }))
+    const done: Done = result => {
+      // A replay may be repeated, so an unknown outcome only calls for a retry.
+      respond(result.ok ? ok({}) : result.error.kind === 'Undetermined' ? busy(result.error.reason) : result)
+    }
+    if (rows.length === 0) return replays.whilePaused(context, wholeRegion, done, () => respond(ok({})))
     const bytes = rows.bytes.length
     if (heldBytes > 0 && heldBytes + bytes > heldBytesMax) return respond(busy('too many rows are being restored'))
     const replayed = checkReplayed(rows)
@@ -58,8 +62,7 @@ export function replayHandler(ports: ReplayPorts): RpcHandler<'KvReplay'> {
       if (hasEnded) return
       hasEnded = true
       heldBytes -= bytes
-      // A replay may be repeated, so an unknown outcome only calls for a retry.
-      respond(result.ok ? ok({}) : result.error.kind === 'Undetermined' ? busy(result.error.reason) : result)
+      done(result)
     })
   }
 }
@@ -82,23 +85,32 @@ class Replays {
     ports.store.observe(this.#paused)
   }
 
-  run(replay: Replay, done: Done): void {
+  /** Continues if this store leads the region, and PD has the GC pause. */
+  whilePaused(context: RequestContext, range: KeyRange, fail: Done, then: (pauseTs: Ts) => void): void {
     const { store, gcPauseTs } = this.#ports
-    const { context, replayed, isRangeUnused } = replay
-    store.read(context, replayed.span, viewed => {
-      if (!viewed.ok) return done(viewed)
+    store.read(context, range, viewed => {
+      if (!viewed.ok) return fail(viewed)
       gcPauseTs(pauseTs => {
-        if (pauseTs === undefined) return done(busy('PD does not respond'))
-        if (pauseTs === tsZero) return done(invalid(notPausedReason))
-        this.#passTs(replayed.newestTs, done, () => {
-          const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax
-          const records = replayRecords(replayed, pauseTs, shortValueBytes)
-          const [{ regionId }, limitBytes] = [context, limits.entryBytesMax]
-          if (records.length > limitBytes)
-            return done(err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes }))
-          if (!isRangeUnused) return this.#writeAlone(replay, records, done)
-          this.#record(replay, done, (term, ended) => this.#propose(replay, records, term, ended))
-        })
+        if (pauseTs === undefined) fail(busy('PD does not respond'))
+        else if (pauseTs === tsZero) fail(invalid(notPausedReason))
+        else then(pauseTs)
+      })
+    })
+  }
+
+  run(replay: Replay, done: Done): void {
+    const { context, replayed, isRangeUnused } = replay
+    this.whilePaused(context, replayed.span, done, pauseTs => {
+      this.#passTs(replayed.newestTs, done, () => {
+        const shortValueBytes = this.#ports.store.supports('kilobyteValues')
+          ? shortValueBytesMax
+          : oldShortValueBytesMax
+        const records = replayRecords(replayed, pauseTs, shortValueBytes)
+        const [{ regionId }, limitBytes] = [context, limits.entryBytesMax]
+        if (records.length > limitBytes)
+          return done(err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes }))
+        if (!isRangeUnused) return this.#writeAlone(replay, records, done)
+        this.#record(replay, done, (term, ended) => this.#propose(replay, records, term, ended))
       })
     })
   }

@@ -1,0 +1,75 @@
+/** Finds what clients have written to the target of a restore to a point. The restore writes nothing above that point. */
+import { compareBytes } from '../common/encoding/bytes.js'
+import { endWithin } from '../common/cluster/region.js'
+import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
+import { tsZero } from '../common/keys/ts-codec.js'
+import { leaderAt } from './cluster-link.js'
+import type { ClusterLink, ReadTs } from './cluster-link.js'
+import { sstFileBytes } from './format.js'
+import { cutRange, dataRanges, describeKey } from './spaces.js'
+import { Tasks } from './tasks.js'
+import type { WorkOptions } from './tasks.js'
+
+interface Found {
+  /** Describes a change that the restore has not made. */
+  readonly change: string | undefined
+  readonly keys: number
+}
+
+/**
+ * @param pauseTs  the restore's GC pause, which is above all of its versions. The rows at that time are compared with the
+ *   current ones, which also finds deletes. Without it, only rows that a client has put are found.
+ */
+export async function findChange(
+  link: ClusterLink,
+  toTs: Ts,
+  pauseTs: Ts | undefined,
+  options: WorkOptions,
+): Promise<Found> {
+  const regions = await link.regions()
+  const cuts = regions.map(({ endKey }) => endKey)
+  const ranges = dataRanges.txn.flatMap(range => cutRange(range, cuts))
+  const tasks = new Tasks(options, ranges.length, new Set(regions.map(({ storeId }) => storeId)).size)
+  const check = async (range: EngineRange): Promise<Found> => {
+    const keys = pauseTs === undefined ? undefined : await unchangedKeys(link, range, pauseTs)
+    if (keys !== undefined) return { change: undefined, keys }
+    const now = await scan(link, range, 'latest', toTs)
+    if (now.change !== undefined || pauseTs === undefined) return now
+    const lost = (await scan(link, range, pauseTs, toTs)).keys - now.keys
+    return lost === 0 ? now : { ...now, change: `${lost} of its transactional keys were deleted` }
+  }
+  const found = await tasks.run(ranges, check, ({ start }) => leaderAt(regions, start))
+  return {
+    change: found.find(({ change }) => change !== undefined)?.change,
+    keys: found.reduce((sum, { keys }) => sum + keys, 0),
+  }
+}
+
+/**
+ * Has the leaders compare the keys and commit timestamps of a range with those at `sinceTs`.
+ * @returns the number of keys; undefined if they differ, or if a store cannot compute digests
+ */
+async function unchangedKeys(link: ClusterLink, { start, end }: EngineRange, sinceTs: Ts): Promise<number | undefined> {
+  const send = link.exporter('latest')
+  const spec = { isRaw: false, end, sinceTs, fileBytes: 2 * sstFileBytes, commitTs: tsZero }
+  let keys = 0
+  for (let from = start; compareBytes(from, end) < 0; ) {
+    const { value, route } = await send(undefined, { ...spec, start: from })
+    const [, , , now, before] = value.digests
+    if (now === undefined || now.keys !== before?.keys || now.sum !== before.sum) return undefined
+    keys += now.keys
+    from = value.resume ?? endWithin(end, route.region)
+  }
+  return keys
+}
+
+async function scan(link: ClusterLink, range: EngineRange, at: ReadTs, toTs: Ts): Promise<Found> {
+  let keys = 0
+  for await (const { rows, commitTs } of link.txnPages(range, at, { keysOnly: true, needCommitTs: true })) {
+    const row = rows[commitTs.findIndex(ts => ts > toTs)]
+    if (row !== undefined) return { change: `${describeKey('txn', row.key)} is not from the backup`, keys }
+    keys += rows.length
+  }
+  return { change: undefined, keys }
+}

@@ -1,0 +1,159 @@
+/** Finds the logs of a location, and the points that they can restore. */
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { logCodec } from '../../engine/log-codec.js'
+import { isLogFolder, logFolders, parseMetaName, reachOf } from '../../logbackup/format/continuous.js'
+import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
+import type { Summary } from '../catalog.js'
+import { BackupError } from '../errors.js'
+import type { BackupStorage } from '../storage/api.js'
+import { LogFolder } from './log-folder.js'
+
+export interface Base {
+  readonly name: string
+  readonly ts: Ts
+}
+
+export interface Log {
+  readonly folder: LogFolder
+  /** Undefined if the log has no usable checkpoint document. */
+  readonly checkpoint: LogCheckpoint | undefined
+  /** The complete backups that the log continues, oldest first. Its interval reaches from the first to the checkpoint. */
+  readonly bases: readonly Base[]
+  /** Of its checkpoint documents. */
+  readonly problems: readonly BackupError[]
+}
+
+export type RestorableLog = Log & { readonly checkpoint: LogCheckpoint }
+
+export const isRestorable = (log: Log): log is RestorableLog => log.bases.length > 0
+
+export const timeText = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace('T', ' ')
+
+export const logFoldersOf = async (storage: BackupStorage): Promise<LogFolder[]> =>
+  (await storage.folders())
+    .filter(isLogFolder)
+    .sort()
+    .map(name => new LogFolder(storage, name, logCodec))
+
+/** The logs of a location, oldest first. @param backups  as `listBackups` returns them */
+export async function readLogs(storage: BackupStorage, backups: readonly Summary[]): Promise<Log[]> {
+  const logs: Log[] = []
+  for (const folder of await logFoldersOf(storage)) {
+    const { checkpoint, problems } = await folder.readCheckpoint()
+    const bases = backups.flatMap(({ name, status, clusterId, ts: text }) => {
+      if (status !== 'complete' || checkpoint === undefined || clusterId !== checkpoint.clusterId) return []
+      const ts = BigInt(text!) as Ts
+      return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts } : []
+    })
+    logs.push({ folder, checkpoint, bases, problems })
+  }
+  return logs
+}
+
+export interface LogSummary {
+  readonly name: string
+  /** `damaged`: some points of the interval may not be restorable. `incomplete`: the log has no base or no checkpoint. */
+  readonly status: 'restorable' | 'incomplete' | 'damaged'
+  readonly problem?: string
+  /** The bounds of the interval, as decimal timestamps and as UTC times. */
+  readonly fromTs?: string
+  readonly toTs?: string
+  readonly from?: string
+  readonly to?: string
+}
+
+/** Checks the names of a log's `.meta` files, and reads none. */
+export async function summarizeLog(log: Log): Promise<LogSummary> {
+  const { name } = log.folder
+  const damage = log.problems[0]?.message
+  if (!isRestorable(log)) {
+    if (damage !== undefined) return { name, status: 'damaged', problem: damage }
+    const lack = log.checkpoint === undefined ? 'it has no checkpoint' : 'no complete backup lies in its interval'
+    return { name, status: 'incomplete', problem: `${lack}: run \`karst backup create --continuous\`` }
+  }
+  const [fromTs, toTs] = [log.bases[0]!.ts, log.checkpoint.checkpointTs]
+  const problem = (await firstGap(log))?.message ?? damage
+  return {
+    name,
+    ...(problem === undefined ? { status: 'restorable' } : { status: 'damaged', problem }),
+    fromTs: String(fromTs),
+    toTs: String(toTs),
+    from: timeText(fromTs),
+    to: timeText(toTs),
+  }
+}
+
+/** Finds a missing sequence number in any store's chain. It keeps no names, because a log can have millions. */
+async function firstGap({ folder, checkpoint, bases }: RestorableLog): Promise<BackupError | undefined> {
+  const baseTs = bases[0]!.ts
+  /** For each store, its sequence numbers, and whether the file before each is needed too. */
+  const chains = new Map<number, Map<number, boolean>>()
+  for await (const name of folder.files('meta')) {
+    const file = parseMetaName(name)
+    if (file === undefined) continue
+    const chain = chains.get(file.storeId) ?? new Map<number, boolean>()
+    chains.set(file.storeId, chain.set(file.sequence, file.earlierMaxTs > baseTs))
+  }
+  for (const head of checkpoint.heads.flatMap(name => parseMetaName(name) ?? [])) {
+    if (reachOf(head) <= baseTs) continue
+    const chain = chains.get(head.storeId)
+    let { sequence } = head
+    while (chain?.get(sequence) === true) sequence--
+    if (chain?.has(sequence) !== true)
+      return folder.missing(`${logFolders.meta}/${head.storeId}-${String(sequence).padStart(10, '0')}-*.meta`)
+  }
+  return undefined
+}
+
+export interface Point {
+  readonly log: RestorableLog
+  readonly base: Base
+  readonly toTs: Ts
+}
+
+/** A time stands for all timestamps of its millisecond, and the latest restorable one of them is taken. */
+export type WantedPoint = 'latest' | { readonly fromTs: Ts; readonly toTs: Ts }
+
+/**
+ * Chooses the log and the base for a point.
+ * @param baseName  default: the newest base at or before the point
+ * @throws BackupError if the point is outside every interval
+ */
+export function findPoint(storage: BackupStorage, logs: readonly Log[], wanted: WantedPoint, baseName?: string): Point {
+  const restorable = logs.filter(isRestorable)
+  for (const log of [...restorable].reverse()) {
+    const { checkpointTs } = log.checkpoint
+    if (wanted !== 'latest' && wanted.fromTs > checkpointTs) continue
+    const toTs = wanted === 'latest' || wanted.toTs > checkpointTs ? checkpointTs : wanted.toTs
+    const base = log.bases.findLast(({ name, ts }) => ts <= toTs && (baseName ?? name) === name)
+    if (base === undefined) continue
+    if (wanted === 'latest' && baseName === undefined) checkIsNewest(logs, log)
+    return { log, base, toTs }
+  }
+  const problems = logs.flatMap(log => log.problems.map(({ message }) => `\n${message}`)).join('')
+  if (restorable.length === 0) {
+    const advice = '`karst backup list` shows what it has, and `karst backup create --continuous` starts a log'
+    throw new BackupError(
+      'NoBackup',
+      `${storage.describe('')} has no log with a complete base backup. ${advice}${problems}`,
+    )
+  }
+  const intervals = restorable.map(
+    ({ bases, checkpoint }) => `${timeText(bases[0]!.ts)} to ${timeText(checkpoint.checkpointTs)}`,
+  )
+  const what = wanted === 'latest' ? 'the latest point' : timeText(wanted.toTs)
+  throw new BackupError(
+    'PointUnavailable',
+    `${what} cannot be restored${baseName === undefined ? '' : ` from backup ${baseName}`}. Nothing was written. The ` +
+      `restorable ${intervals.length === 1 ? 'interval is' : 'intervals are'} ${intervals.join(', and ')}${problems}`,
+  )
+}
+
+/** A damaged checkpoint may be the newest, so it is an error and not a reason to restore less. */
+function checkIsNewest(logs: readonly Log[], chosen: RestorableLog): void {
+  const [problem] = logs.slice(logs.indexOf(chosen)).flatMap(({ problems }) => problems)
+  if (problem === undefined) return
+  const known = timeText(chosen.checkpoint.checkpointTs)
+  throw new BackupError(problem.code, `the latest point is not known: ${problem.message}, such as '${known}'`)
+}

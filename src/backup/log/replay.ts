@@ -1,0 +1,143 @@
+/**
+ * Replays a log into a cluster that holds its base, in bounded memory. It uses no Node API, so the simulator can run it.
+ *
+ * The files are read in *rounds* of a limited size. A round keeps only the newest change of each key, and writes those at
+ * their own commit timestamps. The newest version of a key thus wins in the target, in whatever order the rounds have it,
+ * and a round may be written twice.
+ */
+import { textKey } from '../../common/encoding/bytes.js'
+import type { Ts } from '../../common/ids.js'
+import { logFolders } from '../../logbackup/format/continuous.js'
+import type { MetaFile } from '../../logbackup/format/continuous.js'
+import type { LoggedChange } from '../../logbackup/format/entries.js'
+import { Destructions } from './destructions.js'
+import type { Destruction } from './destructions.js'
+import { inLanes } from './log-folder.js'
+import type { FileGroup, LogFolder } from './log-folder.js'
+
+/** The part of a log that leads from a base to a point. */
+export interface LogInterval {
+  readonly log: LogFolder
+  /** As `LogFolder.select` returns them. */
+  readonly files: readonly MetaFile[]
+  readonly baseTs: Ts
+  readonly toTs: Ts
+}
+
+/** The number of small files that are read at a time. */
+export const readLanes = 16
+
+/** A round ends at any of these limits, which one file may exceed. One round is read while the one before it is written. */
+export const roundLimits = { bytes: 32 << 20, changes: 200_000, files: 4_096 } as const
+type RoundLimits = Readonly<Record<keyof typeof roundLimits, number>>
+
+export const plainBytesOf = ({ dataFilesInfo }: FileGroup): number =>
+  dataFilesInfo.reduce((sum, { length }) => sum + Number(length), 0)
+
+/**
+ * Reads and checks all `.meta` files, and checks that their data files exist. Call it before anything is written.
+ * @returns the ranges that were destroyed in the interval
+ * @throws BackupError
+ */
+export async function surveyLog(
+  { log, files, baseTs, toTs }: LogInterval,
+  onFile?: () => Promise<void>,
+): Promise<Destructions> {
+  const destroyed: Destruction[] = []
+  const unseen = new Set<string>()
+  await inLanes(files.values(), readLanes, async file => {
+    const { fileGroups, destructions } = await log.readMeta(file)
+    for (const { path } of fileGroups) unseen.add(path)
+    for (const { startKey, endKey, ts } of destructions)
+      if (ts > baseTs && ts <= toTs)
+        destroyed.push({ startKey: Uint8Array.from(startKey), endKey: Uint8Array.from(endKey), ts })
+    await onFile?.()
+  })
+  for await (const name of log.files('data')) unseen.delete(`${logFolders.data}/${name}`)
+  for (const path of unseen) throw log.missing(path)
+  return new Destructions(destroyed)
+}
+
+export interface ReplayPorts {
+  /** Writes changes with ascending, distinct keys. */
+  readonly write: (changes: readonly LoggedChange[]) => Promise<void>
+  /**
+   * Called after each round.
+   * @param nextTs  all files whose oldest timestamp is lower have been written. Undefined after the last round.
+   */
+  readonly onRound?: (progress: { readonly files: number; readonly nextTs: Ts | undefined }) => Promise<void>
+  readonly limits?: RoundLimits
+}
+
+/**
+ * Writes the changes of the interval. The caller has removed the destroyed ranges from the base.
+ * @returns the number of changes that it read
+ * @throws BackupError, and whatever the ports throw
+ */
+export async function replayLog(
+  interval: LogInterval,
+  destructions: Destructions,
+  ports: ReplayPorts,
+): Promise<number> {
+  const { write, onRound, limits = roundLimits } = ports
+  const rounds = new Rounds(interval, destructions, limits)
+  let written: Promise<void> = Promise.resolve()
+  while (rounds.next < interval.files.length) {
+    const [read, earlier] = await Promise.allSettled([rounds.read(), written])
+    if (earlier.status === 'rejected') throw earlier.reason
+    if (read.status === 'rejected') throw read.reason
+    const progress = { files: rounds.next, nextTs: interval.files[rounds.next]?.minTs }
+    written = write(read.value).then(() => onRound?.(progress))
+  }
+  await written
+  return rounds.changes
+}
+
+class Rounds {
+  /** The index of the first file that has not been read. */
+  next = 0
+  changes = 0
+
+  constructor(
+    readonly interval: LogInterval,
+    readonly destructions: Destructions,
+    readonly limits: RoundLimits,
+  ) {}
+
+  async read(): Promise<LoggedChange[]> {
+    const { log, baseTs, toTs } = this.interval
+    const newest = new Map<string, LoggedChange>()
+    const visit = (change: LoggedChange): void => {
+      const { commitTs } = change
+      if (commitTs <= baseTs || commitTs > toTs) return
+      this.changes++
+      const key = textKey(change.key)
+      const known = newest.get(key)
+      if (known === undefined ? commitTs >= this.destructions.timeOf(key) : commitTs > known.commitTs)
+        newest.set(key, change)
+    }
+    await inLanes((await this.#choose()).values(), readLanes, group => log.readChanges(group, visit))
+    return [...newest.keys()].sort().map(key => newest.get(key)!)
+  }
+
+  /** Reads `.meta` files until their data files fill a round. */
+  async #choose(): Promise<FileGroup[]> {
+    const { interval, limits } = this
+    const chosen: FileGroup[] = []
+    const end = Math.min(interval.files.length, this.next + limits.files)
+    let [bytes, changes] = [0, 0]
+    while (this.next < end) {
+      const ahead = interval.files.slice(this.next, Math.min(end, this.next + readLanes))
+      for (const { fileGroups } of await Promise.all(ahead.map(file => interval.log.readMeta(file)))) {
+        for (const group of fileGroups) {
+          chosen.push(group)
+          bytes += plainBytesOf(group)
+          changes += group.dataFilesInfo.reduce((sum, { numberOfEntries }) => sum + Number(numberOfEntries), 0)
+        }
+        this.next++
+        if (bytes >= limits.bytes || changes >= limits.changes) return chosen
+      }
+    }
+    return chosen
+  }
+}

@@ -1,0 +1,239 @@
+/**
+ * Restores a cluster to a point in time: a base backup, and then the log up to the point.
+ *
+ *   mark ─► destroy all transactional keys ─► pause GC ─► base ─► its destroyed ranges ─► log ─► check ─► unmark ─► resume GC
+ *
+ * Unlike in an ordinary restore, the rows get timestamps of the source, which order the base and the log. The target's own
+ * older records would hide them, so those are destroyed first. Without its GC pause, a restore has to start again there.
+ */
+import { destroyRange } from '../client/destroy-range.js'
+import { InvalidArgumentError, KarstError } from '../client/errors.js'
+import { PackedRows } from '../common/encoding/rows.js'
+import { gcPauseBarrier, gcPauseOwners } from '../common/files/gc-pause.js'
+import type { PointRecord, RestoreRecord } from '../common/files/restore-record.js'
+import type { Ts } from '../common/ids.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
+import { chainOf, listBackups } from './catalog.js'
+import type { ClusterLink } from './cluster-link.js'
+import { BackupError } from './errors.js'
+import { findChange } from './foreign-changes.js'
+import type { Destructions } from './log/destructions.js'
+import { findPoint, readLogs, timeText } from './log/intervals.js'
+import type { Point, WantedPoint } from './log/intervals.js'
+import { inLanes } from './log/log-folder.js'
+import { replayLog, surveyLog } from './log/replay.js'
+import type { LogInterval, ReplayPorts } from './log/replay.js'
+import { writeChanges } from './log/write-changes.js'
+import { checkKeyView, passTimestamp, Restore } from './restore.js'
+import type { Restored, RestoreOptions } from './restore.js'
+import { RestoreState } from './restore-state.js'
+import { destroyableRanges } from './spaces.js'
+import type { BackupStorage } from './storage/api.js'
+import { Tasks } from './tasks.js'
+import type { Progress, WorkOptions } from './tasks.js'
+
+export interface PointOptions extends RestoreOptions {
+  readonly to: WantedPoint
+  /** Reports the progress of checking the log's files, and then of replaying them. */
+  readonly onLogProgress?: (progress: Progress, step: 'checked' | 'replayed') => void
+  readonly roundLimits?: ReplayPorts['limits']
+}
+
+/** `name`, `ts`, `rows` and `bytes` are the base's. `keys` counts the transactional keys at the point. */
+export interface RestoredPoint extends Restored {
+  readonly toTs: string
+  /** The point and the base, as UTC times. */
+  readonly to: string
+  readonly baseTime: string
+  /** The number of log files and of their changes that this run has replayed. */
+  readonly logFiles: number
+  readonly changes: number
+}
+
+/**
+ * Restores a point, or finishes its interrupted restore.
+ * @throws BackupError, KarstError, PdUnavailableError, PdRefusedError
+ */
+export async function restorePoint(
+  link: ClusterLink,
+  storage: BackupStorage,
+  options: PointOptions,
+): Promise<RestoredPoint> {
+  const { log, base, toTs } = await choosePoint(storage, await new RestoreState(link).read(), options)
+  const chain = await chainOf(storage, base.name)
+  const restore = await Restore.open(link, chain, options)
+  await checkKeyView(link, chain.at(-1)!.manifest)
+  await checkSupport(link)
+  const earlier = await restore.state.read()
+  const isResumed = isSamePoint(earlier, { log, base, toTs })
+  if (!isResumed) await restore.checkEmpty(earlier, true)
+
+  const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
+  if (missing.length > 0) throw missing[0]!
+  const interval = { log: log.folder, files, baseTs: base.ts, toTs }
+  const checking = new Tasks({ ...options, onProgress: undefined }, 0)
+  let done = 0
+  const destructions = await surveyLog(interval, () => {
+    options.onLogProgress?.({ done: ++done, total: files.length, bytes: 0 }, 'checked')
+    return checking.pace(0)
+  })
+  await passTimestamp(link, toTs)
+
+  const firstTs = String(base.ts - BigInt(chain.length - 1))
+  const steps = new PointRestore(link, restore, interval, options, point =>
+    restore.claim(firstTs, { ts: String(toTs), point }),
+  )
+  const pauseTs = await restore.state.pauseTs()
+  const isIntact = isResumed && pauseTs !== undefined && earlier!.point!.pauseTs === String(pauseTs)
+  await steps.record(isIntact ? earlier!.point! : {})
+  return await restore.whileUnfinished(async () => {
+    if (isResumed) await steps.checkUnchanged('the restore was interrupted', isIntact ? pauseTs : undefined)
+    if (!isIntact) await steps.prepare()
+    const warnings = await steps.restoreBase(isResumed, destructions)
+    const replayed = await steps.replay(destructions)
+    const keys = await steps.checkUnchanged('it was being restored', BigInt(restore.record.point!.pauseTs!) as Ts)
+    await steps.closeHistory()
+    const times = { toTs: String(toTs), to: timeText(toTs), baseTime: timeText(base.ts) }
+    return {
+      ...restore.totals,
+      ...times,
+      ...replayed,
+      keys,
+      isResumed,
+      warnings: [...warnings, ...(await restore.finish())],
+    }
+  })
+}
+
+const isSamePoint = (record: RestoreRecord | undefined, { log, base, toTs }: Point): boolean =>
+  record?.point !== undefined &&
+  record.clusterId === log.checkpoint.clusterId &&
+  record.name === base.name &&
+  record.ts === String(toTs)
+
+/** The same command resumes its restore, even if the location has got a later point or a newer base since. */
+async function choosePoint(
+  storage: BackupStorage,
+  earlier: RestoreRecord | undefined,
+  { to, name }: PointOptions,
+): Promise<Point> {
+  const backups = await listBackups(storage)
+  const logs = await readLogs(storage, backups)
+  if (earlier?.point !== undefined && (name ?? earlier.name) === earlier.name) {
+    const ts = BigInt(earlier.ts) as Ts
+    const isWanted = to === 'latest' || (to.fromTs <= ts && ts <= to.toTs)
+    const isHere = logs.some(
+      ({ checkpoint, bases }) =>
+        checkpoint?.clusterId === earlier.clusterId && bases.some(base => base.name === earlier.name),
+    )
+    if (isWanted && isHere) return findPoint(storage, logs, { fromTs: ts, toTs: ts }, earlier.name)
+  }
+  const point = findPoint(storage, logs, to, name)
+  const newest = backups.findLast(({ status }) => status === 'complete')!
+  if (to !== 'latest' || name !== undefined || BigInt(newest.ts!) <= point.toTs) return point
+  const end = timeText(point.toTs)
+  throw new BackupError(
+    'PointUnavailable',
+    `the log ends at ${end}, and backup ${newest.name} is newer. Restore that without --to, or the log's end with --to '${end}'`,
+  )
+}
+
+/** A store checks its features before the pause, so only a cluster that cannot replay responds with Unsupported. */
+async function checkSupport(link: ClusterLink): Promise<void> {
+  const request = { rows: PackedRows.of([]), isRangeUnused: true }
+  await link
+    .call('KvReplay', 'read', destroyableRanges[0]!.start, context => ({ context, ...request }))
+    .catch((cause: unknown) => {
+      if (cause instanceof KarstError && cause.code === 'Unsupported')
+        throw new BackupError(
+          'TargetMismatch',
+          'the target cannot replay a log: upgrade every node. Nothing was written',
+          { cause },
+        )
+      if (!(cause instanceof InvalidArgumentError)) throw cause
+    })
+}
+
+/** The owner of the barrier that PD sets for whoever raises the safe point. */
+const externalCollector = 'gc_worker'
+
+class PointRestore {
+  constructor(
+    readonly link: ClusterLink,
+    readonly restore: Restore,
+    readonly interval: LogInterval,
+    readonly options: PointOptions,
+    /** Stores the progress in the target. It fails if another command has taken the restore over. */
+    readonly record: (point: PointRecord) => Promise<void>,
+  ) {}
+
+  get #point(): PointRecord {
+    return this.restore.record.point!
+  }
+
+  async prepare(): Promise<void> {
+    const { pd } = this.link
+    await this.#destroy(destroyableRanges)
+    const pauseTs = await pd.tso(1)
+    await pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.karst, pauseTs))
+    await this.record({ pauseTs: String(pauseTs) })
+  }
+
+  /** Restores the base without the ranges that were destroyed after it, unless that is done. @returns warnings */
+  async restoreBase(isResumed: boolean, destructions: Destructions): Promise<readonly string[]> {
+    if (this.#point.nextTs !== undefined) return []
+    const { warnings } = await this.restore.restoreData(isResumed)
+    await this.#destroy(destroyableRanges.flatMap(range => destructions.within(range)))
+    await this.record({ ...this.#point, nextTs: '0' })
+    return warnings
+  }
+
+  async replay(destructions: Destructions): Promise<Pick<RestoredPoint, 'logFiles' | 'changes'>> {
+    const { link, options } = this
+    const doneTs = BigInt(this.#point.nextTs!)
+    const files = this.interval.files.filter(({ minTs }) => minTs >= doneTs)
+    let done = 0
+    const report: WorkOptions['onProgress'] = ({ bytes }) => {
+      options.onLogProgress?.({ done, total: files.length, bytes }, 'replayed')
+    }
+    const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
+    const tasks = new Tasks({ ...options, onProgress: report }, 0, stores)
+    const changes = await replayLog({ ...this.interval, files }, destructions, {
+      write: round => writeChanges(link, round, { lanes: tasks.lanes, pace: size => tasks.pace(size) }),
+      onRound: async ({ files: count, nextTs }) => {
+        if (nextTs !== undefined) await this.record({ ...this.#point, nextTs: String(nextTs) })
+        done = count
+        await tasks.pace(0)
+      },
+      ...(options.roundLimits && { limits: options.roundLimits }),
+    })
+    return { logFiles: files.length, changes }
+  }
+
+  /** Fails if a client has written to the target. @returns the number of its transactional keys */
+  async checkUnchanged(period: string, pauseTs: Ts | undefined): Promise<number> {
+    const work = { ...this.options, onProgress: this.options.onCompareProgress }
+    const { change, keys } = await findChange(this.link, this.interval.toTs, pauseTs, work)
+    if (change !== undefined)
+      throw new BackupError('TargetMismatch', `the target was changed while ${period}: ${change}`)
+    return keys
+  }
+
+  /** The target has only some of the versions before the point, so it must refuse reads there. */
+  async closeHistory(): Promise<void> {
+    const { pd } = this.link
+    const { barriers } = await pd.raiseSafePoint(this.interval.toTs)
+    // PD takes the caller for an external collector, and would leave GC to it and keep versions of that age.
+    await pd.resetGcAge()
+    if (barriers.some(({ owner, unmovedMs }) => owner === externalCollector && unmovedMs === undefined))
+      await pd.dropGcBarrier(externalCollector)
+  }
+
+  #destroy(ranges: readonly EngineRange[]): Promise<void> {
+    const { router, pd, timeoutMs } = this.link
+    return inLanes(ranges.values(), this.options.concurrency, async range => {
+      await this.restore.state.confirm()
+      await destroyRange(router, pd, range, timeoutMs)
+    })
+  }
+}

@@ -1,0 +1,130 @@
+/** Reads the files of a location, and finds those that are lost or damaged. It needs no cluster. */
+import type { Ts } from '../common/ids.js'
+import { chainOf, listBackups, summaryOf, verifyChain } from './catalog.js'
+import type { Backup, Summary } from './catalog.js'
+import { BackupError, isDamage } from './errors.js'
+import { isRestorable, logFoldersOf, readLogs, timeText } from './log/intervals.js'
+import type { RestorableLog } from './log/intervals.js'
+import type { LogFolder } from './log/log-folder.js'
+import { plainBytesOf } from './log/replay.js'
+import type { BackupStorage } from './storage/api.js'
+import { Tasks } from './tasks.js'
+import type { WorkOptions } from './tasks.js'
+
+export interface Verified {
+  readonly summary: Summary
+  /** The number of files of the backup and of those that it builds on. */
+  readonly files: number
+  /** The intervals that were checked. `files` counts the log's own. */
+  readonly logs: readonly {
+    readonly name: string
+    readonly from: string
+    readonly to: string
+    readonly files: number
+  }[]
+  readonly failures: readonly { readonly text: string; readonly problems: readonly BackupError[] }[]
+}
+
+/**
+ * Checks a backup, and the points that the logs can restore, with their bases.
+ * @param name  checks only that backup and the log after it. Default: the newest backup, and all logs.
+ * @throws BackupError
+ */
+export async function verifyLocation(
+  storage: BackupStorage,
+  name: string | undefined,
+  options: WorkOptions,
+): Promise<Verified> {
+  const failures: Verified['failures'][number][] = []
+  const fail = (text: string, problems: readonly BackupError[]): void => {
+    if (problems.length > 0) failures.push({ text, problems })
+  }
+  const checked = new Set<string>()
+  const check = async (backups: readonly Backup[]): Promise<void> => {
+    const unread = backups.filter(({ folder }) => !checked.has(folder.name))
+    for (const { folder } of unread) checked.add(folder.name)
+    fail(`backup ${backups.at(-1)!.folder.name} cannot be restored`, await verifyChain(unread, options))
+  }
+  const chain = await chainOf(storage, name)
+  const summary = summaryOf(chain.at(-1)!)
+  await check(chain)
+  const files = chain.reduce((sum, { manifest }) => sum + manifest.files.length, 0)
+  if ((await logFoldersOf(storage)).length === 0) return { summary, files, logs: [], failures }
+
+  const backups = await listBackups(storage)
+  const logs: Verified['logs'][number][] = []
+  for (const log of await readLogs(storage, backups)) {
+    const { folder, checkpoint } = log
+    const text = `${folder.name} cannot restore all of its points`
+    if (name !== undefined && !log.bases.some(base => base.name === name)) continue
+    // A damaged backup is not among the bases, and its points may be lost with it.
+    for (const { name: other, problem } of name === undefined ? backups : [])
+      if (problem !== undefined && !checked.has(other) && `log-${other}` >= folder.name) {
+        checked.add(other)
+        fail(`backup ${other} cannot be restored`, [new BackupError('FileMissing', problem)])
+      }
+    if (!isRestorable(log)) {
+      const isLost = checkpoint === undefined && log.problems.length === 0 && `log-${summary.name}` >= folder.name
+      fail(text, isLost && (await hasFiles(folder)) ? [folder.missing('checkpoints/*.json')] : log.problems)
+      continue
+    }
+    if (name === undefined) for (const base of log.bases) await check(await chainOf(storage, base.name))
+    const fromTs = log.bases.find(base => (name ?? base.name) === base.name)!.ts
+    const found = await verifyLog(log, fromTs, options)
+    fail(text, found.problems)
+    logs.push({
+      name: folder.name,
+      from: timeText(fromTs),
+      to: timeText(log.checkpoint.checkpointTs),
+      files: found.files,
+    })
+  }
+  return { summary, files, logs, failures }
+}
+
+async function hasFiles(folder: LogFolder): Promise<boolean> {
+  for await (const name of folder.files('meta')) if (name.endsWith('.meta')) return true
+  return false
+}
+
+/** Later problems are not reported, so that a lost folder does not fill the memory or the screen. */
+const problemsMax = 100
+
+/**
+ * Reads every file that a restore from a base at or after `fromTs` may need. It works from one base to the next, so its
+ * memory follows the number of files between two bases.
+ */
+async function verifyLog(
+  { folder, checkpoint, bases, problems: known }: RestorableLog,
+  fromTs: Ts,
+  options: WorkOptions,
+): Promise<{ readonly files: number; readonly problems: readonly BackupError[] }> {
+  const problems = new Map(known.map(problem => [problem.message, problem]))
+  const report = (problem: BackupError): void => {
+    if (problems.size < problemsMax) problems.set(problem.message, problem)
+  }
+  let count = 0
+  let checked = new Set<string>()
+  const starts = bases.map(({ ts }) => ts).filter(ts => ts >= fromTs)
+  for (const [at, baseTs] of starts.entries()) {
+    const { files, missing } = await folder.select(checkpoint, baseTs, starts[at + 1] ?? checkpoint.checkpointTs)
+    missing.forEach(report)
+    const unread = files.filter(({ name }) => !checked.has(name))
+    checked = new Set(files.map(({ name }) => name))
+    const tasks = new Tasks(options, unread.length)
+    await tasks.run(unread, async file => {
+      try {
+        const { fileGroups } = await folder.readMeta(file)
+        count += 1 + fileGroups.length
+        for (const group of fileGroups) {
+          await folder.readChanges(group, () => {})
+          await tasks.pace(plainBytesOf(group))
+        }
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        report(error)
+      }
+    })
+  }
+  return { files: count, problems: [...problems.values()] }
+}

@@ -1,0 +1,105 @@
+/** Reads the argument of `restore --to`. */
+import { InvalidArgumentError } from 'commander'
+import type { WantedPoint } from '../../backup/log/intervals.js'
+import { composeTs } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { tsMax } from '../../common/keys/ts-codec.js'
+import { parseDurationMs } from '../../server/config/units.js'
+
+export interface TypedPoint {
+  readonly wanted: WantedPoint
+  /** What was assumed, if the text has no zone or is relative to now. */
+  readonly note?: string
+}
+
+const dayMs = 86_400_000
+const logicalMax = 2 ** 18 - 1
+const timePattern = /^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:(?:T|\s+)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)?\s*(\S*)$/i
+const unitWords = /\s*(s)ec(?:ond)?s?|\s*(m)in(?:ute)?s?|\s*(h)ours?|\s*(d)ays?/g
+
+const expected = (): InvalidArgumentError =>
+  new InvalidArgumentError(
+    "Expected a time such as '2027-01-05 14:03:07+01:00', '2027-01-05 14:03 Europe/Berlin' or '10m ago', a timestamp, or latest.",
+  )
+
+function atMs(ms: number): WantedPoint {
+  if (!(ms > 0 && ms < 2 ** 46)) throw new InvalidArgumentError('The time is out of range.')
+  return { fromTs: composeTs(ms, 0), toTs: composeTs(ms, logicalMax) }
+}
+
+/** @param localZone  the zone of a time that names none @throws InvalidArgumentError */
+export function parsePoint(given: string, nowMs: number, localZone: string): TypedPoint {
+  const text = given.trim()
+  if (text.toLowerCase() === 'latest') return { wanted: 'latest' }
+  // A shorter number is more likely a Unix time or a date, and must not pass for a timestamp.
+  if (/^\d{17,20}$/.test(text) && BigInt(text) < tsMax)
+    return { wanted: { fromTs: BigInt(text) as Ts, toTs: BigInt(text) as Ts } }
+  const [, age] = /^(.+?)\s+ago$/.exec(text.toLowerCase()) ?? []
+  if (age === undefined) return parseTime(text, localZone)
+  const ageMs = parseDurationMs(age.replace(unitWords, '$1$2$3$4').replaceAll(' ', ''))
+  if (ageMs === undefined) throw expected()
+  const ms = Math.floor(nowMs - ageMs)
+  return { wanted: atMs(ms), note: `'${text}' is ${new Date(ms).toISOString()} by this machine's clock` }
+}
+
+function parseTime(text: string, localZone: string): TypedPoint {
+  const match = timePattern.exec(text)
+  if (match === null) throw expected()
+  const parts: readonly (string | undefined)[] = match.slice(1)
+  const [year, month, day, hour, minute, second] = parts.slice(0, 6).map(part => Number(part ?? 0)) as [
+    number,
+    ...number[],
+  ]
+  const [fraction = '', zone = ''] = parts.slice(6)
+  const wall = new Date(
+    Date.UTC(year, month! - 1, day, hour, minute, second, Number(fraction.padEnd(3, '0').slice(0, 3))),
+  )
+  const read = [
+    wall.getUTCMonth() + 1,
+    wall.getUTCDate(),
+    wall.getUTCHours(),
+    wall.getUTCMinutes(),
+    wall.getUTCSeconds(),
+  ]
+  if (read.join() !== [month, day, hour, minute, second].join())
+    throw new InvalidArgumentError('There is no such date or time.')
+  const offsetMs = fixedOffsetMs(zone)
+  if (offsetMs !== undefined) return { wanted: atMs(wall.getTime() - offsetMs) }
+  // An abbreviation such as IST or CST stands for several zones.
+  if (zone !== '' && !zone.includes('/'))
+    throw new InvalidArgumentError(
+      `Write the zone "${zone}" as an offset such as +01:00, or as a name such as Europe/Berlin.`,
+    )
+  const ms = inZone(wall.getTime(), zone || localZone)
+  if (zone !== '') return { wanted: atMs(ms) }
+  return {
+    wanted: atMs(ms),
+    note: `'${text}' names no zone, so it was read in ${localZone}: ${new Date(ms).toISOString()}`,
+  }
+}
+
+function fixedOffsetMs(zone: string): number | undefined {
+  if (/^(Z|UTC|GMT)$/i.test(zone)) return 0
+  const [, sign, hours, minutes = '0', seconds = '0'] =
+    /^(?:UTC|GMT)?([+-])([01]?\d)(?::?([0-5]\d))?(?::([0-5]\d))?$/i.exec(zone) ?? []
+  if (sign === undefined) return undefined
+  return (sign === '-' ? -1_000 : 1_000) * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds))
+}
+
+/** The moment at which the clocks of a zone show a time. @param wallMs  that time, as if it were UTC */
+function inZone(wallMs: number, timeZone: string): number {
+  let format: Intl.DateTimeFormat
+  try {
+    format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
+  } catch {
+    throw new InvalidArgumentError(`The zone "${timeZone}" is unknown: give an offset such as +01:00.`)
+  }
+  const offsetAt = (ms: number): number =>
+    fixedOffsetMs(format.formatToParts(ms).find(({ type }) => type === 'timeZoneName')!.value)!
+  const offsets = new Set([wallMs - dayMs, wallMs + dayMs].map(offsetAt))
+  const moments = [...offsets].filter(offset => offsetAt(wallMs - offset) === offset).map(offset => wallMs - offset)
+  if (moments.length === 1) return moments[0]!
+  throw new InvalidArgumentError(
+    `The clocks of ${timeZone} ${moments.length === 0 ? 'skip that time' : 'show that time twice'}: add an offset such as +01:00.`,
+  )
+}

@@ -1,0 +1,164 @@
+/** Apply: replays parts of the files of a log backup into a region. See docs/design/replay.md. */
+import type { Env } from '../../common/env.js'
+import { isRegionError } from '../../common/errors.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { logCodec } from '../../engine/log-codec.js'
+import { LogFormatError } from '../../logbackup/format/codec.js'
+import { entriesOf } from '../../logbackup/format/entries.js'
+import { openPart, partBytesMax } from '../../logbackup/format/metadata.js'
+import { openBackend } from '../backup/locations.js'
+import type { ExternalStorage, ExternalStorages } from '../backup/storage.js'
+import type * as pb from '../generated/import_sstpb.js'
+import { CallError, Status } from '../grpc/call.js'
+import type { Caller } from '../grpc/call.js'
+import { reasonOf, refuse, Refused } from '../kv/region-errors.js'
+import type { StoreCalls } from '../kv/store-calls.js'
+import { replayedEntry, selectedEntry } from './log-entries.js'
+import { ReplayBatch } from './replay-batch.js'
+import { exhausted } from './staging.js'
+
+const applyLimits = {
+  running: 16,
+  /** BR sends 16 requests at a time by default. */
+  waiting: 1_024,
+  /** The memory for the parts of the running requests. A request with a larger part runs alone. */
+  bytes: 128 << 20,
+} as const
+/** The number of entries that are converted in one event-loop iteration. */
+const entriesAtOnce = 2_048
+
+interface Part {
+  readonly meta: pb.KVMeta
+  readonly rule: pb.RewriteRule | undefined
+}
+
+export class Applies {
+  readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = []
+  #running = 0
+  #bytes = 0
+
+  constructor(
+    readonly env: Env,
+    readonly calls: StoreCalls,
+    readonly external: ExternalStorages,
+  ) {}
+
+  /** @throws Refused with a region error; CallError */
+  async run(request: pb.ApplyRequest, caller: Caller): Promise<void> {
+    try {
+      const parts = partsOf(request)
+      const batch = new ReplayBatch(this.calls, this.calls.contextOf(request.context), caller, () =>
+        this.env.clock.monotonicMs(),
+      )
+      const storage = await openBackend(this.external, caller.call!, request.storageBackend)
+      try {
+        await batch.check()
+        const bytes = parts.reduce((most, { meta }) => Math.max(most, Number(meta.length + meta.rangeLength)), 0)
+        await this.#inTurn(bytes, async () => {
+          for (const part of parts) await this.#apply(part, storage, batch)
+          await batch.finish()
+        })
+      } finally {
+        storage.close()
+      }
+    } catch (error) {
+      throw failureOf(error)
+    }
+  }
+
+  async #inTurn(bytes: number, run: () => Promise<void>): Promise<void> {
+    if (this.#waiting.length >= applyLimits.waiting)
+      throw exhausted(`${applyLimits.waiting} Apply calls are waiting, which is the limit; try again later`)
+    await new Promise<void>(start => {
+      this.#waiting.push({ bytes, start })
+      this.#admit()
+    })
+    try {
+      await run()
+    } finally {
+      this.#running--
+      this.#bytes -= bytes
+      this.#admit()
+    }
+  }
+
+  #admit(): void {
+    for (let next; (next = this.#waiting[0]) !== undefined; this.#waiting.shift()) {
+      const fits = this.#running < applyLimits.running && this.#bytes + next.bytes <= applyLimits.bytes
+      if (!fits && this.#running > 0) return
+      this.#running++
+      this.#bytes += next.bytes
+      next.start()
+    }
+  }
+
+  async #apply({ meta, rule }: Part, storage: ExternalStorage, batch: ReplayBatch): Promise<void> {
+    const { signal } = batch.caller.call!
+    const checkCancelled = (): void => {
+      if (signal.aborted) throw new CallError(Status.CANCELLED, 'the call was cancelled')
+    }
+    checkCancelled()
+    const stored = await storage.read(meta.name, Number(meta.rangeLength), signal, Number(meta.rangeOffset))
+    try {
+      let count = 0
+      for (const entry of entriesOf(await openPart(stored, meta, logCodec))) {
+        const selected = selectedEntry(meta, rule, entry)
+        const row = selected && replayedEntry(this.calls.v1Keys, meta, selected)
+        const wait = (row && batch.add(row)) ?? (++count % entriesAtOnce === 0 ? this.calls.pause(0) : undefined)
+        if (wait === undefined) continue
+        await wait
+        checkCancelled()
+      }
+    } catch (error) {
+      if (!(error instanceof LogFormatError)) throw error
+      const status = error.code === 'damaged' ? Status.DATA_LOSS : Status.UNIMPLEMENTED
+      throw new CallError(
+        status,
+        `cannot restore ${storage.describe(meta.name)} at byte ${meta.rangeOffset}: ${error.message}`,
+      )
+    }
+  }
+}
+
+/** @throws Refused */
+function partsOf({ meta, metas, rewriteRule, rewriteRules }: pb.ApplyRequest): Part[] {
+  if (metas.length !== rewriteRules.length)
+    refuse(`the request has ${metas.length} metas and ${rewriteRules.length} rewrite rules`)
+  const parts: Part[] = metas.map((one, at) => ({ meta: one, rule: rewriteRules[at] }))
+  if (meta !== undefined) parts.push({ meta, rule: rewriteRule })
+  if (parts.length === 0) refuse('the request names no file: set metas')
+  for (const part of parts) checkPart(part)
+  return parts
+}
+
+function checkPart({ meta: { cf, length, rangeOffset, rangeLength, fileEncryptionInfo }, rule }: Part): void {
+  if (fileEncryptionInfo !== undefined)
+    refuse('karst cannot restore an encrypted log: start the log backup without --log.crypter.method and --master-key')
+  if (cf !== 'write' && cf !== 'default') refuse(`column family "${cf}" cannot be restored: use default or write`)
+  if (rangeLength === 0n) refuse('the part has no range_length: karst cannot restore the logs of TiKV before 6.3')
+  if (length > partBytesMax || rangeLength > partBytesMax)
+    refuse(`the part has ${length} bytes, stored in ${rangeLength}, and the limit is ${partBytesMax}`)
+  if (rangeOffset + rangeLength > Number.MAX_SAFE_INTEGER) refuse(`the part's offset ${rangeOffset} is out of range`)
+  if (rule !== undefined && rule.newTimestamp + rule.ignoreAfterTimestamp + rule.ignoreBeforeTimestamp !== 0n)
+    refuse('the rewrite rule of Apply cannot change or filter timestamps: use start_ts and restore_ts')
+}
+
+const storageStatus = {
+  denied: Status.PERMISSION_DENIED,
+  invalid: Status.INVALID_ARGUMENT,
+  missing: Status.NOT_FOUND,
+  unavailable: Status.UNAVAILABLE,
+  failed: Status.UNAVAILABLE,
+} as const
+
+/** BR retries any error in a response for ten minutes. So a failure that will not pass becomes a status, at which it gives up. */
+function failureOf(error: unknown): unknown {
+  if (error instanceof ExternalStorageError) return new CallError(storageStatus[error.code], error.message)
+  if (!(error instanceof Refused) || isRegionError(error.refusal)) return error
+  const { refusal } = error
+  if (refusal.kind === 'Undetermined') return new CallError(Status.UNAVAILABLE, refusal.reason)
+  return new CallError(
+    refusal.kind === 'DeadlineExceeded' ? Status.UNAVAILABLE : Status.FAILED_PRECONDITION,
+    reasonOf(refusal),
+  )
+}

@@ -1,0 +1,70 @@
+/** Writes the log of a continuous backup from given changes, as the stores would. */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { nameOf } from '../../src/backup/catalog.js'
+import type { Destruction } from '../../src/backup/log/destructions.js'
+import type { Ts } from '../../src/common/ids.js'
+import { logCodec } from '../../src/engine/log-codec.js'
+import { dataPathOf, encodeCheckpoint, nextMetaFile } from '../../src/logbackup/format/continuous.js'
+import type { MetaFile } from '../../src/logbackup/format/continuous.js'
+import type { LoggedChange } from '../../src/logbackup/format/entries.js'
+import { LogFileWriter } from '../../src/logbackup/format/log-file.js'
+import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
+
+const scope = { id: '', regionId: 1, tableId: 0n, isMeta: false }
+
+export class LogMaker {
+  readonly name: string
+  readonly #heads = new Map<number, MetaFile>()
+  #checkpointTs: Ts
+
+  /** @param root  the location's directory */
+  constructor(
+    readonly root: string,
+    readonly clusterId: string,
+    readonly fromTs: Ts,
+  ) {
+    this.name = `log-${nameOf(fromTs)}`
+    this.#checkpointTs = fromTs
+  }
+
+  /** Continues a store's chain. @returns the paths of the `.meta` file and of the data file */
+  async flush(
+    storeId: number,
+    changes: readonly LoggedChange[],
+    destructions: readonly Destruction[] = [],
+  ): Promise<[string, string]> {
+    const previous = this.#heads.get(storeId)
+    const writer = new LogFileWriter()
+    for (const change of changes) writer.add(scope, change)
+    const { bytes, group } = await writer.seal(logCodec, this.#checkpointTs)
+    const path = dataPathOf(storeId, (previous?.sequence ?? 0) + 1, 'n')
+    const times = [...changes.map(({ commitTs }) => commitTs), ...destructions.map(({ ts }) => ts as Ts)]
+    const [minTs, maxTs] = [
+      times.reduce((low, ts) => (ts < low ? ts : low)),
+      times.reduce((high, ts) => (ts > high ? ts : high)),
+    ]
+    const metadata = encodeMetadata({ fileGroups: changes.length > 0 ? [{ ...group, path }] : [], destructions })
+    const file = nextMetaFile(previous, { storeId, minTs, maxTs, checkpointTs: this.#checkpointTs }, metadata, logCodec)
+    this.#heads.set(storeId, file)
+    return [this.#write(`meta/${file.name}`, metadata), changes.length > 0 ? this.#write(path, bytes) : '']
+  }
+
+  /** @returns the path of the document */
+  checkpoint(checkpointTs: Ts, storeId = 1): string {
+    this.#checkpointTs = checkpointTs
+    const { clusterId, fromTs } = this
+    const heads = [...this.#heads.values()].map(({ name }) => name)
+    return this.#write(
+      `checkpoints/${storeId}.json`,
+      encodeCheckpoint({ clusterId, fromTs, checkpointTs, heads }, logCodec),
+    )
+  }
+
+  #write(path: string, bytes: Uint8Array): string {
+    const whole = join(this.root, this.name, path)
+    mkdirSync(dirname(whole), { recursive: true })
+    writeFileSync(whole, bytes)
+    return whole
+  }
+}

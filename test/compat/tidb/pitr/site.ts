@@ -1,0 +1,74 @@
+/** A cluster of karst or TiKV with one TiDB, and the steps of BR's log backup on it. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { installTidb } from '#scripts/install/tidb.mjs'
+import { TikvCluster } from '../../../../bench/systems/tikv-cluster.js'
+import { TidbProcess, tidbProgram } from '../../../../src/server/tidb/tidb-process.js'
+import { connectSql, scalar } from '../kit.js'
+import type { Testbed } from '../kit.js'
+import { runProgram } from '../programs.js'
+
+/** BR retries some failures for ever. */
+const runMsMax = 300_000
+
+export class Site {
+  #runs = 0
+
+  constructor(
+    readonly folder: string,
+    readonly pd: string,
+    readonly tidb: TidbProcess,
+  ) {}
+
+  /** Starts TiDB on a testbed's cluster. */
+  static async of(testbed: Testbed): Promise<Site> {
+    const tidb = await testbed.startTidb()
+    return new Site(testbed.folder, testbed.cluster!.pdAddresses.join(), tidb)
+  }
+
+  /** @param programs  the folder of `pd-server` and `tikv-server` */
+  static async onTikv<T>(programs: string, body: (site: Site) => Promise<T>): Promise<T> {
+    const folder = mkdtempSync(join(tmpdir(), 'karst-pitr-tikv-'))
+    const cluster = await TikvCluster.start(programs, join(folder, 'tikv'), new AbortController().signal)
+    const tidb = await TidbProcess.spawn({ program: await tidbProgram(), folder: join(folder, 'tidb'), pd: cluster.pd })
+    try {
+      const result = await body(new Site(folder, cluster.pd[0], await tidb.ready()))
+      process.once('exit', () => rmSync(folder, { recursive: true }))
+      return result
+    } finally {
+      await tidb.kill()
+      await cluster.stop()
+    }
+  }
+
+  /** @returns its output @throws with its last warnings */
+  async br(...args: string[]): Promise<string> {
+    const logFile = join(this.folder, `br-${++this.#runs}.log`)
+    const startedMs = performance.now()
+    const options = { cwd: this.folder, quiet: true, signal: AbortSignal.timeout(runMsMax) }
+    const output = await runProgram(
+      await installTidb('br'),
+      [...args, '--pd', this.pd, '--log-file', logFile],
+      options,
+    ).catch((error: Error) => {
+      const warnings = readFileSync(logFile, 'utf8')
+        .split('\n')
+        .filter(line => /\[(WARN|ERROR)\]/.test(line))
+      throw new Error([error.message, ...warnings.slice(-12).map(line => line.substring(0, 600))].join('\n'))
+    })
+    console.log(`# br ${args.slice(0, 2).join(' ')}: ${Math.round(performance.now() - startedMs)} ms`)
+    return output
+  }
+
+  async query(text: string): Promise<void> {
+    const sql = await connectSql(this.tidb)
+    await sql.query(text).finally(() => sql.destroy())
+  }
+
+  async now(): Promise<bigint> {
+    const sql = await connectSql(this.tidb)
+    await sql.query('begin')
+    return BigInt((await scalar(sql, 'select @@tidb_current_ts').finally(() => sql.destroy()))!)
+  }
+}
