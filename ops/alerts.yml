@@ -193,6 +193,14 @@ groups:
           summary: 'A GC hold without a time limit has not moved for {{ $value | humanizeDuration }}'
           runbook: 'karst ctl gc lists the holds. If the owner, such as gc_worker, is gone, remove its hold with karst ctl gc drop OWNER.'
 
+      - alert: KarstLogBackupBehind
+        expr: max(karst_pd_log_backup_lag_seconds) > 600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The log backup can restore nothing of the last {{ $value | humanizeDuration }}'
+          runbook: 'karst backup status shows whether the task is paused, and which store cannot write. Its GC barrier (karst ctl gc) expires after 24 h.'
+
       - alert: KarstCertificateExpiring
         expr: karst_tls_certificate_expiry_seconds < 14 * 86400
         for: 1m

@@ -24,6 +24,8 @@ const ownTypes = {
   KeyDigest: "Responses['Export']['digests'][number]", BackupRange: "NonNullable<Requests['StageBackup']['range']>",
   StoredFile: "NonNullable<Requests['StageBackup']['range']>['files'][number]",
   FeedSubscription: "Responses['ListSubscriptions']['subscriptions'][number]",
+  LogTask: "NonNullable<Responses['SyncLogBackup']['task']>", KeySpan: "NonNullable<Responses['SyncLogBackup']['task']>['ranges'][number]",
+  CheckpointSpan: "Requests['SyncLogBackup']['spans'][number]",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
   CheckOutcome: "NonNullable<Requests['GetDigest']['outcome']>", InconsistentReplica: "NonNullable<StoreStats['inconsistentReplicas']>[number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",

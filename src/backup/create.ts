@@ -106,7 +106,7 @@ export async function createBackup(
   }
 }
 
-async function checkNotRestoring(link: ClusterLink): Promise<void> {
+export async function checkNotRestoring(link: ClusterLink): Promise<void> {
   const record = await new RestoreState(link).read()
   if (record !== undefined)
     throw new BackupError('RestoreUnfinished', `cannot back up: ${unfinishedRestoreText(record)}`)

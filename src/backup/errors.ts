@@ -15,6 +15,9 @@ export type BackupErrorCode =
   | 'LocationMismatch'
   | 'RestoreUnfinished'
   | 'NoRestore'
+  | 'TaskExists'
+  | 'TaskFailed'
+  | 'NoTask'
 
 export class BackupError extends Error {
   override readonly name = 'BackupError'

@@ -376,6 +376,13 @@ class RemotePdClient implements PdClient {
   async advanceTso(afterTs: Ts): Promise<void> {
     await this.#call('PdIngest', { afterTs, rows: PackedRows.of([]) })
   }
+  async syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']> {
+    return await this.#call('SyncLogBackup', report)
+  }
+  async controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']> {
+    const status = { action: 'status', revision: 0n, info: new Uint8Array(), startTs: tsZero, wantedTs: tsZero }
+    return await this.#call('ControlLogBackup', { ...status, ...request })
+  }
   async getPlacement(): Promise<string> {
     return (await this.#call('GetPlacement', {})).rules
   }

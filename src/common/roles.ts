@@ -66,9 +66,10 @@ const table: Readonly<Record<Role, Routes>> = {
     binary: `StageRows StageBackup IngestFiles KvReplay
       KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
       AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
+      ControlLogBackup
       Export ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
-      ReportSplit DelegateSnapshot PrepareIngest ReadStagedFile RequestSnapshot`,
+      ReportSplit DelegateSnapshot PrepareIngest ReadStagedFile RequestSnapshot SyncLogBackup`,
     grpc: {
       'tikvpb.Tikv':
         'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
@@ -76,6 +77,7 @@ const table: Readonly<Record<Role, Routes>> = {
       'import_sstpb.ImportSST': `Write RawWrite Download SetDownloadSpeedLimit Ingest MultiIngest DuplicateDetect SwitchMode GetMode
         Compact Apply ClearFiles`,
       'backup.Backup': 'backup',
+      'logbackup.LogBackup': 'GetLastFlushTSOfRegion SubscribeFlushEvent FlushNow',
       'diagnosticspb.Diagnostics': 'search_log server_info',
       // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.
       'etcdserverpb.KV': 'Put DeleteRange Txn Compact',

@@ -12,6 +12,7 @@ import type {
   PlacementReport,
   RegionBeat,
   RegionRoute,
+  Requests,
   Responses,
   SplitIds,
   StoreMeta,
@@ -106,6 +107,10 @@ export interface PdClient {
   ): Promise<Responses['StoreHeartbeat']>
   /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>
+  /** Reports the calling store's progress with the log backup task, and gets that task. */
+  syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']>
+  /** Shows or changes the log backup task. */
+  controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']>
   /** Fetches the operators for the regions that the calling store leads. */
   pollOperators(): Promise<Responses['PollOperators']>
   askSplit(region: Region, count: number): Promise<readonly SplitIds[]>

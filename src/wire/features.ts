@@ -57,6 +57,8 @@ export const features = {
   nodeState: 1n << 30n,
   /** Stores replay logged versions, and a region records in its ingest history that its GC is paused meanwhile. */
   logReplay: 1n << 34n,
+  /** PD hands a log backup task to the stores, which record range destructions for it. */
+  logBackup: 1n << 36n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

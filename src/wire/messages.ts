@@ -17,6 +17,7 @@ import type { QueryRequests, QueryResponses } from './query-messages.js'
 import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
+import type { LogBackupRequests, LogBackupResponses } from './log-backup-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { InconsistentReplica, MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
 import type { SubscriptionList } from './feed-messages.js'
@@ -301,6 +302,7 @@ export interface StoreSurvey {
 export interface Requests
   extends TxnRequests,
     BulkRequests,
+    LogBackupRequests,
     MemberRequests,
     MaintenanceRequests,
     ScheduleRequests,
@@ -393,6 +395,7 @@ export interface RouteAnswer {
 export interface Responses
   extends TxnResponses,
     BulkResponses,
+    LogBackupResponses,
     MemberResponses,
     MaintenanceResponses,
     ScheduleResponses,
@@ -446,6 +449,8 @@ export interface Responses
     readonly barredStoreIds?: readonly StoreId[] | undefined
     /** The labels above `host` by which PD groups stores into nodes. */
     readonly hostParents?: readonly string[] | undefined
+    /** The cluster has a log backup task, which the store gets with SyncLogBackup. */
+    readonly hasLogTask?: boolean | undefined
     readonly position?: PdPosition | undefined
     /** Some store has reported transactional data in the V1 key view. */
     readonly hasV1Transactions?: boolean
@@ -568,6 +573,8 @@ export const FrameKind = {
   RawExport: 46,
   PdExport: 54,
   PdIngest: 55,
+  SyncLogBackup: 53,
+  ControlLogBackup: 125,
   Export: 56,
   StageBackup: 31,
   PollOperators: 57,

@@ -27,6 +27,7 @@ const schemaText = [
   'vitals',
   'feed',
   'bulk',
+  'log_backup',
   'ingest',
   'query',
 ].map(name => ({
@@ -45,6 +46,7 @@ const kindNames: Readonly<Record<string, string>> = {
   upkeep: 'store',
   vitals: 'store',
   feed: 'store',
+  log_backup: 'PD',
   common: 'both',
 }
 

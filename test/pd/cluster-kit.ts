@@ -28,6 +28,7 @@ import { SimNode } from '../../src/sim/sim-env.js'
 import type { SimEnv, SimWorld } from '../../src/sim/sim-env.js'
 import { SimNetwork } from '../../src/sim/sim-network.js'
 import { Trace } from '../../src/sim/trace.js'
+import type { LogBackupHost } from '../../src/logbackup/store/api.js'
 import type { StoreApi, StoreConfig } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import type { RpcChannel } from '../../src/transport/api.js'
@@ -52,6 +53,8 @@ export interface Shape {
   readonly storeFeatures?: bigint
   readonly pd?: Partial<PdConfig>
   readonly store?: Partial<StoreConfig>
+  /** Absent: the stores take no part in log backup. */
+  readonly logBackup?: (env: SimEnv, cluster: Cluster) => LogBackupHost
 }
 
 /** Machines pd-1 … and store-1 … with real nodes on the simulator's clock, wires and disks. Nothing fails but what a script breaks. */
@@ -72,6 +75,7 @@ export class Cluster implements SimWorld {
   readonly stores = new Map<string, StoreApi>()
   readonly txns = new Map<string, Txns>()
   readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
+  readonly memberFigures = new Map<string, () => Readonly<Record<string, number>>>()
   readonly storeIds = new Map<string, StoreId>()
   /** `name: reason` of processes that ended by themselves. A script takes out what it expects. */
   readonly ended: string[] = []
@@ -221,6 +225,7 @@ export class Cluster implements SimWorld {
     })
     const pages = new LeaderPages(assembly.node!, { page: request => api.handle(request) })
     this.pages.set(name, pages)
+    this.memberFigures.set(name, () => assembly.metrics())
     assembly.serve({ ForwardHttp: pages.handler })
     return assembly.node!
   }
@@ -238,6 +243,7 @@ export class Cluster implements SimWorld {
       engine,
       features: this.shape.storeFeatures ?? ownFeatures,
       keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }),
+      logBackup: this.shape.logBackup?.(env, this),
       signal: never,
       onFatal,
       metaOf: storeId => ({

@@ -44,6 +44,7 @@ const peersOnly: readonly RpcName[] = [
   'Salvage',
   'SyncHeat',
   'PollOperators',
+  'SyncLogBackup',
 ]
 const adminsOnly: readonly RpcName[] = [
   'KvIngest',
@@ -55,6 +56,7 @@ const adminsOnly: readonly RpcName[] = [
   'StageBackup',
   'PdExport',
   'PdIngest',
+  'ControlLogBackup',
   'AddOperator',
   'SetPlacement',
   'SetStoreLabels',

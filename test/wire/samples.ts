@@ -8,6 +8,7 @@ import type { PeerRef, Region } from '../../src/common/cluster/region.js'
 import type { Message } from '../../src/raft/types.js'
 import { load, scheduleRequests, scheduleResponses } from './schedule-samples.js'
 import { bulkRequests, bulkResponses } from './bulk-samples.js'
+import { logBackupRequests, logBackupResponses } from './log-backup-samples.js'
 import { queryRequests, queryResponses } from './query-samples.js'
 import { txnRequests, txnResponses } from './txn-samples.js'
 import type {
@@ -390,6 +391,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   ...txnRequests,
   Query: queryRequests,
   ...bulkRequests,
+  ...logBackupRequests,
 }
 
 const gcStatus = {
@@ -494,6 +496,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       placementDigest: 2 ** 32 - 1,
       barredStoreIds: [storeId(3)],
       hostParents: ['zone', 'rack'],
+      hasLogTask: true,
     },
   ],
   PollOperators: [{ operators, pollMs: 100 }],
@@ -691,4 +694,5 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   ...txnResponses,
   Query: queryResponses,
   ...bulkResponses,
+  ...logBackupResponses,
 }

@@ -3,7 +3,9 @@ import type { Command } from 'commander'
 import { abandonRestore, forgetRestore } from '../../backup/abandon.js'
 import { listBackups } from '../../backup/catalog.js'
 import type { ClusterLink } from '../../backup/cluster-link.js'
+import { createContinuous } from '../../backup/continuous.js'
 import { createBackup } from '../../backup/create.js'
+import type { Created } from '../../backup/create.js'
 import { BackupError } from '../../backup/errors.js'
 import { readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { LogSummary } from '../../backup/log/intervals.js'
@@ -25,6 +27,7 @@ import { parsePoint } from './point-text.js'
 import type { TypedPoint } from './point-text.js'
 import { sizeText, withProgressBar } from './progress-bar.js'
 import type { OnProgress } from './progress-bar.js'
+import { addTaskCommands, timeOf } from './task-commands.js'
 
 interface Options extends LinkOptions {
   readonly json?: true
@@ -33,6 +36,8 @@ interface Options extends LinkOptions {
   readonly concurrency?: number
   readonly rate?: number
   readonly incremental?: true
+  readonly continuous?: true
+  readonly nodeCredentials?: true
   readonly hold?: number
   readonly metadata: boolean
   readonly direct: boolean
@@ -54,6 +59,7 @@ CLI, starting with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To resume an int
 Examples:
   karst backup create /backups --hold 25h        take a full backup, and allow an incremental one for 25 hours
   karst backup create /backups --incremental     copy what has changed since the newest backup
+  karst backup create /backups --continuous      take a backup, and have the stores log every later change
   karst backup list s3://bucket/karst            list backups
   karst backup verify /backups                   check every file of the newest backup
   karst backup restore /backups --pd new:2379    restore the newest backup into an empty cluster
@@ -134,6 +140,18 @@ export function register(program: Command): void {
   )
     .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
+    .addOption(
+      new Option('--continuous', 'also start a log of all later transactions, until `karst backup stop`').conflicts(
+        'direct',
+      ),
+    )
+    .addOption(
+      new Option(
+        '--node-credentials',
+        'with --continuous: the stores write the log with their own S3 credentials',
+      ).implies({ continuous: true }),
+    )
+  addTaskCommands(backup, connected)
   add('list', 'list the backups of a location, and the intervals that its logs can restore', list)
   paced(named(add('verify', 'check every file of a backup, of those that it builds on, and of the logs', verify)))
   direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)))))
@@ -193,14 +211,20 @@ const create: Action = async (storage, options) => {
     holdMs: options.hold ?? 0,
     karstVersion: karstVersion(),
     isDirect: options.direct,
+    usesNodeCredentials: options.nodeCredentials === true,
   }
-  const created = await withLink(options, link =>
-    working('ranges', options, work => createBackup(link, storage, { ...work, ...settings }), defaults.createRate),
+  const begin = options.continuous ? createContinuous : createBackup
+  const created: Created & { readonly checkpointTs?: string } = await withLink(options, link =>
+    working('ranges', options, work => begin(link, storage, { ...work, ...settings }), defaults.createRate),
   )
   if (options.json) return printJson(created)
   const { name, base, rows, bytes = 0, storedBytes = 0, isResumed } = created
   const what = `${isResumed ? 'resumed and finished' : 'created'} ${base === undefined ? 'full' : 'incremental'} backup ${name}`
   printLine(`${what}: ${rows} rows, ${sizeText(bytes)} (${sizeText(storedBytes)} stored)`)
+  if (created.checkpointTs !== undefined)
+    printLine(
+      `the stores log every later transaction, so far up to ${timeOf(created.checkpointTs)}: see \`karst backup status\``,
+    )
   for (const warning of created.warnings) printLine(`! ${warning}`)
 }
 

@@ -42,7 +42,8 @@ export async function admit(external: Pick<ExternalStorages, 'isTidbHost'>, clie
   }
 }
 
-function locationOf(backend: StorageBackend | undefined): StorageLocation {
+/** @throws ExternalStorageError */
+export function locationOf(backend: StorageBackend | undefined): StorageLocation {
   const { local, s3, noop } = backend ?? {}
   if (local !== undefined) return { kind: 'directory', path: local.path }
   if (noop !== undefined) return { kind: 'noop' }

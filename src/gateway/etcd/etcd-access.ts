@@ -1,14 +1,16 @@
 import type { Env } from '../../common/env.js'
 import { EtcdError, etcdFailures } from '../../pd/api.js'
-import type { EtcdMember, PdClient } from '../../pd/api.js'
+import type { EtcdMember, PdClient, RequestOp } from '../../pd/api.js'
 import type { ResponseHeader } from '../generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { CallContext } from '../grpc/call.js'
 import type { MetadataStore } from '../pd/metadata-store.js'
 import { callErrorOf } from '../pd/pd-calls.js'
 import { importLegacyKeys } from './legacy-keys.js'
+import { checkTaskPuts } from './log-tasks.js'
+import type { TaskRules } from './log-tasks.js'
 
-export interface EtcdOptions {
+export interface EtcdOptions extends TaskRules {
   readonly env: Env
   readonly pd: PdClient
   /** This PD member's replica of the etcd store. */
@@ -45,6 +47,11 @@ export class EtcdAccess {
   header(revision = this.etcd.state.history.revision): ResponseHeader {
     const { clusterId, memberId, term } = this.etcd.status
     return { clusterId, memberId: BigInt(memberId), revision, raftTerm: BigInt(term) }
+  }
+
+  /** Checks the operations of a client before they run. @throws CallError */
+  checkWrites(call: CallContext | undefined, ops: readonly RequestOp[]): Promise<void> {
+    return checkTaskPuts(this.#options, call, ops)
   }
 
   /** False while single keys are still served from the stores (legacy-keys.ts). */

@@ -3,6 +3,7 @@ import type { EtcdMember, KeyValue, Span } from '../../pd/api.js'
 import { EventType } from '../generated/etcdserverpb.js'
 import type { CallContext } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'
+import { withoutCredentials } from './log-tasks.js'
 
 export interface WatchEvent {
   readonly type: number
@@ -19,12 +20,20 @@ export class EventCursor {
   readonly #etcd: EtcdMember
   readonly #span: Span
   readonly #withPrevious: boolean
+  readonly #client: Pick<CallContext, 'identity'>
   /** The revision at the watcher's creation. Later ones can also be read from the member's recent events. */
   readonly #createdAt: bigint
   #next: bigint
 
   /** @param startRevision  0: the next revision */
-  constructor(etcd: EtcdMember, span: Span, startRevision: bigint, withPrevious: boolean) {
+  constructor(
+    etcd: EtcdMember,
+    span: Span,
+    startRevision: bigint,
+    withPrevious: boolean,
+    client: Pick<CallContext, 'identity'>,
+  ) {
+    this.#client = client
     this.#etcd = etcd
     this.#span = span
     this.#withPrevious = withPrevious
@@ -55,7 +64,12 @@ export class EventCursor {
       }
       if (!isInSpan(this.#span, name)) continue
       const type = kv.version === 0n ? EventType.DELETE : EventType.PUT
-      const event = { type, kv, prevKv: this.#withPrevious ? liveOf(previous) : undefined }
+      const before = this.#withPrevious ? liveOf(previous) : undefined
+      const event = {
+        type,
+        kv: withoutCredentials(this.#client, kv),
+        prevKv: before && withoutCredentials(this.#client, before),
+      }
       events.push(event)
       bytes += eventBytes(event)
     }

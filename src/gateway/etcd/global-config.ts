@@ -11,6 +11,7 @@ import { refusedHeader } from '../pd/pd-calls.js'
 import type { EtcdAccess } from './etcd-access.js'
 import { EventCursor, streamEvents } from './event-cursor.js'
 import type { WatchEvent } from './event-cursor.js'
+import { rangeFor } from './log-tasks.js'
 
 const defaultPath = '/global/config/'
 const namesMax = 1_024
@@ -33,16 +34,18 @@ function opOf(path: string, { name, kind, value, payload }: GlobalConfigItem) {
 export const globalConfigCalls = (
   access: EtcdAccess,
 ): Pick<UnaryCalls<PDService>, 'StoreGlobalConfig' | 'LoadGlobalConfig'> => ({
-  StoreGlobalConfig: access.serve(async ({ configPath, changes }) => {
-    await access.etcd.txn({ compare: [], success: changes.map(item => opOf(configPath, item)), failure: [] })
+  StoreGlobalConfig: access.serve(async ({ configPath, changes }, { call }) => {
+    const success = changes.map(item => opOf(configPath, item))
+    await access.checkWrites(call, success)
+    await access.etcd.txn({ compare: [], success, failure: [] })
     return {}
   }),
-  LoadGlobalConfig: access.serve(async ({ configPath, names }) => {
+  LoadGlobalConfig: access.serve(async ({ configPath, names }, { call }) => {
     if (names.length === 0) {
       const {
         kvs,
         header: { revision },
-      } = await readKeys(access.etcd, prefixOf(configPath))
+      } = rangeFor(call, await readKeys(access.etcd, prefixOf(configPath)))
       return { revision, items: kvs.map(({ key, value }) => ({ name: nameOf(key), payload: value })) }
     }
     const tooMuch = new CallError(
@@ -51,7 +54,9 @@ export const globalConfigCalls = (
     )
     if (names.length > namesMax) throw tooMuch
     const found = await Promise.all(
-      names.map(async name => (await readKeys(access.etcd, { key: keyOf(configPath, name) })).kvs[0]?.value),
+      names.map(
+        async name => rangeFor(call, await readKeys(access.etcd, { key: keyOf(configPath, name) })).kvs[0]?.value,
+      ),
     )
     if (found.reduce((sum, value) => sum + (value?.length ?? 0), 0) > loadedBytesMax) throw tooMuch
     return {
@@ -74,7 +79,7 @@ export const globalConfigStreams = (access: EtcdAccess): Pick<StreamCalls<PDServ
   WatchGlobalConfig: access.serve(async ({ configPath, revision }, stream) => {
     const { etcd } = access
     await etcd.sync()
-    const cursor = new EventCursor(etcd, spanOf(prefixOf(configPath)), revision, true)
+    const cursor = new EventCursor(etcd, spanOf(prefixOf(configPath)), revision, true, stream.call)
     const isCompacted = await streamEvents(access, stream.call, cursor, events =>
       stream.send({ changes: events.map(changeOf), revision: events.at(-1)!.kv.modRevision }),
     )

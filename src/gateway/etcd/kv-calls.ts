@@ -1,5 +1,5 @@
 import { equalBytes, utf8 } from '../../common/encoding/bytes.js'
-import { deleteKeys, putKey, readKeys, sizeOf } from '../../pd/api.js'
+import { deleteKeys, putKey, putOp, readKeys, sizeOf } from '../../pd/api.js'
 import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/api.js'
 import type { KVService, RangeRequest, TxnRequest } from '../generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -8,6 +8,7 @@ import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-po
 import { etcdCallError } from './etcd-access.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
 import { isLegacyPut, isLegacyRange, legacyPut, legacyRange, revisionBytes } from './legacy-keys.js'
+import { rangeFor } from './log-tasks.js'
 import { saveCopy } from './store-copies.js'
 
 const safePointKey = utf8(savedSafePointKey)
@@ -36,10 +37,11 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
       return headed(
         equalBytes(request.key, safePointKey)
           ? await withSafePoint(options, request, response).catch(failed)
-          : response,
+          : rangeFor(caller.call, response),
       )
     },
-    Put: async request => {
+    Put: async (request, caller) => {
+      await access.checkWrites(caller.call, [putOp(request)])
       const put = () => putKey(etcd, request)
       if (!isLegacyPut(request)) return headed(await access.serve(put)())
       const putAndCopy = async () => {
@@ -50,7 +52,8 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
       return headed(await beforeImport(access, () => legacyPut(options, request), putAndCopy).catch(failed))
     },
     DeleteRange: access.serve(async request => headed(await deleteKeys(etcd, request))),
-    Txn: access.serve(async request => {
+    Txn: access.serve(async (request, caller) => {
+      await access.checkWrites(caller.call, [{ requestTxn: request }])
       const response = await etcd.txn(request, isSerializable(request))
       const bytes = responseBytes(response.responses)
       if (bytes <= txnResponseBytesMax) return headed(response)
@@ -84,11 +87,12 @@ export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): P
 }
 
 /**
- * Reserves response memory for a range result. Otherwise many concurrent reads of a large range would all be encoded. @throws CallError
+ * Reserves response memory for a range result. Otherwise many concurrent reads of a large range would all be encoded.
+ * @returns the result as the caller may see it @throws CallError
  */
-export function claimed(response: RangeResponse, { claim }: Caller): RangeResponse {
+export function claimed(response: RangeResponse, { claim, call }: Caller): RangeResponse {
   const bytes = bytesOf(response.kvs)
-  if (claim?.reach(bytes) !== false) return response
+  if (claim?.reach(bytes) !== false) return rangeFor(call, response)
   throw new CallError(
     Status.RESOURCE_EXHAUSTED,
     `there is no memory for a response of ${bytes} bytes now: retry, or set a limit`,

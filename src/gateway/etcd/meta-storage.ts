@@ -1,4 +1,4 @@
-import { deleteKeys, etcdFailures, putKey, readKeys, spanOf } from '../../pd/api.js'
+import { deleteKeys, etcdFailures, putKey, putOp, readKeys, spanOf } from '../../pd/api.js'
 import { ErrorType } from '../generated/meta_storagepb.js'
 import type { GetRequest, MetaStorageService, ResponseHeader } from '../generated/meta_storagepb.js'
 import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
@@ -24,8 +24,9 @@ export const metaStorageCalls = (access: EtcdAccess): UnaryCalls<MetaStorageServ
     const response = claimed(await readKeys(access.etcd, { key, rangeEnd, limit, revision }), caller)
     return { ...response, header: header(response.header.revision) }
   }),
-  Put: access.serve(async request => {
+  Put: access.serve(async (request, caller) => {
     const [header, { key, value, lease, prevKv }] = [headerFor(access, request), request]
+    await access.checkWrites(caller.call, [putOp({ key, value })])
     const response = await putKey(access.etcd, { key, value, lease, prevKv })
     return { ...response, header: header(response.header.revision) }
   }),
@@ -40,7 +41,7 @@ export const metaStorageStreams = (access: EtcdAccess): StreamCalls<MetaStorageS
   Watch: access.serve(async (request, stream) => {
     const header = headerFor(access, request)
     await access.etcd.sync()
-    const cursor = new EventCursor(access.etcd, spanOf(request), request.startRevision, request.prevKv)
+    const cursor = new EventCursor(access.etcd, spanOf(request), request.startRevision, request.prevKv, stream.call)
     if (!(await streamEvents(access, stream.call, cursor, events => stream.send({ header: header(), events })))) return
     const error = { type: ErrorType.DATA_COMPACTED, message: etcdFailures.compacted.message }
     await stream.send({ header: { ...header(), error }, compactRevision: access.etcd.state.history.compactRevision })

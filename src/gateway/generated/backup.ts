@@ -121,6 +121,7 @@ export interface StreamBackupTaskInfo {
   readonly tableFilter: readonly string[]
   readonly compressionType: number
   readonly securityConfig: StreamBackupTaskSecurityConfig | undefined
+  readonly karstFolder: string
 }
 
 export interface StreamBackupError {

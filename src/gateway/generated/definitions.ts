@@ -16,7 +16,7 @@ export const definitions: object = { "nested": {
   "BackupResponse": {"fields":{"error":{"type":"Error","id":1},"startKey":{"type":"bytes","id":2},"endKey":{"type":"bytes","id":3},"files":{"rule":"repeated","type":"File","id":4},"apiVersion":{"type":"kvrpcpb.APIVersion","id":5}}},
   "UnsupportedEncryption": {"fields":{}},
   "StreamBackupTaskSecurityConfig": {"fields":{"plaintextDataKey":{"type":"UnsupportedEncryption","id":1},"masterKeyConfig":{"type":"UnsupportedEncryption","id":2}}},
-  "StreamBackupTaskInfo": {"fields":{"storage":{"type":"StorageBackend","id":1},"startTs":{"type":"uint64","id":2},"endTs":{"type":"uint64","id":3},"name":{"type":"string","id":4},"tableFilter":{"rule":"repeated","type":"string","id":5},"compressionType":{"type":"CompressionType","id":6},"securityConfig":{"type":"StreamBackupTaskSecurityConfig","id":7}}},
+  "StreamBackupTaskInfo": {"fields":{"storage":{"type":"StorageBackend","id":1},"startTs":{"type":"uint64","id":2},"endTs":{"type":"uint64","id":3},"name":{"type":"string","id":4},"tableFilter":{"rule":"repeated","type":"string","id":5},"compressionType":{"type":"CompressionType","id":6},"securityConfig":{"type":"StreamBackupTaskSecurityConfig","id":7},"karstFolder":{"type":"string","id":1000}}},
   "StreamBackupError": {"fields":{"happenAt":{"type":"uint64","id":1},"errorCode":{"type":"string","id":2},"errorMessage":{"type":"string","id":3},"storeId":{"type":"uint64","id":4}}},
   "FileType": {"values":{"Delete":0,"Put":1}},
   "MetaVersion": {"values":{"V1":0,"V2":1}},
@@ -293,6 +293,19 @@ export const definitions: object = { "nested": {
   "ScanDetailV2": {"fields":{"processedVersions":{"type":"uint64","id":1},"totalVersions":{"type":"uint64","id":2},"processedVersionsSize":{"type":"uint64","id":8}}},
   "GetLockWaitInfoRequest": {"fields":{"context":{"type":"Context","id":1}}},
   "GetLockWaitInfoResponse": {"fields":{"regionError":{"type":"errorpb.Error","id":1},"error":{"type":"string","id":2},"entries":{"rule":"repeated","type":"WaitForEntry","id":3}}}
+ } },
+ "logbackup": { "nested": {
+  "LogBackup": {"methods":{"GetLastFlushTSOfRegion":{"requestType":"GetLastFlushTSOfRegionRequest","responseType":"GetLastFlushTSOfRegionResponse"},"SubscribeFlushEvent":{"requestType":"SubscribeFlushEventRequest","responseType":"SubscribeFlushEventResponse","responseStream":true},"FlushNow":{"requestType":"FlushNowRequest","responseType":"FlushNowResponse"}}},
+  "RegionIdentity": {"fields":{"id":{"type":"uint64","id":1},"epochVersion":{"type":"uint64","id":2}}},
+  "RegionCheckpoint": {"fields":{"err":{"type":"errorpb.Error","id":1},"region":{"type":"RegionIdentity","id":2},"checkpoint":{"type":"uint64","id":3}}},
+  "GetLastFlushTSOfRegionRequest": {"fields":{"regions":{"rule":"repeated","type":"RegionIdentity","id":1}}},
+  "GetLastFlushTSOfRegionResponse": {"fields":{"checkpoints":{"rule":"repeated","type":"RegionCheckpoint","id":1}}},
+  "SubscribeFlushEventRequest": {"fields":{"clientId":{"type":"string","id":1}}},
+  "FlushEvent": {"fields":{"startKey":{"type":"bytes","id":1},"endKey":{"type":"bytes","id":2},"checkpoint":{"type":"uint64","id":3}}},
+  "SubscribeFlushEventResponse": {"fields":{"events":{"rule":"repeated","type":"FlushEvent","id":1}}},
+  "FlushNowRequest": {"fields":{}},
+  "FlushResult": {"fields":{"taskName":{"type":"string","id":1},"success":{"type":"bool","id":2},"errorMessage":{"type":"string","id":3}}},
+  "FlushNowResponse": {"fields":{"results":{"rule":"repeated","type":"FlushResult","id":1}}}
  } },
  "meta_storagepb": { "nested": {
   "MetaStorage": {"methods":{"Watch":{"requestType":"WatchRequest","responseType":"WatchResponse","responseStream":true},"Get":{"requestType":"GetRequest","responseType":"GetResponse"},"Put":{"requestType":"PutRequest","responseType":"PutResponse"},"Delete":{"requestType":"DeleteRequest","responseType":"DeleteResponse"}}},

@@ -2,6 +2,8 @@ import { addBackupService } from '../backup/backup-service.js'
 import type { BackupServiceOptions } from '../backup/backup-service.js'
 import { addFeedService } from '../cdc/feed-service.js'
 import type { FeedSource } from '../cdc/feed-service.js'
+import { addLogBackupService } from '../backup/log-backup-service.js'
+import type { LogBackupServiceOptions } from '../backup/log-backup-service.js'
 import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import { defaultGrpcMemory } from '../grpc/memory-limits.js'
@@ -14,7 +16,10 @@ import { StoreCalls } from './store-calls.js'
 import { addTikvService } from './tikv-service.js'
 import type { TikvServiceOptions } from './tikv-service.js'
 
-export interface StoreGrpcOptions extends TikvServiceOptions, BackupServiceOptions {
+export interface StoreGrpcOptions
+  extends TikvServiceOptions,
+    BackupServiceOptions,
+    Pick<LogBackupServiceOptions, 'logBackup'> {
   /** The dependencies of the ImportSST service. If absent, the port does not offer that service. */
   readonly imports?: ImportPorts
   /** The dependencies of the change feed. If absent, the port does not offer it. */
@@ -40,5 +45,6 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)
   addBackupService(server, options)
   if (options.feed !== undefined) addFeedService(server, options, options.feed)
+  addLogBackupService(server, options)
   return server
 }

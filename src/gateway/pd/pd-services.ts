@@ -44,6 +44,8 @@ export interface PdGrpcOptions {
   readonly channel: (address: string) => RpcChannel
   /** The port that is served. It decides the key view, and the addresses that clients get. Default: extra. */
   readonly port?: Port
+  /** Whether `security.tidb-hosts` lists an IP address. Default: it lists none. */
+  readonly isTidbHost?: (address: string) => boolean
   /** This member, and its URL for the port. */
   readonly name: string
   readonly memberId: () => number
@@ -63,7 +65,14 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
   } = options
   const kept = new MetadataStore(raw)
   const api = new PortKeys(pd, port)
-  const etcdOptions = { env, pd, kept, etcd: options.etcd, savesCopies: port === 'extra' }
+  const etcdOptions = {
+    env,
+    pd,
+    kept,
+    etcd: options.etcd,
+    savesCopies: port === 'extra',
+    isTidbHost: options.isTidbHost,
+  }
   const access = new EtcdAccess(etcdOptions)
   const server = new GrpcServer(env)
   server.add<PDService>(

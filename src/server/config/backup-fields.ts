@@ -1,4 +1,5 @@
-/** A store's `backup.*` settings. */
+/** A store's `backup.*` and `log-backup.*` settings. */
+import type { LogBackupSettings } from '../../logbackup/store/api.js'
 import { parseAllowed } from '../external/allowed-locations.js'
 import { sizes } from './common-fields.js'
 import type { Field, Rule } from './fields.js'
@@ -38,6 +39,41 @@ export const backupFields: readonly Field[] = [
     isLive: true,
     doc: 'Uncompressed size at which a store ends a backup file. It builds two files at a time, in memory.',
   },
+  {
+    key: 'log-backup.enable',
+    kind: 'boolean',
+    default: true,
+    doc: 'Take part in log backup. A task fails unless every store does.',
+  },
+  {
+    key: 'log-backup.max-flush-interval',
+    kind: 'duration',
+    default: 180_000,
+    min: 1_000,
+    max: 3_600_000,
+    isLive: true,
+    doc: 'For `br log`: a store uploads its changes after four fifths of this time.',
+  },
+  {
+    key: 'log-backup.continuous-flush-interval',
+    kind: 'duration',
+    default: 2_000,
+    min: 500,
+    max: 300_000,
+    isLive: true,
+    doc: 'For `karst backup create --continuous`: how often a store uploads its changes, as two files. Use one value on all stores.',
+  },
+  {
+    key: 'log-backup.file-size-limit',
+    kind: 'size',
+    default: 32 * sizes.mib,
+    min: sizes.kib,
+    max: sizes.gib,
+    isLive: true,
+    doc:
+      'Uncompressed size at which a store uploads its changes early; at most 16 MiB for `karst backup`. ' +
+      'A store keeps two such batches in memory, and none on its disk.',
+  },
 ]
 
 export const allowedLocationsRule: Rule = {
@@ -61,6 +97,7 @@ export interface BackupSettings {
   readonly fileBytes: number
   /** The configuration file, and the keys and secrets that it names. An unset one is empty. */
   readonly ownFiles: readonly string[]
+  readonly log: LogBackupSettings
 }
 
 const fileKeys = ['ca-path', 'cacert-path', 'cert-path', 'key-path', 'cluster-secret-file'].map(
@@ -73,4 +110,10 @@ export const backupSettings = (values: ConfigValues): BackupSettings => ({
   bytesPerSecond: values.number('backup.max-bytes-per-sec'),
   fileBytes: values.number('backup.sst-max-size'),
   ownFiles: [...values.files, ...fileKeys.map(key => values.text(key))],
+  log: {
+    isEnabled: values.boolean('log-backup.enable'),
+    maxFlushIntervalMs: values.number('log-backup.max-flush-interval'),
+    continuousFlushIntervalMs: values.number('log-backup.continuous-flush-interval'),
+    fileBytes: values.number('log-backup.file-size-limit'),
+  },
 })

@@ -37,6 +37,14 @@ const sentences: Readonly<Record<string, string>> = {
   store_written_bytes_total: 'Bytes that clients wrote to regions led by this store, as of the last heartbeat.',
   store_read_bytes_total: 'Bytes that clients read from this store, as of the last heartbeat.',
   store_cold_reads_total: 'Reads that missed the caches and ran on a read thread.',
+  pd_log_backup_lag_seconds:
+    "Age of the log backup's checkpoint in its storage. Only PD's leader has it, and only while there is a task.",
+  pd_log_backup_paused: '1 while the log backup task is paused, by an operator or by a store that has failed.',
+  log_backup_written_bytes_total: 'Compressed bytes that this store has written to the storage of log backup.',
+  log_backup_written_files_total: 'Files that this store has written to the storage of log backup.',
+  log_backup_write_errors_total: 'Failed attempts to write to the storage of log backup.',
+  log_backup_buffered_bytes:
+    'Changes that wait in memory for their upload. The limit is twice log-backup.file-size-limit.',
   coprocessor_requests_total: 'Push-down requests by outcome; deadline includes those whose client disconnected.',
   coprocessor_request_seconds: 'Latency of push-down requests, including the wait for a worker.',
   coprocessor_process_seconds_total: 'Time that workers spent executing successful push-down requests.',

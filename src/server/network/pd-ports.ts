@@ -22,6 +22,7 @@ import type { Protocols } from './grpc-listener.js'
 import type { StatusServer } from '../http/status-http.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
 import type { NodeTls } from './node-tls.js'
+import { hostList } from './host-list.js'
 import { OpenSet } from './open-set.js'
 import type { LogSink } from '../process/logging.js'
 
@@ -33,6 +34,7 @@ export interface ServingMember {
   readonly node: PdNode
   readonly status: StatusServer
   readonly diagnosed: DiagnosedNode
+  readonly tidbHosts: readonly string[]
   /** The handlers of its client ports. */
   readonly handlers: RpcHandlers
   /** The client addresses, as advertised. */
@@ -154,6 +156,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
             name,
             port,
             etcd: node.etcd,
+            isTidbHost: hostList(member.tidbHosts),
             ownTso: member.handlers.Tso,
             memberId: () => node.memberId,
             pdFor: ({ role, commonName }) => this.#connect(member, `${role} ${commonName}`).pd,

@@ -118,6 +118,8 @@ export const pdRequests = [
   'SetStoreLabels',
   'PdExport',
   'PdIngest',
+  'SyncLogBackup',
+  'ControlLogBackup',
   'Configure',
 ] as const satisfies readonly RpcName[]
 

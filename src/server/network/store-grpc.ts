@@ -49,6 +49,7 @@ export interface StoreGrpcHost {
   readonly feed: FeedSource
   /** The store's staging area for files to ingest; undefined until the store has started. */
   readonly staging: () => Staging | undefined
+  readonly logBackup: NonNullable<StoreGrpcOptions['logBackup']>
   /** The store's id; 0 until it has joined its cluster. */
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
@@ -179,6 +180,7 @@ export class StoreGrpc {
             coprocessor: this.#host.coprocessor,
             imports: { external, staging, reservedPrefix, isInMemory: folder === undefined },
             exports: this.#host.exports,
+            logBackup: this.#host.logBackup,
             external,
             feed: this.#host.feed,
             hiddenKeys: () => (isHiding() ? hidden : undefined),

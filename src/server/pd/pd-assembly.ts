@@ -3,6 +3,7 @@ import { addressOf } from '../../client/pd-leader.js'
 import { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
+import { LogCoordinator } from '../../logbackup/pd/coordinator.js'
 import { createPdNode } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RaftLinks, RpcChannel, RpcHandlers } from '../../transport/api.js'
@@ -53,6 +54,7 @@ export class PdAssembly {
   /** Set once it is certain that no other process is running as this member. */
   incarnation: number | undefined
   node: PdNode | undefined
+  #logBackup: LogCoordinator | undefined
 
   constructor(place: PdPlace) {
     this.#place = place
@@ -176,8 +178,10 @@ export class PdAssembly {
         context,
       )
     }
+    this.#logBackup = new LogCoordinator(this.node!)
+    const logBackup = this.#logBackup.handlers(handlers.StoreHeartbeat!)
     for (const one of [this.#clients, this.#members])
-      one.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
+      one.open({ ...handlers, ...logBackup, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
   }
 
   /** A client of this cluster that resolves locks. The caller closes it. */
@@ -190,7 +194,7 @@ export class PdAssembly {
   }
 
   metrics(): Record<string, number> {
-    return mergeMetrics([this.#links?.metrics(), this.timings.metrics()])
+    return mergeMetrics([this.#links?.metrics(), this.timings.metrics(), this.#logBackup?.metrics()])
   }
   close(): Promise<void> {
     return this.#closers.run()

@@ -318,7 +318,7 @@ export class PdProcess implements PdPageSource {
     const { handlers } = this.#assembly
     const logFile = (): string => this.#options.config?.ownLogFile ?? ''
     const diagnosed = { folder: storage.folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile }
-    this.#ports.serve({ name, node, handlers, diagnosed, status, clientAddresses })
+    this.#ports.serve({ name, node, handlers, diagnosed, status, clientAddresses, tidbHosts: settings.tidbHosts })
     this.#collectVersions(node)
     this.#followClusterLogLevel()
     this.#state = 'serving'

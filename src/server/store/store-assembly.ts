@@ -7,6 +7,9 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
+import type { LogBackupHost } from '../../logbackup/store/api.js'
+import { guardDestructions } from '../../logbackup/store/destruction-guard.js'
+import { LogBackup } from '../../logbackup/store/log-backup.js'
 import { versionedRows } from '../../mvcc/gc.js'
 import type { PdClient } from '../../pd/api.js'
 import { rawExpiring } from '../../rawkv/codec.js'
@@ -78,6 +81,8 @@ export interface StorePlace
   /** The memory for Raft messages that wait to be sent. Absent: the default. */
   readonly raftQueueBytes?: number
   readonly diskSpace?: StoreDependencies['diskSpace']
+  /** Absent: the store takes no part in log backup. */
+  readonly logBackup?: LogBackupHost | undefined
   readonly onFatal: (error: Error) => void
   /** Called when PD rejects this store. */
   readonly onRefused: (storeId: StoreId, error: Error) => void
@@ -116,6 +121,7 @@ export class StoreAssembly {
   /** The running store; undefined until it has started. */
   store: StoreApi | undefined
   txns: Txns | undefined
+  logBackup: LogBackup | undefined
   /** The stores from PD's latest heartbeat response. */
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
@@ -265,6 +271,7 @@ export class StoreAssembly {
     this.#endpoint.open({
       ...storeHandlers(store, serviceEnv, this.txns, clock),
       ...this.#v1.watching(this.txns.handlers),
+      ...this.#openLogBackup(serviceEnv, store, this.txns, pd),
       ...checks.handlers,
       KvReplay: replayHandler({ env: serviceEnv, store, ...this.txns.ingestGuards, ...replayPdOf(env, pd) }),
       StoreVitals: this.latencies.handler,
@@ -274,6 +281,19 @@ export class StoreAssembly {
     onServing?.()
     // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
+  }
+
+  /** @returns the handlers that it replaces */
+  #openLogBackup(env: Env, store: StoreApi, { changes, handlers }: Txns, pd: PdClient): RpcHandlers {
+    const host = this.#place.logBackup
+    if (host === undefined) return {}
+    const { storeId, clusterId } = this.identity!
+    const log = new LogBackup({ env, host, storeId, clusterId, incarnation: this.incarnation!, store, changes, pd })
+    this.logBackup = log
+    this.#closers.add(() => {
+      log.close()
+    })
+    return { KvDeleteRange: guardDestructions({ env, store, pd, log, isV1: host.isV1 }, handlers.KvDeleteRange!) }
   }
 
   #openClock(ownId: StoreId, directory: StoreDirectory): ClusterClock {
@@ -363,6 +383,7 @@ export class StoreAssembly {
       onResponse: response => {
         topology.learn(response)
         topology.locatePaths(storeId)
+        if (response.hasLogTask === true) this.logBackup?.onTaskExists()
       },
       resolved: () => this.txns?.resolved(),
       takeQueueMs: () => this.latencies.takeQueueMs(),
@@ -435,7 +456,9 @@ export class StoreAssembly {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return mergeMetrics([this.store, this.txns, this.#links, this.#checks, this.latencies].map(part => part?.metrics()))
+    return mergeMetrics(
+      [this.store, this.txns, this.#links, this.#checks, this.logBackup, this.latencies].map(part => part?.metrics()),
+    )
   }
 
   /** Aborts a wait for PD. */

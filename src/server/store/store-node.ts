@@ -7,6 +7,8 @@ import { diskLabel, nodeLabel } from '../../common/cluster/nodes.js'
 import { queryHandler } from '../../coprocessor/query/handler.js'
 import { CoprocessorService } from '../../coprocessor/service.js'
 import { FeedConsumers } from '../../gateway/cdc/feed-consumers.js'
+import { logCodec } from '../../engine/log-codec.js'
+import type { ExternalStorages } from '../../gateway/backup/storage.js'
 import type { StoreApi } from '../../store/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
@@ -106,6 +108,7 @@ export class StoreNode implements StorePageSource {
   #storage: StoreStorage | undefined
   #keeper: IdentityKeeper | undefined
   #assembly: StoreAssembly | undefined
+  #external: ExternalStorages | undefined
   #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number } = {
     atMs: Number.NEGATIVE_INFINITY,
     capacityBytes: 0,
@@ -291,6 +294,13 @@ export class StoreNode implements StorePageSource {
       slowLog: settings.slowLog,
       raftQueueBytes: settings.raftQueueBytes,
       compression: settings.compressesZones ? zstd : undefined,
+      logBackup: {
+        settings: () => settings.backup.log,
+        codec: logCodec,
+        openStorage: (location, retryMs) => this.#external!.open(location, retryMs),
+        isV1: () => this.#grpc!.view('standard') !== '2',
+        load: () => import('../../logbackup/store/task-run.js'),
+      },
       metaOf: storeId => this.#meta(storeId),
       onJoined: () => {
         this.#goOn()
@@ -344,11 +354,8 @@ export class StoreNode implements StorePageSource {
       reads: () => assembly.txns,
     })
     this.#closers.add(() => exports.close())
-    const external = storeStorages(
-      settings.backup,
-      folder,
-      tidbHostsOf(this.env.clock, () => assembly.pd),
-    )
+    const tidbHosts = tidbHostsOf(this.env.clock, () => assembly.pd)
+    const external = (this.#external = storeStorages(settings.backup, folder, tidbHosts))
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly
       .listen(settings.address, {
@@ -403,6 +410,7 @@ export class StoreNode implements StorePageSource {
         external,
         feed: { changes: () => assembly.changes, consumers },
         staging: () => this.store?.ingests,
+        logBackup: () => assembly.logBackup,
         diagnosed: {
           folder,
           adminHosts: settings.adminHosts,

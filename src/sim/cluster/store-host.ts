@@ -4,6 +4,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
 import type { RaftLog } from '../../engine/api.js'
+import type { LogBackupHost } from '../../logbackup/store/api.js'
 import { IdentityKeeper } from '../../server/store/identity.js'
 import type { StoreIdentity } from '../../server/store/identity.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
@@ -32,6 +33,8 @@ export class StoreHost {
   #generation = 0
   /** The lease in the settings of the current process. */
   leaseMs = 0
+  /** Set before the first boot in runs that have a log backup. */
+  logBackup: ((env: SimEnv) => LogBackupHost) | undefined
 
   /**
    * @param zone  the machine's zone label
@@ -104,6 +107,7 @@ export class StoreHost {
       raftLog,
       engine: hasDiskFaults ? disk.failingEngine(env, persistChance) : disk.watchedEngine(persistChance),
       ...(hasDiskFaults && { diskSpace: () => disk.space(world.scheduler.now) }),
+      logBackup: this.logBackup?.(env),
       signal: never,
       metaOf: id => this.#meta(env, id),
       onFatal: error => {

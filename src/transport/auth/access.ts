@@ -84,6 +84,8 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
   StageBackup: admins,
   PdExport: admins,
   PdIngest: admins,
+  SyncLogBackup: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
+  ControlLogBackup: admins,
   ReportWaits: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },

@@ -1343,6 +1343,169 @@ export function readListPeersResponse(r: BodyReader, t: number): Responses['List
   }
 }
 
+export function writeKeySpan(w: FrameWriter, v: NonNullable<Responses['SyncLogBackup']['task']>['ranges'][number]): number {
+  const t = w.table(layouts.keySpanLayout)
+  w.bytes(t + 4, v.start)
+  w.bytes(t + 8, v.end)
+  return t
+}
+
+export function readKeySpan(r: BodyReader, t: number): NonNullable<Responses['SyncLogBackup']['task']>['ranges'][number] {
+  const vt = r.vtable(t)
+  return {
+    start: r.bytes(t, vt, 4),
+    end: r.bytes(t, vt, 6),
+  }
+}
+
+export function writeCheckpointSpan(w: FrameWriter, v: Requests['SyncLogBackup']['spans'][number]): number {
+  const t = w.table(layouts.checkpointSpanLayout)
+  w.bytes(t + 12, v.start)
+  w.bytes(t + 16, v.end)
+  w.setBig(t + 4, v.ts)
+  return t
+}
+
+export function readCheckpointSpan(r: BodyReader, t: number): Requests['SyncLogBackup']['spans'][number] {
+  const vt = r.vtable(t)
+  return {
+    start: r.bytes(t, vt, 4),
+    end: r.bytes(t, vt, 6),
+    ts: r.fieldBig(t, vt, 8) as never,
+  }
+}
+
+export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBackup']['task']>): number {
+  const t = w.table(layouts.logTaskLayout)
+  w.setBig(t + 4, v.revision)
+  w.string(t + 36, v.name)
+  w.bytes(t + 40, v.info)
+  {
+    const list = w.offsetVector(t + 44, v.ranges.length)
+    for (let i = 0; i < v.ranges.length; i++) w.link(list + i * 4, writeKeySpan(w, v.ranges[i]!))
+  }
+  w.setU8(t + 52, v.isPaused ? 1 : 0)
+  w.setBig(t + 12, v.checkpointTs)
+  w.setBig(t + 20, v.fromTs)
+  w.setBig(t + 28, v.storedTs)
+  w.strings(t + 48, v.heads)
+  return t
+}
+
+export function readLogTask(r: BodyReader, t: number): NonNullable<Responses['SyncLogBackup']['task']> {
+  const vt = r.vtable(t)
+  return {
+    revision: r.fieldBig(t, vt, 4) as never,
+    name: r.string(t, vt, 6),
+    info: r.bytes(t, vt, 8),
+    ranges: r.tables(t, vt, 10, readKeySpan),
+    isPaused: r.fieldU8(t, vt, 12) !== 0,
+    checkpointTs: r.fieldBig(t, vt, 14) as never,
+    fromTs: r.fieldBig(t, vt, 16) as never,
+    storedTs: r.fieldBig(t, vt, 18) as never,
+    heads: r.strings(t, vt, 20),
+  }
+}
+
+export function writeSyncLogBackupRequest(w: FrameWriter, v: Requests['SyncLogBackup']): number {
+  const t = w.table(layouts.syncLogBackupRequestLayout)
+  w.setU64(t + 4, v.incarnation)
+  w.setBig(t + 12, v.revision)
+  w.setBig(t + 20, v.startTs)
+  w.setU64(t + 28, v.flush)
+  {
+    const list = w.offsetVector(t + 52, v.spans.length)
+    for (let i = 0; i < v.spans.length; i++) w.link(list + i * 4, writeCheckpointSpan(w, v.spans[i]!))
+  }
+  w.string(t + 56, v.head)
+  w.setBig(t + 36, v.storedTs)
+  w.setBig(t + 44, v.wantedTs)
+  w.string(t + 60, v.problem)
+  w.bytes(t + 64, v.failure)
+  return t
+}
+
+export function readSyncLogBackupRequest(r: BodyReader, t: number): Requests['SyncLogBackup'] {
+  const vt = r.vtable(t)
+  return {
+    incarnation: r.fieldU64(t, vt, 4) as never,
+    revision: r.fieldBig(t, vt, 6) as never,
+    startTs: r.fieldBig(t, vt, 8) as never,
+    flush: r.fieldU64(t, vt, 10) as never,
+    spans: r.tables(t, vt, 12, readCheckpointSpan),
+    head: r.string(t, vt, 14),
+    storedTs: r.fieldBig(t, vt, 16) as never,
+    wantedTs: r.fieldBig(t, vt, 18) as never,
+    problem: r.string(t, vt, 20),
+    failure: r.bytes(t, vt, 22),
+  }
+}
+
+export function writeSyncLogBackupResponse(w: FrameWriter, v: Responses['SyncLogBackup']): number {
+  const t = w.table(layouts.syncLogBackupResponseLayout)
+  w.absent(t, 4)
+  if (v.task === undefined) w.absent(t, 6)
+  else w.link(t + 24, writeLogTask(w, v.task))
+  w.setU64(t + 4, v.flush)
+  w.string(t + 28, v.head)
+  w.setBig(t + 12, v.wantedTs)
+  w.setU8(t + 32, v.writesCheckpoint ? 1 : 0)
+  w.setU8(t + 33, v.isBackingUp ? 1 : 0)
+  return t
+}
+
+export function readSyncLogBackupResponse(r: BodyReader, t: number): Responses['SyncLogBackup'] {
+  const vt = r.vtable(t)
+  return {
+    task: r.tableOrNone(t, vt, 6, readLogTask),
+    flush: r.fieldU64(t, vt, 8) as never,
+    head: r.string(t, vt, 10),
+    wantedTs: r.fieldBig(t, vt, 12) as never,
+    writesCheckpoint: r.fieldU8(t, vt, 14) !== 0,
+    isBackingUp: r.fieldU8(t, vt, 16) !== 0,
+  }
+}
+
+export function writeControlLogBackupRequest(w: FrameWriter, v: Requests['ControlLogBackup']): number {
+  const t = w.table(layouts.controlLogBackupRequestLayout)
+  w.string(t + 28, v.action)
+  w.setBig(t + 4, v.revision)
+  w.bytes(t + 32, v.info)
+  w.setBig(t + 12, v.startTs)
+  w.setBig(t + 20, v.wantedTs)
+  return t
+}
+
+export function readControlLogBackupRequest(r: BodyReader, t: number): Requests['ControlLogBackup'] {
+  const vt = r.vtable(t)
+  return {
+    action: r.string(t, vt, 4),
+    revision: r.fieldBig(t, vt, 6) as never,
+    info: r.bytes(t, vt, 8),
+    startTs: r.fieldBig(t, vt, 10) as never,
+    wantedTs: r.fieldBig(t, vt, 12) as never,
+  }
+}
+
+export function writeControlLogBackupResponse(w: FrameWriter, v: Responses['ControlLogBackup']): number {
+  const t = w.table(layouts.controlLogBackupResponseLayout)
+  w.absent(t, 4)
+  if (v.task === undefined) w.absent(t, 6)
+  else w.link(t + 8, writeLogTask(w, v.task))
+  w.strings(t + 12, v.problems)
+  blocks.writeKeys(w, t + 16, v.failures)
+  return t
+}
+
+export function readControlLogBackupResponse(r: BodyReader, t: number): Responses['ControlLogBackup'] {
+  const vt = r.vtable(t)
+  return {
+    task: r.tableOrNone(t, vt, 6, readLogTask),
+    problems: r.strings(t, vt, 8),
+    failures: blocks.readKeys(r, r.target(t, vt, 10))!,
+  }
+}
+
 export function writeLabel(w: FrameWriter, v: { readonly name: string; readonly value: string }): number {
   const t = w.table(layouts.labelLayout)
   w.string(t + 4, v.name)
@@ -1932,6 +2095,8 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   else w.u64s(t + 56, v.barredStoreIds)
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 60, v.hostParents)
+  if (v.hasLogTask === undefined) w.absent(t, 30)
+  else w.setU8(t + 65, v.hasLogTask ? 1 : 0)
   return t
 }
 
@@ -1950,6 +2115,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     placementDigest: r.fieldU32OrNone(t, vt, 24),
     barredStoreIds: r.u64sOrNone(t, vt, 26) as never,
     hostParents: r.strings(t, vt, 28),
+    hasLogTask: r.fieldU8(t, vt, 30) !== 0,
   }
 }
 
@@ -5315,6 +5481,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     writeRequest: writeKvReplayRequest, readRequest: readKvReplayRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
+  SyncLogBackup: {
+    name: 'SyncLogBackup', kind: 53,
+    requestLayout: layouts.syncLogBackupRequestLayout, responseLayout: layouts.syncLogBackupResponseLayout,
+    writeRequest: writeSyncLogBackupRequest, readRequest: readSyncLogBackupRequest,
+    writeResponse: writeSyncLogBackupResponse, readResponse: readSyncLogBackupResponse,
+  },
   PdExport: {
     name: 'PdExport', kind: 54,
     requestLayout: layouts.pdExportRequestLayout, responseLayout: layouts.pdExportResponseLayout,
@@ -5740,6 +5912,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.listSubscriptionsRequestLayout, responseLayout: layouts.listSubscriptionsResponseLayout,
     writeRequest: writeListSubscriptionsRequest, readRequest: readListSubscriptionsRequest,
     writeResponse: writeListSubscriptionsResponse, readResponse: readListSubscriptionsResponse,
+  },
+  ControlLogBackup: {
+    name: 'ControlLogBackup', kind: 125,
+    requestLayout: layouts.controlLogBackupRequestLayout, responseLayout: layouts.controlLogBackupResponseLayout,
+    writeRequest: writeControlLogBackupRequest, readRequest: readControlLogBackupRequest,
+    writeResponse: writeControlLogBackupResponse, readResponse: readControlLogBackupResponse,
   },
   Query: {
     name: 'Query', kind: 126,

@@ -13,6 +13,7 @@ import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { GcWorker } from '../../../src/server/pd/gc-worker.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { folder } from '../../cli/kit.js'
+import { SimLog } from '../../logbackup/kit.js'
 import { isLong } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
@@ -297,6 +298,19 @@ t.test('an unlimited GC hold has not moved for a day', t =>
   }),
 )
 
+t.test('the storage of a log backup is down', t => {
+  const log = new SimLog()
+  return watch(t, { ...oneStore, logBackup: log.host }, async (c, expect) => {
+    await log.start(c)
+    log.bucket.downUntilMs = c.now + 12 * minute
+    await c.sleep(9 * minute)
+    expect()
+    await c.sleep(2.5 * minute)
+    expect('LogBackupBehind')
+    await c.sleep(1.5 * minute)
+  })
+})
+
 t.test('a replica has lost a row', t =>
   watch(t, {}, async (c, expect) => {
     await c.client().raw.put('k', 'v')
@@ -425,6 +439,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 25)
+  t.equal(named.length, 26)
   t.same(named.sort(), [...fired].sort())
 })

@@ -28,8 +28,9 @@ export class Scraper {
   }
 
   #scrape(): void {
-    const { members, stores, storeIds, figures, scheduler } = this.cluster
-    for (const [name, node] of members) this.#keep(`node="${name}"`, pdMetrics(node))
+    const { members, stores, storeIds, figures, memberFigures, scheduler } = this.cluster
+    for (const [name, node] of members)
+      this.#keep(`node="${name}"`, { ...memberFigures.get(name)!(), ...pdMetrics(node) })
     for (const name of stores.keys()) this.#keep(`node="${name}",store="${storeIds.get(name)}"`, figures.get(name)!())
     this.#scrapes++
     scheduler.after(intervalSeconds * 1_000, () => {

@@ -66,10 +66,6 @@ async function checkRefusals(source: Testbed): Promise<void> {
     br(source, ...table, '-s', localUrl(source, 'encrypted'), ...cipher),
     /does not support encrypted backup files/,
   )
-  await assert.rejects(
-    br(source, 'log', 'start', '--task-name', 'log', '-s', localUrl(source, 'log')),
-    /Unable to create task about log-backup/,
-  )
 }
 
 /** Runs BR at 40,000 bytes a second for each store. @param share  of the files, the least that the busiest store handles */

@@ -1,0 +1,242 @@
+/** Starts, shows and stops the log backup task. src/logbackup writes its log. */
+import type { StorageLocation } from '../common/files/external-storage.js'
+import { physicalOf } from '../common/ids.js'
+import type { Ts } from '../common/ids.js'
+import { laterTs, tsZero } from '../common/keys/ts-codec.js'
+import { continuousTaskName } from '../logbackup/etcd-keys.js'
+import { decodeTask, describeFailure, encodeContinuousTask } from '../logbackup/task-info.js'
+import type { TaskDefinition } from '../logbackup/task-info.js'
+import type { PdClient } from '../pd/api.js'
+import { PdRefusedError } from '../pd/api.js'
+import type { LogTask } from '../wire/log-backup-messages.js'
+import type { Responses } from '../wire/messages.js'
+import { nameOf } from './catalog.js'
+import type { ClusterLink } from './cluster-link.js'
+import { checkNotRestoring, createBackup } from './create.js'
+import type { Created, CreateOptions } from './create.js'
+import { BackupError } from './errors.js'
+import { BackupFolder } from './format.js'
+import { checkOwner, writeIdentity } from './location.js'
+import type { BackupStorage, SharedLocation } from './storage/api.js'
+import { StoreAccess } from './store-access.js'
+
+export interface ContinuousOptions extends CreateOptions {
+  /** The stores write the log with their own S3 credentials, and the task has none. */
+  readonly usesNodeCredentials: boolean
+}
+
+export interface TaskStatus {
+  readonly name: string
+  readonly kind: 'karst' | 'br'
+  /** Without credentials. */
+  readonly location: string
+  readonly state: 'starting' | 'running' | 'paused' | 'failed'
+  /** The newest point that the storage can restore, in decimal; undefined before the first. */
+  readonly checkpointTs: string | undefined
+  readonly lagMs: number | undefined
+  readonly problems: readonly string[]
+}
+
+type Control = Responses['ControlLogBackup']
+
+const pollMs = 200
+/** A store learns of a task with its next heartbeat, and PD waits for one that is down. */
+const startMs = 30_000
+
+function describeLocation(location: StorageLocation): string {
+  if (location.kind !== 's3') return location.kind === 'noop' ? 'noop://' : location.path
+  const { bucket, prefix, endpoint } = location
+  return `s3://${bucket}/${prefix}${endpoint && ` at ${URL.canParse(endpoint) ? new URL(endpoint).origin : 'a malformed endpoint'}`}`
+}
+
+function definitionOf({ name, info }: LogTask): TaskDefinition | undefined {
+  try {
+    return decodeTask(name, info)
+  } catch {
+    // The stores pause such a task, and their error has the reason.
+    return undefined
+  }
+}
+
+const problemsOf = ({ problems, failures }: Control): string[] => [
+  ...new Set([...failures.map(describeFailure), ...problems]),
+]
+
+async function control(pd: PdClient, request: Parameters<PdClient['controlLogBackup']>[0] = {}): Promise<Control> {
+  return await pd.controlLogBackup(request).catch((cause: unknown) => {
+    if (!(cause instanceof PdRefusedError && cause.error.kind === 'Unimplemented')) throw cause
+    throw new BackupError('TaskFailed', 'log backup needs this release on every PD member and store: upgrade them', {
+      cause,
+    })
+  })
+}
+
+function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
+  const { name, isPaused, checkpointTs, storedTs } = task
+  const definition = definitionOf(task)
+  const runningState = checkpointTs === tsZero ? 'starting' : 'running'
+  return {
+    name,
+    kind: name === continuousTaskName ? 'karst' : 'br',
+    location: definition === undefined ? 'unknown' : describeLocation(definition.location),
+    state: !isPaused ? runningState : response.failures.length > 0 ? 'failed' : 'paused',
+    checkpointTs: storedTs === tsZero ? undefined : String(storedTs),
+    lagMs: storedTs === tsZero ? undefined : Math.max(0, physicalOf(now) - physicalOf(storedTs)),
+    problems: problemsOf(response),
+  }
+}
+
+/** @returns undefined if the cluster has no task */
+export async function taskStatus(pd: PdClient): Promise<TaskStatus | undefined> {
+  const response = await control(pd)
+  return response.task && statusOf(response, response.task, await pd.tso(1))
+}
+
+/** Polls until the condition holds, the task stops running, or the time is over. @param wantedTs  the stores flush at once up to it */
+async function waitFor(
+  link: ClusterLink,
+  wantedTs: Ts,
+  forMs: number,
+  isDone: (task: LogTask) => boolean,
+): Promise<Control> {
+  for (const untilMs = link.router.nowMs + forMs; ; await link.router.sleep(pollMs, undefined)) {
+    const response = await control(link.pd, { wantedTs })
+    const { task } = response
+    if (task === undefined || task.isPaused || isDone(task) || link.router.nowMs >= untilMs) return response
+  }
+}
+
+/** Stops the task of either kind, after it has stored what is committed by now, if it can do that in time. @throws BackupError */
+export async function stopTask(link: ClusterLink): Promise<TaskStatus & { readonly isComplete: boolean }> {
+  const now = await link.pd.tso(1)
+  const response = await waitFor(link, now, Math.min(link.timeoutMs, startMs), ({ storedTs }) => storedTs >= now)
+  const { task } = response
+  if (task === undefined) throw new BackupError('NoTask', 'the cluster has no log backup task')
+  if ((await control(link.pd, { action: 'stop', revision: task.revision })).task !== undefined)
+    throw new BackupError('TaskExists', 'the task was changed meanwhile: check it with `karst backup status`')
+  return { ...statusOf(response, task, now), isComplete: task.storedTs >= now }
+}
+
+/** Checks that all stores share the location with this command. @throws BackupError */
+async function sharedLocation(link: ClusterLink, storage: BackupStorage): Promise<SharedLocation> {
+  const { obstacle } = await StoreAccess.open(link, 'Export', new BackupFolder(storage, 'log-check'))
+  const location = obstacle === undefined ? await storage.location?.() : undefined
+  if (location !== undefined) return location
+  throw new BackupError(
+    'StorageRefused',
+    `the stores write a continuous backup themselves, and cannot use ${storage.describe('')}: ${obstacle ?? 'it is not shared'}`,
+  )
+}
+
+function isAt({ location }: TaskDefinition, { directory, s3 }: SharedLocation): boolean {
+  if (location.kind === 'directory') return s3 === undefined && location.path === directory
+  return (
+    location.kind === 's3' &&
+    (['endpoint', 'bucket', 'prefix'] as const).every(field => location[field] === s3?.[field])
+  )
+}
+
+function otherTask(task: LogTask): BackupError {
+  const location = definitionOf(task)?.location
+  return new BackupError(
+    'TaskExists',
+    `a cluster has one log backup task, and ${task.name} writes to ${location ? describeLocation(location) : 'another location'}. ` +
+      'End it with `karst backup stop`',
+  )
+}
+
+/** Starts the task, or gives the one that writes to this location the current credentials. @returns whether it is new */
+async function ensureTask(
+  link: ClusterLink,
+  storage: BackupStorage,
+  usesNodeCredentials: boolean,
+  warnings: string[],
+): Promise<boolean> {
+  const { pd } = link
+  let { task } = await control(pd)
+  if (task !== undefined && task.name !== continuousTaskName) throw otherTask(task)
+  const clusterId = String(pd.clusterId)
+  const identity = await checkOwner(storage, clusterId)
+  const shared = await sharedLocation(link, storage)
+  let running = task && definitionOf(task)
+  if (task !== undefined && (running === undefined || !isAt(running, shared))) throw otherTask(task)
+  if (identity === undefined) await writeIdentity(storage, clusterId)
+  if (task?.isPaused === true && (await pd.getGcStatus()).safePoint > laterTs(task.checkpointTs, running!.startTs)) {
+    await control(pd, { action: 'stop', revision: task.revision })
+    warnings.push(
+      `GC had passed the log ${running!.folder}, so a new one was started. The time between them cannot be restored`,
+    )
+    ;[task, running] = [undefined, undefined]
+  }
+  const { directory, s3 } = shared
+  if (s3?.sessionToken && !usesNodeCredentials)
+    warnings.push('these S3 credentials expire. Run this command again before then, or use --node-credentials')
+  const { accessKey, secretAccessKey, sessionToken, ...place } = s3 ?? {}
+  const credentials = usesNodeCredentials ? {} : { accessKey, secretAccessKey, sessionToken }
+  const backend =
+    s3 === undefined
+      ? { local: { path: directory } }
+      : { s3: { ...place, ...credentials, forcePathStyle: s3.endpoint !== '' } }
+  const startTs = running?.startTs ?? (await pd.tso(1))
+  const info = encodeContinuousTask(backend, startTs, running?.folder ?? `log-${nameOf(startTs)}`)
+  const changed = await control(pd, {
+    action: task ? 'resume' : 'start',
+    revision: task?.revision ?? 0n,
+    info,
+    startTs,
+  })
+  if (changed.task !== undefined && definitionOf(changed.task)?.startTs !== startTs) throw otherTask(changed.task)
+  return task === undefined
+}
+
+/** Waits until the storage has a checkpoint at or after the timestamp. @throws BackupError */
+async function storedPast(link: ClusterLink, ts: Ts, advice: string): Promise<LogTask> {
+  const forMs = link.timeoutMs + startMs
+  const response = await waitFor(link, ts, forMs, ({ storedTs }) => storedTs >= ts)
+  const { task } = response
+  if (task !== undefined && task.storedTs >= ts) return task
+  const silence =
+    task === undefined
+      ? 'its task was stopped'
+      : `it has not advanced in ${forMs} ms. Check the cluster with \`karst ctl status\``
+  throw new BackupError(
+    'TaskFailed',
+    `the log cannot be written: ${problemsOf(response).join('; ') || silence}. ${advice}`,
+  )
+}
+
+/**
+ * Starts the log, and takes a backup that it continues. Repeating it adds a base to the same log.
+ * @throws BackupError, KarstError, PdUnavailableError, PdRefusedError
+ */
+export async function createContinuous(
+  link: ClusterLink,
+  storage: BackupStorage,
+  options: ContinuousOptions,
+): Promise<Created & { readonly log: string; readonly checkpointTs: string }> {
+  const { pd } = link
+  await checkNotRestoring(link)
+  const warnings: string[] = []
+  const isNew = await ensureTask(link, storage, options.usesNodeCredentials, warnings)
+  const stillRuns = 'The task goes on trying: run this command again, or end it with `karst backup stop`'
+  const { fromTs } = await storedPast(link, await pd.tso(1), isNew ? 'The task was removed' : stillRuns).catch(
+    async (error: unknown) => {
+      const { task } = await control(pd)
+      if (isNew && task?.name === continuousTaskName) await control(pd, { action: 'stop', revision: task.revision })
+      throw error
+    },
+  )
+  let base: Created
+  // An interrupted backup is finished first, and may be older than the log.
+  do base = await createBackup(link, storage, options)
+  while (BigInt(base.ts!) < fromTs)
+  const task = await storedPast(link, BigInt(base.ts!) as Ts, stillRuns)
+  if (task.fromTs !== fromTs)
+    throw new BackupError('TaskFailed', 'the task was replaced during the backup: run this command again')
+  return {
+    ...base,
+    warnings: [...warnings, ...base.warnings],
+    log: definitionOf(task)!.folder,
+    checkpointTs: String(task.storedTs),
+  }
+}

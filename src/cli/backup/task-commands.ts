@@ -1,0 +1,63 @@
+/** `karst backup status` and `karst backup stop`, which work on the cluster's log backup task and need no location. */
+import { Option } from 'commander'
+import type { Command } from 'commander'
+import type { ClusterLink } from '../../backup/cluster-link.js'
+import { stopTask, taskStatus } from '../../backup/continuous.js'
+import type { TaskStatus } from '../../backup/continuous.js'
+import { BackupError } from '../../backup/errors.js'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { durationOption } from '../arguments.js'
+import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { withLink } from './link.js'
+import type { LinkOptions } from './link.js'
+
+interface Options extends LinkOptions {
+  readonly json?: true
+}
+
+export const timeOf = (ts: string): string => new Date(physicalOf(BigInt(ts) as Ts)).toISOString()
+
+/** @param connected  adds the options that locate the cluster */
+export function addTaskCommands(backup: Command, connected: (command: Command) => Command): void {
+  const add = (name: string, about: string, action: (link: ClusterLink, options: Options) => Promise<void>): void => {
+    connected(backup.command(name).description(about).option('--json', 'print JSON'))
+      .addOption(
+        new Option('--timeout <duration>', 'the time limit of one request with its retries')
+          .argParser(durationOption)
+          .default(60_000, '60s'),
+      )
+      .action((options: Options) =>
+        withLink(options, link => action(link, options)).catch((error: unknown) => {
+          throw error instanceof BackupError ? new CommandError(error.code, error.message, exitCodes.failed) : error
+        }),
+      )
+  }
+  add('status', "show the cluster's continuous backup, or its task of `br log`", status)
+  add('stop', 'stop that task; its files stay', stop)
+}
+
+const describe = ({ kind, name, location }: TaskStatus): string =>
+  `${kind === 'karst' ? 'the continuous backup' : `the task ${name} of br log`} to ${location}`
+
+async function status(link: ClusterLink, options: Options): Promise<void> {
+  const task = await taskStatus(link.pd)
+  if (options.json) return printJson({ task: task ?? null })
+  if (task === undefined) return printLine('the cluster has no log backup task')
+  const { kind, state, checkpointTs, lagMs = 0, problems } = task
+  printLine(`${describe(task)} ${state === 'failed' ? 'has' : 'is'} ${state}`)
+  if (checkpointTs !== undefined)
+    printLine(`its log reaches ${timeOf(checkpointTs)}, ${(lagMs / 1_000).toFixed(1)} s ago`)
+  for (const problem of problems) printLine(`! ${problem}`)
+  if (state === 'failed' || state === 'paused')
+    printLine(`to continue, run ${kind === 'karst' ? '`karst backup create --continuous` again' : '`br log resume`'}`)
+}
+
+async function stop(link: ClusterLink, options: Options): Promise<void> {
+  const task = await stopTask(link)
+  if (options.json) return printJson(task)
+  const { checkpointTs, isComplete, problems } = task
+  printLine(`stopped ${describe(task)}${checkpointTs === undefined ? '' : `: its log reaches ${timeOf(checkpointTs)}`}`)
+  if (!isComplete) printLine('! the latest changes are not in the log')
+  for (const problem of problems) printLine(`! ${problem}`)
+}

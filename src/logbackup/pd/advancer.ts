@@ -1,0 +1,211 @@
+import { ignore } from '../../common/assert.js'
+import type { Env } from '../../common/env.js'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import { EtcdError } from '../../pd/api.js'
+import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import type { Requests, Responses } from '../../wire/messages.js'
+import { allKeys, coveredTs } from '../spans.js'
+import { holdGc, isBackingUp } from './barriers.js'
+import type { Gc } from './barriers.js'
+import type { TaskRecord } from './task-record.js'
+
+export interface AdvancerPorts {
+  readonly env: Env
+  readonly gc: Gc
+  /** The stores that are not tombstones. */
+  readonly storeIds: () => readonly number[]
+  /** Whether the advancer's leadership lasts. */
+  readonly isLeading: () => boolean
+}
+
+/** A store's latest report. Its spans are durable once its head is. */
+interface Report {
+  incarnation: number
+  atMs: number
+  flush: number
+  spans: readonly CheckpointSpan[]
+  head: string
+  storedTs: Ts
+  problem: string
+}
+
+/** The number of stores that copy the checkpoint to the storage. */
+const checkpointWriters = 2
+/** A store that has been silent for this long is not chosen for that. */
+const silentMs = 3_000
+/** With many regions, the checkpoint is computed less often than stores report: after one millisecond for so many spans. */
+const spansPerMs = 50
+/** The first checkpoint waits this long for a store that has not taken up the task. By then its earlier requests have timed out. */
+const startWaitMs = 10_000
+
+/**
+ * Computes the global checkpoint of one revision of a task, during one leadership of PD. It does not trust the checkpoint of TiDB's
+ * advancer, whose inputs do not name their task. Stores repeat their reports for a new advancer.
+ */
+export class Advancer {
+  readonly #ports: AdvancerPorts
+  readonly #reports = new Map<number, Report>()
+  readonly #sinceMs: number
+  #startTs = tsZero
+  #wantedTs = tsZero
+  #saving: Promise<void> | undefined
+  #fence: Promise<void> | undefined
+  #hasNews = false
+  #dueAtMs = Number.NEGATIVE_INFINITY
+  /** The timestamp for which the GC barrier was last set. */
+  #heldTs = tsZero
+  /** The checkpoint when this advancer began. It stands for the one in the storage until a store reports that. */
+  readonly #inheritedTs: Ts
+
+  constructor(
+    ports: AdvancerPorts,
+    readonly task: TaskRecord,
+  ) {
+    this.#ports = ports
+    this.#sinceMs = ports.env.clock.monotonicMs()
+    this.#inheritedTs = task.progress.checkpointTs
+  }
+
+  async sync(storeId: number, request: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']> {
+    await (this.#fence ??= this.#fenceOut().catch((error: unknown) => {
+      this.#fence = undefined
+      throw error
+    }))
+    const isCurrent = request.revision === this.task.revision
+    if (isCurrent) await this.#take(storeId, request)
+    const report = this.#reports.get(storeId)
+    const task = this.describe(!isCurrent)
+    return {
+      task,
+      flush: report?.incarnation === request.incarnation ? report.flush : 0,
+      head: report?.head || (this.task.progress.heads[storeId] ?? ''),
+      wantedTs: this.#wantedTs,
+      writesCheckpoint: this.#writers().includes(storeId),
+      isBackingUp: isBackingUp(this.#ports.gc),
+    }
+  }
+
+  /** Rewrites the progress, so that a write of an earlier PD leader that is still on its way fails. It may name other heads. */
+  async #fenceOut(): Promise<void> {
+    while (this.#mayWrite()) if (await this.task.saveProgress(this.task.progress)) return
+    throw new EtcdError({ status: 'UNAVAILABLE', message: "the log backup task or PD's leader has changed" })
+  }
+
+  #mayWrite(): boolean {
+    return this.#ports.isLeading() && this.task.isCurrent
+  }
+
+  async #take(storeId: number, request: Requests['SyncLogBackup']): Promise<void> {
+    const { incarnation, flush, spans, head, storedTs, problem, failure } = request
+    const atMs = this.#ports.env.clock.monotonicMs()
+    const report = this.#reports.get(storeId) ?? {
+      incarnation,
+      atMs,
+      flush: 0,
+      spans: [],
+      head: '',
+      storedTs: tsZero,
+      problem,
+    }
+    this.#reports.set(storeId, report)
+    if (report.incarnation !== incarnation) report.flush = 0
+    const isStored = storedTs > report.storedTs
+    Object.assign(report, { incarnation, atMs, problem, storedTs: laterTs(storedTs, report.storedTs) })
+    // A request that timed out can arrive after its successor.
+    if (flush > report.flush) {
+      Object.assign(report, { flush, spans, head })
+      this.#hasNews = true
+    }
+    this.#startTs = request.startTs
+    this.want(request.wantedTs)
+    if (failure.length > 0) await this.task.pause(storeId, failure)
+    if (isStored && !this.task.isContinuous) await this.task.saveStoredTs(storeId, storedTs)
+    await (this.#saving ??= this.#advance().finally(() => {
+      this.#saving = undefined
+    }))
+  }
+
+  /** Asks the stores to flush once they have reached the timestamp. */
+  want(ts: Ts): void {
+    const isIssued = physicalOf(ts) <= physicalOf(this.#ports.gc.status().now) + 1_000
+    if (isIssued) this.#wantedTs = laterTs(this.#wantedTs, ts)
+  }
+
+  async #advance(): Promise<void> {
+    const { env, gc } = this.#ports
+    while (this.#hasNews && env.clock.monotonicMs() >= this.#dueAtMs && this.#mayWrite() && this.#mayPublish()) {
+      this.#hasNews = false
+      const { checkpointTs, fromTs, heads } = this.task.progress
+      const reports = [...this.#reports]
+      const all = reports.flatMap(([, { spans }]) => spans)
+      this.#dueAtMs = env.clock.monotonicMs() + Math.floor(all.length / spansPerMs)
+      const reachedTs = coveredTs(all, allKeys)
+      if (reachedTs <= laterTs(checkpointTs, this.#startTs) || reachedTs === tsMax) break
+      const newHeads = reports.flatMap(([storeId, { head }]) => (head === '' ? [] : [[storeId, head] as const]))
+      await this.task
+        .saveProgress({
+          checkpointTs: reachedTs,
+          fromTs: fromTs === tsZero ? gc.status().now : fromTs,
+          heads: { ...heads, ...Object.fromEntries(newHeads) },
+        })
+        .catch((error: unknown) => {
+          ignore(error, 'the next report repeats it')
+        })
+    }
+    const heldTs = laterTs(this.task.progress.checkpointTs, this.#startTs)
+    // A barrier that has expired is not set again without progress.
+    if (heldTs === this.#heldTs || !this.#mayWrite()) return
+    this.#heldTs = heldTs
+    await holdGc(gc, this.task.name, heldTs, this.#startTs)
+  }
+
+  /** A store records range destructions only once it knows of the task, so `fromTs` must be later than that. */
+  #mayPublish(): boolean {
+    const { env, storeIds } = this.#ports
+    if (!this.task.isContinuous || this.task.progress.fromTs !== tsZero) return true
+    return env.clock.monotonicMs() - this.#sinceMs >= startWaitMs || storeIds().every(id => this.#reports.has(id))
+  }
+
+  #writers(): number[] {
+    const nowMs = this.#ports.env.clock.monotonicMs()
+    return [...this.#reports]
+      .filter(([, { atMs }]) => nowMs - atMs < silentMs)
+      .sort(([left, one], [right, other]) => Number(one.problem !== '') - Number(other.problem !== '') || left - right)
+      .slice(0, checkpointWriters)
+      .map(([storeId]) => storeId)
+  }
+
+  /** The problems that the stores have reported lately. */
+  get problems(): string[] {
+    const nowMs = this.#ports.env.clock.monotonicMs()
+    return [...this.#reports]
+      .filter(([, { atMs, problem }]) => problem !== '' && nowMs - atMs < startWaitMs)
+      .map(([storeId, { problem }]) => `store ${storeId}: ${problem}`)
+  }
+
+  /** The age of the checkpoint in the storage, as far as it is known. */
+  get lagMs(): number {
+    const knownTs = this.describe(false).storedTs || this.#inheritedTs || this.#startTs
+    const { env, gc } = this.#ports
+    return knownTs === tsZero
+      ? env.clock.monotonicMs() - this.#sinceMs
+      : Math.max(0, physicalOf(gc.status().now) - physicalOf(knownTs))
+  }
+
+  describe(withDefinition: boolean): LogTask {
+    const { revision, name, isPaused, progress } = this.task
+    return {
+      revision,
+      name,
+      info: withDefinition ? this.task.info : new Uint8Array(),
+      ranges: withDefinition ? this.task.ranges : [],
+      isPaused,
+      checkpointTs: progress.checkpointTs,
+      fromTs: progress.fromTs,
+      storedTs: [...this.#reports.values()].reduce((latest, { storedTs }) => laterTs(latest, storedTs), tsZero),
+      heads: Object.values(progress.heads),
+    }
+  }
+}

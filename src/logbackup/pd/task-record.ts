@@ -1,0 +1,158 @@
+/** Reads and changes the task in PD's etcd store. */
+import { fromUtf8, prefixEnd, textKey, utf8 } from '../../common/encoding/bytes.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
+import type { Ts } from '../../common/ids.js'
+import { readU64, tsZero, writeU64 } from '../../common/keys/ts-codec.js'
+import { compareOf, CompareTarget, deleteOp, putOp, spanOf } from '../../pd/api.js'
+import type { Compare, EtcdMember, KeyValue, RequestOp } from '../../pd/api.js'
+import type { KeySpan } from '../../wire/log-backup-messages.js'
+import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix } from '../etcd-keys.js'
+
+/** PD's durable record of a task's progress. */
+export interface Progress {
+  readonly checkpointTs: Ts
+  readonly fromTs: Ts
+  /** For `karst backup`: the last `.meta` file of each store, by store id. */
+  readonly heads: Readonly<Record<string, string>>
+}
+
+const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {} }
+
+function rangeOf(name: string): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } {
+  const key = keyBytes(name)
+  return name.endsWith('/') ? { key, rangeEnd: prefixEnd(key) } : { key }
+}
+
+function read(etcd: EtcdMember, name: string): KeyValue[] {
+  return etcd.state.history.range(spanOf({ rangeEnd: new Uint8Array(), ...rangeOf(name) }))
+}
+
+function putTs(name: string, ts: Ts): RequestOp {
+  const value = new Uint8Array(8)
+  writeU64(value, 0, ts)
+  return putOp({ key: keyBytes(name), value })
+}
+
+/** One revision of the task. Its reads see this member's current state, and its writes fail once the task has changed. */
+export class TaskRecord {
+  readonly #etcd: EtcdMember
+  readonly #definition: KeyValue
+  readonly #keys: ReturnType<typeof keysOfTask>
+  readonly name: string
+
+  private constructor(etcd: EtcdMember, definition: KeyValue) {
+    this.#etcd = etcd
+    this.#definition = definition
+    this.name = textKey(definition.key).slice(taskPrefix.length)
+    this.#keys = keysOfTask(this.name)
+  }
+
+  /** BR checks for another task before it writes its own. If two have raced, the later one waits for the end of the first. */
+  static current(etcd: EtcdMember): TaskRecord | undefined {
+    const [first] = read(etcd, taskPrefix).sort((left, right) => Number(left.createRevision - right.createRevision))
+    return first && new TaskRecord(etcd, first)
+  }
+
+  /** Creates the task of `karst backup`. @returns false if the cluster has a task */
+  static async create(etcd: EtcdMember, info: Uint8Array): Promise<boolean> {
+    const keys = keysOfTask(continuousTaskName)
+    // TiDB's advancer follows every task, and needs TiDB's ranges for that.
+    const ranges = ['mn', 'tu'].map(pair => putOp({ key: keyBytes(keys.ranges + pair[0]!), value: utf8(pair[1]!) }))
+    const { succeeded } = await etcd.txn({
+      compare: [compareOf(rangeOf(taskPrefix))],
+      success: [putOp({ key: keyBytes(keys.info), value: info }), deleteOp(rangeOf(keys.pause)), ...ranges],
+      failure: [],
+    })
+    return succeeded
+  }
+
+  get revision(): bigint {
+    return this.#definition.modRevision
+  }
+  get info(): Uint8Array {
+    return this.#definition.value
+  }
+  get isContinuous(): boolean {
+    return this.name === continuousTaskName
+  }
+  get isCurrent(): boolean {
+    return TaskRecord.current(this.#etcd)?.revision === this.revision
+  }
+  get isPaused(): boolean {
+    return read(this.#etcd, this.#keys.pause).length > 0
+  }
+  get ranges(): KeySpan[] {
+    const prefix = this.#keys.ranges
+    return read(this.#etcd, prefix).map(({ key, value }) => ({ start: key.subarray(prefix.length), end: value }))
+  }
+  get failures(): Uint8Array[] {
+    return read(this.#etcd, this.#keys.errors).map(({ value }) => value)
+  }
+
+  /** Identifies the log. `karst backup` may replace the credentials of its task, while a new definition from BR is a new task. */
+  get #logId(): string {
+    return String(this.isContinuous ? this.#definition.createRevision : this.revision)
+  }
+
+  get progress(): Progress {
+    const [stored] = read(this.#etcd, progressKey)
+    const parsed = stored && parseJson(fromUtf8(stored.value))
+    const { logId, checkpointTs, fromTs, heads }: Record<string, unknown> =
+      parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
+    const isTs = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
+    if (logId !== this.#logId || !isTs(checkpointTs) || !isTs(fromTs) || !isObject(heads)) return noProgress
+    return { checkpointTs: BigInt(checkpointTs) as Ts, fromTs: BigInt(fromTs) as Ts, heads: heads as Progress['heads'] }
+  }
+
+  /**
+   * Also advances BR's global checkpoint, which only BR and TiDB read.
+   * @returns false if the task or the progress has changed since this call
+   */
+  saveProgress({ checkpointTs, fromTs, heads }: Progress): Promise<boolean> {
+    const text = JSON.stringify({
+      logId: this.#logId,
+      checkpointTs: String(checkpointTs),
+      fromTs: String(fromTs),
+      heads,
+    })
+    const globalKey = `${this.#keys.checkpoints}central_global`
+    const shown = read(this.#etcd, globalKey)[0]?.value
+    const isBehind = shown?.length !== 8 || readU64(shown, 0) < checkpointTs
+    const key = keyBytes(progressKey)
+    return this.#write(
+      [putOp({ key, value: utf8(text) }), ...(isBehind && checkpointTs > 0n ? [putTs(globalKey, checkpointTs)] : [])],
+      [compareOf({ key, target: CompareTarget.mod, modRevision: read(this.#etcd, progressKey)[0]?.modRevision ?? 0n })],
+    )
+  }
+
+  saveStoredTs(storeId: number, ts: Ts): Promise<boolean> {
+    return this.#write([putTs(`${this.#keys.storageCheckpoints}${storeId}`, ts)])
+  }
+
+  /** @param failure  `brpb.StreamBackupError` */
+  pause(storeId: number, failure: Uint8Array): Promise<boolean> {
+    return this.#write([
+      putOp({ key: keyBytes(this.#keys.pause) }),
+      putOp({ key: keyBytes(`${this.#keys.errors}${storeId}`), value: failure }),
+    ])
+  }
+
+  resume(info: Uint8Array): Promise<boolean> {
+    const { pause, errors } = this.#keys
+    return this.#write([
+      putOp({ key: this.#definition.key, value: info }),
+      ...[pause, errors].map(name => deleteOp(rangeOf(name))),
+    ])
+  }
+
+  remove(): Promise<boolean> {
+    return this.#write([...Object.values(this.#keys), progressKey].map(name => deleteOp(rangeOf(name))))
+  }
+
+  /** @returns false if the task has changed */
+  async #write(success: readonly RequestOp[], conditions: readonly Compare[] = []): Promise<boolean> {
+    const { key, modRevision } = this.#definition
+    const compare = [compareOf({ key, target: CompareTarget.mod, modRevision }), ...conditions]
+    return (await this.#etcd.txn({ compare, success, failure: [] })).succeeded
+  }
+}

@@ -1,0 +1,233 @@
+import type { Region } from '../../common/cluster/region.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { PdClient } from '../../pd/api.js'
+import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import type { Responses } from '../../wire/messages.js'
+import { continuousTaskName } from '../etcd-keys.js'
+import { sleep } from './api.js'
+import type { FlushedCheckpoints, RegionCheckpoint } from './api.js'
+import type { RunPorts, TaskRun } from './task-run.js'
+
+export interface LogBackupPorts extends Omit<RunPorts, 'led' | 'counters' | 'onFlushed' | 'onNews' | 'sync'> {
+  readonly pd: Pick<PdClient, 'syncLogBackup' | 'tso'>
+  readonly incarnation: number
+}
+
+const tickMs = 200
+const syncMs = 1_000
+/** After a flush the store syncs on every tick for this long, to learn the checkpoint that the other stores' flushes complete. */
+const eagerMs = 700
+const flushNowMsMax = 30_000
+const problemLengthMax = 1_000
+
+/** A store's part of log backup. While the cluster has a task, it syncs with PD, which holds the task and the checkpoint. */
+export class LogBackup implements FlushedCheckpoints {
+  readonly #ports: LogBackupPorts
+  readonly #led = new Map<RegionId, Region>()
+  readonly #listeners = new Set<() => void>()
+  readonly #counters = { bytes: 0, files: 0, errors: 0 }
+  /** The task that runs, with its definition. */
+  #running: { readonly task: LogTask; readonly run: TaskRun } | undefined
+  /** The last flush. Its number keeps growing over all tasks, because PD ignores a report that is not newer. */
+  #flush = { number: 0, revision: 0n, spans: [] as readonly CheckpointSpan[], head: '', atMs: Number.NEGATIVE_INFINITY }
+  #syncing: Promise<boolean> | undefined
+  #nextSync: Promise<boolean> | undefined
+  #syncedAtMs = Number.NEGATIVE_INFINITY
+  #wantedTs = tsZero
+  #ranges: LogTask['ranges'] = []
+  #isTicking = false
+  #isClosed = false
+  /** PD's latest response. */
+  state: Responses['SyncLogBackup'] | undefined
+  /** The range destructions that are under way without being recorded. A task starts only after them. */
+  unrecordedDestructions = 0
+
+  constructor(ports: LogBackupPorts) {
+    this.#ports = ports
+    ports.store.observe({
+      onLeading: region => {
+        this.#led.set(region.regionId, region)
+      },
+      onFollowing: regionId => {
+        this.#led.delete(regionId)
+      },
+      onSplit: regions => {
+        const parent = regions.at(-1)!
+        if (this.#led.has(parent.regionId)) this.#led.set(parent.regionId, parent)
+      },
+    })
+  }
+
+  /** The task's ranges, in the keys of TiDB. */
+  get ranges(): LogTask['ranges'] {
+    return this.#ranges
+  }
+
+  /** PD's response to a heartbeat says that there is a task. */
+  onTaskExists(): void {
+    if (!this.#isTicking) void this.sync()
+  }
+
+  /** Makes all stores flush as soon as they have reached the timestamp. */
+  want(ts: Ts): void {
+    this.#wantedTs = laterTs(this.#wantedTs, ts)
+  }
+
+  /** Updates `state` with a request that is sent after this call. @returns false if PD did not respond */
+  sync(): Promise<boolean> {
+    if (this.#syncing === undefined) {
+      return (this.#syncing = this.#syncOnce().finally(() => {
+        this.#syncing = undefined
+      }))
+    }
+    return (this.#nextSync ??= this.#syncing.then(() => {
+      this.#nextSync = undefined
+      return this.sync()
+    }))
+  }
+
+  async #syncOnce(): Promise<boolean> {
+    const { env, pd, incarnation } = this.#ports
+    const { task, run } = this.#running ?? {}
+    const { number, spans, head } = this.#flush
+    const isNews = spans.length > 0 && this.state?.flush !== number
+    this.#syncedAtMs = env.clock.monotonicMs()
+    try {
+      const response = await pd.syncLogBackup({
+        incarnation,
+        revision: task?.revision ?? 0n,
+        startTs: run?.startTs ?? tsZero,
+        ...(isNews ? { flush: number, spans, head } : { flush: 0, spans: [], head: '' }),
+        storedTs: run?.storedTs ?? tsZero,
+        wantedTs: this.#wantedTs,
+        problem: run?.problem.slice(0, problemLengthMax) ?? '',
+        failure: run?.failure ?? emptyBytes,
+      })
+      await this.#follow(response)
+      return true
+    } catch (error) {
+      env.log('debug', 'log-backup.sync-failed', { reason: (error as Error).message })
+      return false
+    }
+  }
+
+  async #follow(response: Responses['SyncLogBackup']): Promise<void> {
+    const { env, host, changes } = this.#ports
+    const { task } = response
+    if (this.#isClosed) return
+    this.state = response
+    changes.configure({ recordsDestructions: task?.name === continuousTaskName })
+    if (task?.revision !== this.#running?.task.revision || task?.isPaused === true) this.#endRun()
+    if (task === undefined) return
+    if (task.info.length > 0) this.#ranges = task.ranges
+    if (!this.#isTicking) this.#tick()
+    if (this.#running !== undefined) return this.#running.run.onSynced(task, response)
+    if (task.isPaused || task.info.length === 0 || this.unrecordedDestructions > 0) return
+    const { TaskRun } = await host.load()
+    if (this.#hasClosed()) return
+    const onNews = (): void => {
+      this.#syncedAtMs = Number.NEGATIVE_INFINITY
+    }
+    const onFlushed: RunPorts['onFlushed'] = (spans, head) => {
+      this.#flush = {
+        number: this.#flush.number + 1,
+        revision: task.revision,
+        spans,
+        head,
+        atMs: env.clock.monotonicMs(),
+      }
+      void this.sync()
+      for (const listener of this.#listeners) listener()
+    }
+    const ports = {
+      ...this.#ports,
+      led: this.#led,
+      counters: this.#counters,
+      onFlushed,
+      onNews,
+      sync: () => this.sync(),
+    }
+    env.log('info', 'log-backup.started', { task: task.name, checkpoint: task.checkpointTs })
+    // After a pause, PD may still get the report of the last flush, so the chain continues from that.
+    const head = this.#flush.revision === task.revision ? this.#flush.head : response.head
+    this.#running = { task, run: new TaskRun(ports, task, head) }
+    this.#running.run.want(response.wantedTs)
+    onNews()
+  }
+
+  #hasClosed(): boolean {
+    return this.#isClosed
+  }
+
+  #endRun(): void {
+    if (this.#running === undefined) return
+    this.#ports.env.log('info', 'log-backup.ended', { task: this.#running.task.name })
+    this.#running.run.close()
+    this.#running = undefined
+    this.#flush = { ...this.#flush, spans: [] }
+  }
+
+  #tick(): void {
+    const { env } = this.#ports
+    this.#isTicking = !this.#isClosed && this.state?.task !== undefined
+    if (!this.#isTicking) return
+    env.setTimer(tickMs, () => {
+      this.#tick()
+    })
+    this.#running?.run.onTick()
+    const nowMs = env.clock.monotonicMs()
+    const isEager = this.state?.writesCheckpoint === true && nowMs - this.#flush.atMs < eagerMs
+    if (this.#syncing === undefined && (isEager || nowMs - this.#syncedAtMs >= syncMs)) void this.sync()
+  }
+
+  get spans(): readonly CheckpointSpan[] {
+    return this.#flush.spans
+  }
+
+  checkpointOf(regionId: RegionId, version: number): RegionCheckpoint {
+    const feed = this.#running?.run.feeds?.get(regionId)
+    if (feed === undefined) return { error: 'notLeader' }
+    return feed.region.epoch.version === version ? { ts: feed.flushedTs } : { error: 'epochNotMatch' }
+  }
+
+  onFlush(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => {
+      this.#listeners.delete(listener)
+    }
+  }
+
+  async flushNow(): ReturnType<FlushedCheckpoints['flushNow']> {
+    const { env, pd } = this.#ports
+    if (this.#running === undefined) await this.sync()
+    const name = this.state?.task?.name
+    if (name === undefined) return undefined
+    const ts = await pd.tso(1)
+    for (const untilMs = env.clock.monotonicMs() + flushNowMsMax; env.clock.monotonicMs() < untilMs; ) {
+      const run = this.#running?.run
+      if (run?.feeds === undefined) return { name, failure: 'the task is not running' }
+      run.feeds.update()
+      if ([...run.feeds.all].every(({ flushedTs }) => flushedTs >= ts)) return { name, failure: '' }
+      run.want(ts)
+      await sleep(env, tickMs)
+    }
+    return { name, failure: this.#running?.run.problem || `a region did not catch up within ${flushNowMsMax} ms` }
+  }
+
+  metrics(): Record<string, number> {
+    const { bytes, files, errors } = this.#counters
+    return {
+      log_backup_written_bytes_total: bytes,
+      log_backup_written_files_total: files,
+      log_backup_write_errors_total: errors,
+      log_backup_buffered_bytes: this.#running?.run.bufferedBytes ?? 0,
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#endRun()
+  }
+}

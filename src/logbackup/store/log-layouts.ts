@@ -1,0 +1,155 @@
+/** The files that a flush writes: in TiKV's layout for `br log`, and in the one of format/continuous.ts for `karst backup`. */
+import { toHex } from '../../common/encoding/bytes.js'
+import type { Random } from '../../common/env.js'
+import { physicalOf } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import type { LogCodec } from '../format/codec.js'
+import { dataPathOf, encodeCheckpoint, logFolders, nextMetaFile, parseMetaName, reachOf } from '../format/continuous.js'
+import type { MetaFile } from '../format/continuous.js'
+import { LogFileWriter } from '../format/log-file.js'
+import { encodeMetadata } from '../format/metadata.js'
+
+/** The contents of one flush. */
+export class Batch {
+  readonly rows = new LogFileWriter()
+  /** For `br log`: TiDB's schema keys, which go into a file of their own. */
+  readonly schema = new LogFileWriter()
+  readonly destructions: CheckpointSpan[] = []
+  #destructionBytes = 0
+
+  addDestruction(destruction: CheckpointSpan): void {
+    this.destructions.push(destruction)
+    this.#destructionBytes += destruction.start.length + destruction.end.length + 64
+  }
+
+  get bytes(): number {
+    return this.rows.bytes + this.schema.bytes + this.#destructionBytes
+  }
+}
+
+export interface LogFile {
+  readonly path: string
+  readonly bytes: Uint8Array
+}
+
+export interface LogLayout {
+  /** The last `.meta` file that `filesOf` has named; empty in a layout without chains. */
+  readonly head: string
+  /**
+   * The files of a batch that is not empty. Write them in order, and all of them before the next call.
+   * @param checkpointTs  the global checkpoint
+   */
+  filesOf(batch: Batch, checkpointTs: Ts): Promise<LogFile[]>
+  checkpointFile(task: LogTask): LogFile
+  /** Whether the checkpoint file is worth writing again. */
+  isCheckpointDue(task: LogTask, storedTs: Ts): boolean
+}
+
+interface LayoutPorts {
+  readonly storeId: number
+  readonly codec: LogCodec
+  readonly random: Random
+}
+
+const dayMs = 86_400_000
+const padded = (value: number): string => String(value).padStart(2, '0')
+
+/** `YYYYMMDD/HH` in UTC. It counts in eras of 400 years that start in March. */
+export function hourFolderOf(ms: number): string {
+  const days = Math.floor(ms / dayMs) + 719_468
+  const [era, ofEra] = [Math.floor(days / 146_097), days % 146_097]
+  const leapDays = Math.floor(ofEra / 1_460) - Math.floor(ofEra / 36_524) + Math.floor(ofEra / 146_096)
+  const years = Math.floor((ofEra - leapDays) / 365)
+  const ofYear = ofEra - (365 * years + Math.floor(years / 4) - Math.floor(years / 100))
+  const months = Math.floor((5 * ofYear + 2) / 153)
+  const day = ofYear - Math.floor((153 * months + 2) / 5) + 1
+  const year = 400 * era + years + (months >= 10 ? 1 : 0)
+  return `${year}${padded(((months + 2) % 12) + 1)}${padded(day)}/${padded(Math.floor((ms % dayMs) / 3_600_000))}`
+}
+
+const boundsOf = (parts: readonly { readonly minTs: Ts; readonly maxTs: Ts }[]): { minTs: Ts; maxTs: Ts } => ({
+  minTs: parts.reduce((least, { minTs }) => (minTs < least ? minTs : least), tsMax),
+  maxTs: parts.reduce((most, { maxTs }) => laterTs(most, maxTs), tsZero),
+})
+
+export function brLayout({ storeId, codec, random }: LayoutPorts): LogLayout {
+  const uuid = (): string => toHex(random.bytes(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+  return {
+    head: '',
+    async filesOf({ rows, schema }, resolvedTs) {
+      const sealed = []
+      for (const [writer, folder] of [[rows, String(storeId)] as const, [schema, 'schema-meta'] as const]) {
+        if (writer.bytes === 0) continue
+        const { bytes, group } = await writer.seal(codec, resolvedTs)
+        const path = `v1/${hourFolderOf(physicalOf(group.maxTs))}/${folder}/${group.minTs}-${uuid()}.log`
+        sealed.push({ path, bytes, group: { ...group, path } })
+      }
+      const fileGroups = sealed.map(({ group }) => group)
+      const bytes = encodeMetadata({ storeId: BigInt(storeId), resolvedTs, fileGroups, ...boundsOf(fileGroups) })
+      return [...sealed, { path: `v1/backupmeta/${resolvedTs}-${uuid()}.meta`, bytes }]
+    },
+    checkpointFile({ checkpointTs }) {
+      const bytes = new Uint8Array(8)
+      new DataView(bytes.buffer).setBigUint64(0, checkpointTs, true)
+      return { path: `v1/global_checkpoint/${storeId}.ts`, bytes }
+    },
+    isCheckpointDue: () => true,
+  }
+}
+
+/** An idle cluster writes its checkpoint this often. */
+const idleCheckpointMs = 8_000
+
+export class ContinuousLayout implements LogLayout {
+  readonly #ports: LayoutPorts
+  readonly #folder: string
+  readonly #clusterId: bigint
+  #last: MetaFile | undefined
+
+  /** @param head  the last file of this store that PD knows of, or empty */
+  constructor(ports: LayoutPorts, folder: string, clusterId: bigint, head: string) {
+    this.#ports = ports
+    this.#folder = folder
+    this.#clusterId = clusterId
+    this.#last = parseMetaName(head)
+  }
+
+  get head(): string {
+    return this.#last?.name ?? ''
+  }
+
+  async filesOf({ rows, destructions }: Batch, checkpointTs: Ts): Promise<LogFile[]> {
+    const { storeId, codec, random } = this.#ports
+    const path = dataPathOf(storeId, (this.#last?.sequence ?? 0) + 1, toHex(random.bytes(8)))
+    const sealed = rows.bytes === 0 ? [] : [await rows.seal(codec, checkpointTs)]
+    const fileGroups = sealed.map(({ group }) => ({ ...group, path }))
+    const bounds = boundsOf([...fileGroups, ...destructions.map(({ ts }) => ({ minTs: ts, maxTs: ts }))])
+    const bytes = encodeMetadata({
+      storeId: BigInt(storeId),
+      resolvedTs: checkpointTs,
+      fileGroups,
+      destructions: destructions.map(({ start, end, ts }) => ({ startKey: start, endKey: end, ts })),
+      ...bounds,
+    })
+    this.#last = nextMetaFile(this.#last, { storeId, checkpointTs, ...bounds }, bytes, codec)
+    return [
+      ...sealed.map(file => ({ path: `${this.#folder}/${path}`, bytes: file.bytes })),
+      { path: `${this.#folder}/${logFolders.meta}/${this.#last.name}`, bytes },
+    ]
+  }
+
+  checkpointFile({ fromTs, checkpointTs, heads }: LogTask): LogFile {
+    const { storeId, codec } = this.#ports
+    return {
+      path: `${this.#folder}/${logFolders.checkpoints}/${storeId}.json`,
+      bytes: encodeCheckpoint({ clusterId: String(this.#clusterId), fromTs, checkpointTs, heads }, codec),
+    }
+  }
+
+  isCheckpointDue({ checkpointTs, heads }: LogTask, storedTs: Ts): boolean {
+    const hasNewChanges = heads.flatMap(name => parseMetaName(name) ?? []).some(file => reachOf(file) > storedTs)
+    return hasNewChanges || physicalOf(checkpointTs) - physicalOf(storedTs) >= idleCheckpointMs
+  }
+}

@@ -1,0 +1,108 @@
+/** Reads what a range holds at a timestamp. The log needs that after a write that bypassed transactions. */
+import type { Region } from '../../common/cluster/region.js'
+import { emptyBytes, equalBytes, toHex } from '../../common/encoding/bytes.js'
+import { decodeBytes } from '../../common/encoding/memcomparable.js'
+import { errorText } from '../../common/error-text.js'
+import type { ServerError } from '../../common/errors.js'
+import { peerId } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { afterKey, singleKey } from '../../common/keys/key-range.js'
+import { readTs } from '../../common/keys/ts-codec.js'
+import { ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { Cf } from '../../engine/api.js'
+import type { ScanPage, ValuesPage } from '../../engine/api.js'
+import { afterVersions, engineKeyOfVersion, versionKey } from '../../mvcc/keys.js'
+import { decodeWrite, isBehindFence, isData, WriteType } from '../../mvcc/write.js'
+import { readLater } from '../../store/api.js'
+import type { RegionStore, RegionView } from '../../store/api.js'
+import { readValues } from '../../txn/read/records.js'
+import type { KeySpan } from '../../wire/log-backup-messages.js'
+import type { LoggedChange } from '../format/entries.js'
+
+const pageRows = 4_096
+const pageBytes = 1 << 20
+const readTimeoutMs = 10_000
+
+export interface ImageRequest {
+  readonly store: RegionStore
+  readonly region: Region
+  /** Inside the region. */
+  readonly range: KeySpan
+  /** Must be resolved in the region, because the read ignores locks. */
+  readonly ts: Ts
+  /** Keys whose last change is older are left out. */
+  readonly oldestTs: Ts
+}
+
+type Read<T> = (view: RegionView, done: (result: Result<T, ServerError>) => void) => void
+
+function read<T>({ store, region, ts }: ImageRequest, run: Read<T>): Promise<T> {
+  const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs: readTimeoutMs }
+  return new Promise((resolve, reject) => {
+    const done = (result: Result<T, ServerError>): void => {
+      if (!result.ok) reject(new Error(errorText(result.error)))
+      else if (ts < store.safePoint) reject(new Error(`GC has passed the timestamp ${ts}`))
+      else resolve(result.value)
+    }
+    store.read(context, singleKey(region.startKey), viewed => {
+      if (viewed.ok) run(viewed.value, done)
+      else done(viewed)
+    })
+  })
+}
+
+/** An ingest's range ends just after its last key, which is before the versions of that key. */
+function versionBound(end: Uint8Array): Uint8Array {
+  const taken = decodeBytes(end)?.taken ?? end.length
+  return taken < end.length ? afterVersions(end.subarray(0, taken)) : end
+}
+
+/** Yields pages with the last put or delete of each key, under its engine key. A page may be empty. @throws Error */
+export async function* rangeImage(request: ImageRequest): AsyncGenerator<readonly LoggedChange[], void> {
+  const { range, ts, oldestTs } = request
+  const end = versionBound(range.end)
+  /** The key whose last change has been found. Its older versions are skipped. */
+  let found: Uint8Array = emptyBytes
+  for (let from: Uint8Array | undefined = range.start; from !== undefined; ) {
+    const scan = { cf: Cf.Write, start: from, end, rowsMax: pageRows, bytesMax: pageBytes, isOnce: true }
+    const page: ScanPage = await read<ScanPage>(request, (view, done) => {
+      readLater<ScanPage>(
+        view,
+        then => view.reader.scanLater(scan, then),
+        rows => done(ok(rows)),
+        done,
+      )
+    })
+    const [complete, long]: [LoggedChange[], Omit<LoggedChange, 'value'>[]] = [[], []]
+    for (const row of page.rows) {
+      const key = engineKeyOfVersion(row.key)
+      const commitTs = readTs(row.key, key.length)
+      if (commitTs > ts || equalBytes(key, found)) continue
+      const write = decodeWrite(row.value)
+      if (!isData(write)) continue
+      found = key
+      if (commitTs < oldestTs) continue
+      const isDelete = write.type === WriteType.Delete || isBehindFence(write, ts)
+      const [change, value] = [
+        { key, startTs: write.startTs, commitTs, isDelete },
+        isDelete ? emptyBytes : write.shortValue,
+      ]
+      if (value === undefined) long.push(change)
+      else complete.push({ ...change, value })
+    }
+    yield complete
+    while (long.length > 0) {
+      const keys = long.slice(0, 256).map(({ key, startTs }) => versionKey(key, startTs))
+      const { values } = await read<ValuesPage>(request, (view, done) => {
+        readValues(view, Cf.Default, keys, pageBytes, done)
+      })
+      yield long.splice(0, values.length).map((change, at) => {
+        const value = values[at]
+        if (value === undefined) throw new Error(`the value of the key ${toHex(change.key.subarray(0, 48))} is missing`)
+        return { ...change, value }
+      })
+    }
+    from = page.resume ?? (page.more ? afterKey(page.rows.at(-1)!.key) : undefined)
+  }
+}

@@ -1,0 +1,270 @@
+import type { Region } from '../../common/cluster/region.js'
+import type { Env } from '../../common/env.js'
+import { physicalOf } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { RegionStore } from '../../store/api.js'
+import type { BulkWrite, ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
+import type { CheckpointSpan, KeySpan } from '../../wire/log-backup-messages.js'
+import type { LoggedChange } from '../format/entries.js'
+import { coalesced, coveredTs, intersection, overlaps, spansOutside } from '../spans.js'
+import { sleep } from './api.js'
+import { rangeImage } from './range-image.js'
+import type { TaskKeys } from './task-keys.js'
+
+/** Takes the changes of all regions. Keys are engine keys. */
+export interface ChangeSink {
+  add(regionId: RegionId, change: LoggedChange): void
+  /** Absent if the log cannot express that the versions before `ts` are gone. */
+  readonly destroy: ((range: KeySpan, ts: Ts) => void) | undefined
+  /** The sink takes no more until it calls `RegionFeeds.resume`. */
+  readonly isFull: () => boolean
+}
+
+export interface FeedPorts {
+  readonly env: Env
+  readonly store: RegionStore
+  readonly changes: ChangeStream
+  readonly keys: TaskKeys
+  readonly sink: ChangeSink
+  /** The regions that the store leads. */
+  readonly led: ReadonlyMap<RegionId, Region>
+  /** The global checkpoint, or the start of the task. */
+  readonly checkpointTs: () => Ts
+  /** The changes after the timestamp cannot be read any more. */
+  readonly onGap: (ts: Ts, reason: string) => void
+}
+
+/** The subscription of one region. */
+export interface RegionFeed {
+  readonly region: Region
+  /** The sink has got every change up to here. */
+  positionTs: Ts
+  /** The position as of the last flush. */
+  flushedTs: Ts
+}
+
+interface Feed extends RegionFeed {
+  readonly range: KeySpan
+  subscription: Subscription<Feed> | undefined
+  resolvedTs: Ts
+  /** It has had a resolved timestamp, so it sees each new ingest under the leader that performs it. */
+  isFollowing: boolean
+  /** The bulk writes whose rows the sink still lacks. They hold `positionTs` back. */
+  readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
+}
+
+/** The spans that are remembered of regions that the store no longer leads. Without one, the changes are read again. */
+const endedMax = 1_024
+/** An ingest responds before the timestamp of its end only after this long, or after a leader change (txn/ingest/ingest-recorder.ts). */
+const promptMs = 2_000
+const imagesAtOnceMax = 2
+/** A feed with more pending bulk writes starts again, and gets them from the region's history, which is bounded. */
+const bulkWritesMax = 256
+const retryMs = 500
+
+const spanOf = ({ region, positionTs }: Feed): CheckpointSpan => ({
+  start: region.startKey,
+  end: region.endKey,
+  ts: positionTs,
+})
+
+/** Follows the changes of the regions that a store leads, and tracks how far each has come. */
+export class RegionFeeds {
+  readonly #ports: FeedPorts
+  readonly #session: ChangeSession<Feed>
+  readonly #feeds = new Map<RegionId, Feed>()
+  /** The feeds that have a bulk write, except those whose rows are being read. */
+  readonly #awaitingImage = new Set<Feed>()
+  #ended: CheckpointSpan[] = []
+  #images = 0
+  #isClosed = false
+  /** Why the rows of a bulk write cannot be read, or empty. */
+  problem = ''
+
+  constructor(ports: FeedPorts) {
+    this.#ports = ports
+    const { sink } = ports
+    this.#session = ports.changes.open<Feed>('log backup', 'backup', {
+      onChanges: ({ regionId }, changes) => {
+        for (const { engineKey, startTs, commitTs, isDelete, value } of changes)
+          sink.add(regionId, { key: engineKey, startTs, commitTs, isDelete, value })
+        if (sink.isFull()) this.#session.pause()
+      },
+      onCaughtUp: () => {},
+      onResolved: (ts, subscriptions) => {
+        for (const { tag: feed } of subscriptions) {
+          feed.resolvedTs = ts
+          feed.isFollowing = true
+          if (feed.bulkWrites.length === 0) feed.positionTs = ts
+        }
+      },
+      onBulkWrite: ({ tag }, write) => {
+        this.#onBulkWrite(tag, write)
+      },
+      onError: ({ tag }, error) => {
+        this.#onError(tag, error)
+      },
+    })
+  }
+
+  get all(): Iterable<RegionFeed> {
+    return this.#feeds.values()
+  }
+  get(regionId: RegionId): RegionFeed | undefined {
+    return this.#feeds.get(regionId)
+  }
+
+  resume(): void {
+    this.#session.resume()
+  }
+
+  /** Subscribes to the regions that have no subscription, and starts reading the rows of bulk writes. */
+  update(): void {
+    const { store, led, keys } = this.#ports
+    for (const [regionId, { startKey, endKey }] of led) {
+      if (this.#feeds.has(regionId) || !overlaps({ start: startKey, end: endKey }, keys.hull)) continue
+      // No observer hears of the versions that a merge goes through, so look the region up.
+      const region = store.regionAt(startKey)
+      if (region?.regionId === regionId) this.#subscribe(region)
+    }
+    for (const feed of this.#awaitingImage) {
+      if (this.#images === imagesAtOnceMax) break
+      if (feed.resolvedTs >= feed.bulkWrites[0]!.doneTs) void this.#logBulkWrites(feed)
+    }
+  }
+
+  #subscribe(region: Region): void {
+    const range = intersection({ start: region.startKey, end: region.endKey }, this.#ports.keys.hull)
+    if (range === undefined) return
+    const flushedTs = this.#ports.checkpointTs()
+    // After a split or a merge, continue from this store's own position.
+    const ts = laterTs(flushedTs, coveredTs(this.#ended, range))
+    const feed: Feed = {
+      region,
+      range,
+      positionTs: ts,
+      resolvedTs: ts,
+      flushedTs,
+      isFollowing: false,
+      subscription: undefined,
+      bulkWrites: [],
+    }
+    this.#feeds.set(region.regionId, feed)
+    const request = {
+      regionId: region.regionId,
+      version: region.epoch.version,
+      checkpointTs: ts,
+      wantsOldValues: false,
+    }
+    feed.subscription = this.#session.subscribe({ ...request, ...range }, feed)
+  }
+
+  #end(feed: Feed): void {
+    if (!this.#isLive(feed)) return
+    feed.subscription?.close()
+    this.#feeds.delete(feed.region.regionId)
+    this.#awaitingImage.delete(feed)
+    const span = spanOf(feed)
+    if (span.ts <= laterTs(this.#ports.checkpointTs(), coveredTs(this.#ended, span))) return
+    if (this.#ended.push(span) > endedMax) this.#ended.shift()
+  }
+
+  #isLive(feed: Feed): boolean {
+    return !this.#isClosed && this.#feeds.get(feed.region.regionId) === feed
+  }
+
+  #onError(feed: Feed, error: StreamError): void {
+    this.#end(feed)
+    if (error.kind === 'gap') this.#ports.onGap(feed.positionTs, error.reason)
+  }
+
+  #onBulkWrite(feed: Feed, write: BulkWrite): void {
+    const { keys, sink } = this.#ports
+    if (write.kind === 'ingest' ? keys.isRebuilt(write) : sink.destroy === undefined && write.oldestTs > write.doneTs)
+      return
+    const isPrompt = feed.isFollowing && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
+    if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
+    else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)
+  }
+
+  async #logBulkWrites(feed: Feed): Promise<void> {
+    this.#awaitingImage.delete(feed)
+    this.#images++
+    const { bulkWrites } = feed
+    try {
+      while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.doneTs) {
+        await this.#logBulkWrite(feed, bulkWrites[0]!)
+        const { doneTs } = bulkWrites.shift()!
+        if (bulkWrites.length === 0) feed.positionTs = feed.resolvedTs
+        else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) feed.positionTs = doneTs
+      }
+      this.problem = ''
+    } catch (error) {
+      await sleep(this.#ports.env, retryMs)
+      const reason = `cannot read the rows of an ingest in region ${feed.region.regionId}: ${(error as Error).message}`
+      this.problem = this.#isLive(feed) ? reason : ''
+      this.#end(feed)
+    }
+    this.#images--
+    if (this.#isLive(feed) && bulkWrites.length > 0) this.#awaitingImage.add(feed)
+  }
+
+  /**
+   * Logs the rows of an ingest as changes at `doneTs`, because their own timestamps may be before the checkpoint or a base backup. If the
+   * client may have got its response before `doneTs`, they are also logged at the earliest timestamp that is still open.
+   */
+  async #logBulkWrite(feed: Feed, write: Feed['bulkWrites'][number]): Promise<void> {
+    const { store, sink } = this.#ports
+    const { positionTs } = feed
+    const { doneTs, oldestTs, isPrompt } = write
+    const range = intersection(write, feed.range)
+    if (range === undefined) return
+    if (!isPrompt && oldestTs <= positionTs) await this.#logImage(feed, { range, ts: positionTs, oldestTs }, false)
+    // GC may have removed an ingested delete. Then only the range's whole contents show what has changed.
+    const needsAll = (): boolean =>
+      sink.destroy !== undefined && (write.kind === 'destruction' || oldestTs <= store.safePoint)
+    if (!needsAll()) await this.#logImage(feed, { range, ts: doneTs, oldestTs }, !isPrompt)
+    if (!needsAll()) return
+    await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, !isPrompt)
+    // This comes last, so that no flush has a destruction without the rows that have survived it.
+    if (this.#isLive(feed)) sink.destroy!(range, doneTs)
+  }
+
+  /** @param keepsOwnTs  a version above the feed's position is also logged at its own timestamp */
+  async #logImage(
+    feed: Feed,
+    request: { readonly range: KeySpan; readonly ts: Ts; readonly oldestTs: Ts },
+    keepsOwnTs: boolean,
+  ): Promise<void> {
+    const { env, store, sink } = this.#ports
+    const { region } = feed
+    for await (const page of rangeImage({ store, region, ...request })) {
+      while (this.#isLive(feed) && sink.isFull()) await sleep(env, 100)
+      if (!this.#isLive(feed)) throw new Error('the subscription has ended')
+      for (const change of page) {
+        sink.add(region.regionId, { ...change, commitTs: request.ts })
+        if (keepsOwnTs && change.commitTs > feed.positionTs) sink.add(region.regionId, change)
+      }
+    }
+  }
+
+  /** The current positions, for a flush of all that the sink has got so far. `commit` records that the flush has succeeded. */
+  snapshot(): { readonly spans: readonly CheckpointSpan[]; readonly commit: () => void } {
+    const checkpointTs = this.#ports.checkpointTs()
+    this.#ended = this.#ended.filter(({ ts }) => ts > checkpointTs)
+    const feeds = [...this.#feeds.values()]
+    const spans = feeds.map(spanOf)
+    return {
+      spans: coalesced([...spans, ...this.#ended, ...spansOutside(this.#ports.keys.hull)]),
+      commit: () => {
+        for (const [at, feed] of feeds.entries()) feed.flushedTs = spans[at]!.ts
+      },
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#session.close()
+  }
+}

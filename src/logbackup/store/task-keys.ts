@@ -1,0 +1,96 @@
+/** Which keys a task logs, and their form in its files. */
+import { compareBytes, utf8 } from '../../common/encoding/bytes.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import type { RegionId } from '../../common/ids.js'
+import { KeyCodec } from '../../common/keys/key-codec.js'
+import { sharedSpace } from '../../common/keys/row-kinds.js'
+import { readU64 } from '../../common/keys/ts-codec.js'
+import { userKey } from '../../mvcc/keys.js'
+import type { KeySpan } from '../../wire/log-backup-messages.js'
+import type { PartScope } from '../format/log-file.js'
+import { containsKey } from '../spans.js'
+
+export interface TaskKeys {
+  /** The engine keys that the task logs, sorted by start key. */
+  readonly ranges: readonly KeySpan[]
+  /** The smallest range that contains them. */
+  readonly hull: KeySpan
+  /** @returns undefined if the task does not log the key */
+  place(regionId: RegionId, engineKey: Uint8Array): { readonly key: Uint8Array; readonly scope: PartScope } | undefined
+  /** Whether rows that are ingested into this range can stay out of the log, because the restore builds them again. */
+  isRebuilt(range: KeySpan): boolean
+}
+
+const encoded = (text: string): Uint8Array => encodeBytes(utf8(text))
+const wholeLog: PartScope = { id: '', regionId: 0, tableId: 0n, isMeta: false }
+
+/** All transactional keys: TiDB's unprefixed ones, and those of every keyspace, which include the V1 view. */
+export const txnRanges: readonly KeySpan[] = ['mn', 'tu', 'xy'].map(pair => ({
+  start: encoded(pair[0]!),
+  end: encoded(pair[1]!),
+}))
+
+/** The keys of `karst backup`. */
+export const continuousKeys: TaskKeys = {
+  ranges: txnRanges,
+  hull: { start: txnRanges[0]!.start, end: txnRanges.at(-1)!.end },
+  place: (_regionId, key) => ({ key, scope: wholeLog }),
+  isRebuilt: () => false,
+}
+
+const metaPrefix = 0x6d
+const tablePrefix = 0x74
+/** The lengths of `t` ‖ table id, and of that ‖ `_i` ‖ index id. */
+const tableKeyBytes = 9
+const indexKeyBytes = 19
+
+const isIndexKey = (key: Uint8Array): boolean => key[0] === tablePrefix && key[9] === 0x5f && key[10] === 0x69
+
+/** TiDB's key for an engine key, which may have trailing bytes. */
+function tidbKeyOf(codec: KeyCodec, engineKey: Uint8Array): Uint8Array | undefined {
+  const stored = decodeBytes(engineKey)?.plain
+  return stored !== undefined && codec.contains(stored) ? codec.toLogical(stored) : undefined
+}
+
+const codecOf = (isV1: boolean): KeyCodec => (isV1 ? KeyCodec.v1 : KeyCodec.unprefixed)
+
+/** Whether a range ends with a table or an index, as do those that TiDB's GC destroys. Its start may be any region's. */
+export function endsWithTidbObject(isV1: boolean, { end }: KeySpan): boolean {
+  const key = tidbKeyOf(codecOf(isV1), end)
+  return key?.[0] === tablePrefix && (key.length === tableKeyBytes || (key.length === indexKeyBytes && isIndexKey(key)))
+}
+
+/** The keys of `br log`. @param tidbRanges  at least one */
+export function brKeys(isV1: boolean, tidbRanges: readonly KeySpan[]): TaskKeys {
+  const codec = codecOf(isV1)
+  const ranges = tidbRanges
+    .map(({ start, end }) => codec.engineRange(start, end))
+    .sort((left, right) => compareBytes(left.start, right.start))
+  const end = ranges.map(range => range.end).reduce((last, one) => (compareBytes(one, last) > 0 ? one : last))
+  return {
+    ranges,
+    hull: { start: ranges[0]!.start, end },
+    place(regionId, engineKey) {
+      if (!ranges.some(range => containsKey(range, engineKey))) return undefined
+      const key = isV1 ? userKey(engineKey).subarray(sharedSpace.length) : engineKey
+      const isMeta = key[0] === metaPrefix
+      const tableId = tableIdOf(key)
+      return { key, scope: { id: `${regionId} ${isMeta ? 'm' : tableId}`, regionId, tableId, isMeta } }
+    },
+    isRebuilt(range) {
+      const [first, last] = [tidbKeyOf(codec, range.start), tidbKeyOf(codec, range.end)]
+      if (first === undefined || last === undefined || !isIndexKey(first) || !isIndexKey(last)) return false
+      return compareBytes(first.subarray(0, tableKeyBytes), last.subarray(0, tableKeyBytes)) === 0
+    },
+  }
+}
+
+const idBytes = new Uint8Array(8)
+
+/** @param key  memcomparable, so the last byte of the id follows the marker of the first group @returns 0 outside a table */
+function tableIdOf(key: Uint8Array): bigint {
+  if (key[0] !== tablePrefix || key[8] !== 0xff || (key[17] ?? 0) < 0xf8) return 0n
+  for (let at = 0; at < 7; at++) idBytes[at] = key[at + 1]!
+  idBytes[7] = key[9]!
+  return readU64(idBytes, 0) - (1n << 63n)
+}

@@ -1,0 +1,312 @@
+import type { Region } from '../../common/cluster/region.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
+import type { Env } from '../../common/env.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { composeTs, physicalOf } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { RegionStore } from '../../store/api.js'
+import type { ChangeStream } from '../../txn/stream/api.js'
+import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import type { Responses } from '../../wire/messages.js'
+import { continuousTaskName } from '../etcd-keys.js'
+import { decodeTask, encodeFailure } from '../task-info.js'
+import type { TaskDefinition } from '../task-info.js'
+import { sleep } from './api.js'
+import type { LogBackupHost, LogStorage } from './api.js'
+import { Batch, brLayout, ContinuousLayout } from './log-layouts.js'
+import type { LogFile, LogLayout } from './log-layouts.js'
+import { RegionFeeds } from './region-feeds.js'
+import { brKeys, continuousKeys } from './task-keys.js'
+import type { TaskKeys } from './task-keys.js'
+
+export interface Counters {
+  bytes: number
+  files: number
+  errors: number
+}
+
+export interface RunPorts {
+  readonly env: Env
+  readonly host: LogBackupHost
+  readonly storeId: number
+  readonly clusterId: bigint
+  readonly store: RegionStore
+  readonly changes: ChangeStream
+  readonly led: ReadonlyMap<RegionId, Region>
+  readonly counters: Counters
+  /** A flush has ended. Its spans are durable in the storage, with the chain up to `head`. */
+  readonly onFlushed: (spans: readonly CheckpointSpan[], head: string) => void
+  /** There is something else to tell PD. */
+  readonly onNews: () => void
+  /** Gets the current checkpoint from PD. @returns false if PD did not respond */
+  readonly sync: () => Promise<boolean>
+}
+
+/** A restore holds a whole file of `karst backup` in memory. */
+const continuousFileBytesMax = 16 << 20
+/** How long a flush waits for the regions that lag behind the others. It is also the least time between two flushes that are due. */
+const stragglerMs = 500
+/** How long the S3 client retries a request, before the failure counts here. */
+const requestRetryMs = 10_000
+const retryMsMax = 10_000
+/** Like TiKV, a store pauses a task of `br log` after so many failures in a row. */
+const failuresMax = 31
+
+/** Runs one revision of a task on a store, until it is paused, changed or stopped. It keeps at most two batches, both in memory. */
+export class TaskRun {
+  readonly #ports: RunPorts
+  /** The writes in progress. Each has its own signal, because one that lives for months would collect their listeners. */
+  readonly #writes = new Set<AbortController>()
+  readonly #isContinuous: boolean
+  /** Undefined if the task cannot run. */
+  readonly #parts: (TaskDefinition & { readonly layout: LogLayout; readonly feeds: RegionFeeds }) | undefined
+  readonly #problems = { flush: '', checkpoint: '' }
+  #task: LogTask
+  #hasStopped = false
+  #storage: Promise<LogStorage> | undefined
+  #batch = new Batch()
+  #flushingBytes: number | undefined
+  #isWritingCheckpoint = false
+  #flushedAtMs = Number.NEGATIVE_INFINITY
+  #dueSinceMs: number | undefined
+  #wantedTs = tsZero
+  /** The last checkpoint that this store has written to the storage. */
+  storedTs = tsZero
+  /** `brpb.StreamBackupError`, once the store has given up. */
+  failure = emptyBytes
+
+  /** @param task  with its definition @param head  the `.meta` file after which this store continues */
+  constructor(ports: RunPorts, task: LogTask, head: string) {
+    this.#ports = ports
+    this.#task = task
+    this.#isContinuous = task.name === continuousTaskName
+    const { env, host, storeId, clusterId } = ports
+    try {
+      if (!host.settings().isEnabled)
+        throw new Error('log-backup.enable is false on this store: set it, and restart the store')
+      const definition = decodeTask(task.name, task.info)
+      if (!this.#isContinuous && task.ranges.length === 0) throw new Error('the task has no key ranges')
+      const layoutPorts = { storeId, codec: host.codec, random: env.random }
+      const layout = this.#isContinuous
+        ? new ContinuousLayout(layoutPorts, definition.folder, clusterId, head)
+        : brLayout(layoutPorts)
+      const feeds = this.#openFeeds(this.#isContinuous ? continuousKeys : brKeys(host.isV1(), task.ranges))
+      this.#parts = { ...definition, layout, feeds }
+    } catch (error) {
+      this.#fail('KV:LogBackup:Other', (error as Error).message)
+      return
+    }
+    // A location that this store refuses shows at once, and not at the first flush.
+    void this.#retrying('checkpoint', () => this.#openStorage())
+  }
+
+  get startTs(): Ts {
+    return this.#parts?.startTs ?? tsZero
+  }
+  get feeds(): RegionFeeds | undefined {
+    return this.#isStopped() ? undefined : this.#parts?.feeds
+  }
+  get problem(): string {
+    return this.#problems.flush || this.#problems.checkpoint || (this.#parts?.feeds.problem ?? '')
+  }
+  get bufferedBytes(): number {
+    return this.#batch.bytes + (this.#flushingBytes ?? 0)
+  }
+  get #checkpointTs(): Ts {
+    return laterTs(this.#task.checkpointTs, this.startTs)
+  }
+  #isStopped(): boolean {
+    return this.#hasStopped
+  }
+
+  #openFeeds(keys: TaskKeys): RegionFeeds {
+    const { env, store, changes, led } = this.#ports
+    return new RegionFeeds({
+      env,
+      store,
+      changes,
+      keys,
+      led,
+      checkpointTs: () => this.#checkpointTs,
+      onGap: (ts, reason) => {
+        // The store may only have missed that the checkpoint, and with it the GC safe point, has moved on.
+        void this.#ports.sync().then(isCurrent => {
+          if (isCurrent && this.#checkpointTs <= ts)
+            this.#fail('KV:LogBackup:Other', `the log has a gap: ${reason}. Stop the task, and start a new one`)
+        })
+      },
+      sink: {
+        add: (regionId, change) => {
+          const placed = keys.place(regionId, change.key)
+          if (placed === undefined) return
+          const { key, scope } = placed
+          const writer = scope.isMeta ? this.#batch.schema : this.#batch.rows
+          writer.add(scope, key === change.key ? change : { ...change, key })
+          if (this.#flushingBytes === undefined && this.#isBatchFull()) this.#flush()
+        },
+        destroy: this.#isContinuous
+          ? (range, ts) => {
+              this.#batch.addDestruction({ ...range, ts })
+            }
+          : undefined,
+        isFull: () => this.#isBatchFull(),
+      },
+    })
+  }
+
+  #isBatchFull(): boolean {
+    const { fileBytes } = this.#ports.host.settings()
+    return this.#batch.bytes >= (this.#isContinuous ? Math.min(fileBytes, continuousFileBytesMax) : fileBytes)
+  }
+
+  onSynced(task: LogTask, { wantedTs, writesCheckpoint }: Responses['SyncLogBackup']): void {
+    this.#task = task
+    this.want(wantedTs)
+    const layout = this.#parts?.layout
+    if (!writesCheckpoint || layout === undefined || this.#isWritingCheckpoint || task.checkpointTs <= this.storedTs)
+      return
+    if (this.#wantedTs <= this.storedTs && !layout.isCheckpointDue(task, this.storedTs)) return
+    this.#isWritingCheckpoint = true
+    void this.#retrying('checkpoint', async () => {
+      const latest = this.#task
+      await this.#write(layout.checkpointFile(latest))
+      this.storedTs = latest.checkpointTs
+      this.#isWritingCheckpoint = false
+      this.#ports.onNews()
+    })
+  }
+
+  /** Flushes as soon as the regions have reached the timestamp. */
+  want(ts: Ts): void {
+    this.#wantedTs = laterTs(this.#wantedTs, ts)
+  }
+
+  onTick(): void {
+    const { feeds } = this
+    if (feeds === undefined) return
+    feeds.update()
+    if (this.#flushingBytes !== undefined) return
+    if (this.#isBatchFull() || this.#isDue(feeds)) this.#flush()
+    else feeds.resume()
+  }
+
+  /**
+   * A flush is due when a region has passed a multiple of the interval since its last one. So all stores flush at the same time, and a
+   * region that was moving then is flushed as soon as it has caught up.
+   */
+  #isDue(feeds: RegionFeeds): boolean {
+    const { env, host } = this.#ports
+    const { continuousFlushIntervalMs, maxFlushIntervalMs } = host.settings()
+    const intervalMs = this.#isContinuous ? continuousFlushIntervalMs : Math.ceil(0.8 * maxFlushIntervalMs)
+    let newestTs = tsZero
+    for (const { positionTs } of feeds.all) newestTs = laterTs(newestTs, positionTs)
+    const multipleTs = composeTs(physicalOf(newestTs) - (physicalOf(newestTs) % intervalMs), 0)
+    const targetTs = this.#wantedTs <= newestTs ? laterTs(multipleTs, this.#wantedTs) : multipleTs
+    let [isAnyReady, isAnyLate] = [false, false]
+    for (const { positionTs, flushedTs } of feeds.all) {
+      if (flushedTs >= targetTs) continue
+      if (positionTs >= targetTs) isAnyReady = true
+      else isAnyLate = true
+    }
+    const nowMs = env.clock.monotonicMs()
+    // The changes of a region that has left are flushed too, although no feed waits for them.
+    const isOverdue = this.#batch.bytes > 0 && nowMs - this.#flushedAtMs >= 2 * intervalMs && newestTs === tsZero
+    if (!isAnyReady) return isOverdue
+    this.#dueSinceMs ??= nowMs
+    return nowMs - this.#flushedAtMs >= stragglerMs && (!isAnyLate || nowMs - this.#dueSinceMs >= stragglerMs)
+  }
+
+  #flush(): void {
+    const { layout, feeds } = this.#parts!
+    const { spans, commit } = feeds.snapshot()
+    const checkpointTs = this.#checkpointTs
+    let batch: Batch | undefined = this.#batch
+    let files: LogFile[] = []
+    this.#batch = new Batch()
+    this.#flushingBytes = batch.bytes
+    this.#flushedAtMs = this.#ports.env.clock.monotonicMs()
+    this.#dueSinceMs = undefined
+    void this.#retrying('flush', async () => {
+      // A retry writes the same bytes under the same names, so an earlier attempt that arrives late changes nothing.
+      if (batch !== undefined && batch.bytes > 0) files = await layout.filesOf(batch, checkpointTs)
+      batch = undefined
+      for (; files.length > 0; files.shift()) await this.#write(files[0]!)
+      if (this.#isStopped()) return
+      this.#flushingBytes = undefined
+      commit()
+      this.#ports.onFlushed(spans, layout.head)
+      if (this.#isBatchFull()) this.#flush()
+      feeds.resume()
+    })
+  }
+
+  #openStorage(): Promise<LogStorage> {
+    return (this.#storage ??= this.#ports.host
+      .openStorage(this.#parts!.location, requestRetryMs)
+      .catch((error: unknown) => {
+        this.#storage = undefined
+        const isRefused = error instanceof ExternalStorageError && ['denied', 'invalid'].includes(error.code)
+        if (isRefused) this.#fail('KV:LogBackup:Io', error.message)
+        throw error
+      }))
+  }
+
+  async #write({ path, bytes }: LogFile): Promise<void> {
+    if (this.#isStopped()) return
+    const write = new AbortController()
+    this.#writes.add(write)
+    try {
+      await (await this.#openStorage()).write(path, bytes, write.signal)
+    } finally {
+      this.#writes.delete(write)
+    }
+    this.#ports.counters.files++
+    this.#ports.counters.bytes += bytes.length
+  }
+
+  /** Repeats a step until it succeeds or the run ends. It never rejects. */
+  async #retrying(step: 'flush' | 'checkpoint', run: () => Promise<unknown>): Promise<void> {
+    const { env, counters } = this.#ports
+    for (let failures = 1; !this.#isStopped(); failures++) {
+      try {
+        await run()
+        this.#problems[step] = ''
+        return
+      } catch (error) {
+        if (this.#isStopped()) return
+        const reason = (error as Error).message
+        counters.errors++
+        if (this.#problems[step] === '') env.log('warn', 'log-backup.write-failed', { reason })
+        this.#problems[step] = reason
+        // The task of `karst backup` has no operator who would resume it, so it goes on until GC passes it.
+        if (!this.#isContinuous && failures >= failuresMax) this.#fail('KV:LogBackup:Io', reason)
+      }
+      await sleep(env, Math.min(250 * 2 ** failures, retryMsMax))
+    }
+  }
+
+  #fail(code: string, reason: string): void {
+    if (this.#isStopped()) return
+    const { env, storeId } = this.#ports
+    env.log('error', 'log-backup.failed', { task: this.#task.name, reason })
+    this.failure = encodeFailure({ storeId, atMs: env.clock.wallMs(), code, reason })
+    this.close()
+    this.#ports.onNews()
+  }
+
+  close(): void {
+    if (this.#isStopped()) return
+    this.#hasStopped = true
+    for (const write of this.#writes) write.abort()
+    this.#parts?.feeds.close()
+    this.#batch = new Batch()
+    this.#flushingBytes = undefined
+    this.#storage?.then(
+      storage => {
+        storage.close()
+      },
+      () => {},
+    )
+  }
+}

@@ -1,0 +1,63 @@
+/** The storage of a simulated log backup. */
+import { ExternalStorageError } from '../../common/files/external-storage.js'
+import type { LogCodec } from '../../logbackup/format/codec.js'
+import type { LogBackupHost, LogBackupSettings } from '../../logbackup/store/api.js'
+import { TaskRun } from '../../logbackup/store/task-run.js'
+import type { Scene } from '../cluster/scene.js'
+import type { SimRandom } from '../random.js'
+import type { SimEnv } from '../sim-env.js'
+import { hashBytes } from '../trace.js'
+
+/** No compression, and a short checksum. The real ones run on other threads, or in Node's own code. */
+export const plainCodec: LogCodec = {
+  sha256: bytes => new Uint8Array(Uint32Array.of(hashBytes(bytes), bytes.length).buffer),
+  compress: plain => Promise.resolve(plain.slice()),
+  decompress: stored => Promise.resolve(stored),
+}
+
+/** An object store. A write may take effect although it fails, or after its process has died. */
+export class Bucket {
+  readonly files = new Map<string, Uint8Array>()
+  /** Every write that has taken effect, in order. */
+  readonly writes: { readonly path: string; readonly bytes: Uint8Array }[] = []
+  /** Until this time of the scheduler, every write fails. */
+  downUntilMs = 0
+  failureChance = 0
+  meanDelayMs = 5
+
+  constructor(
+    readonly world: Pick<Scene, 'scheduler'>,
+    readonly random: SimRandom,
+  ) {}
+
+  hostOf(env: SimEnv, settings: LogBackupSettings, isV1 = false): LogBackupHost {
+    const storage = { write: (path: string, bytes: Uint8Array) => this.#write(env, path, bytes), close: () => {} }
+    return {
+      settings: () => settings,
+      codec: plainCodec,
+      openStorage: () => Promise.resolve(storage),
+      isV1: () => isV1,
+      load: () => Promise.resolve({ TaskRun }),
+    }
+  }
+
+  #write(env: SimEnv, path: string, bytes: Uint8Array): Promise<void> {
+    const { random, world } = this
+    const isDown = world.scheduler.now < this.downUntilMs
+    const fails = isDown || random.chance(this.failureChance)
+    const delayMs = random.exponential(this.meanDelayMs)
+    if (!env.isDead && !isDown && (!fails || random.chance(0.5))) {
+      world.scheduler.after(fails ? random.between(0, 5_000) : delayMs, () => {
+        this.files.set(path, bytes)
+        this.writes.push({ path, bytes })
+      })
+    }
+    return new Promise((resolve, reject) => {
+      const respond = (): void => {
+        if (fails) reject(new ExternalStorageError('unavailable', 'the simulated storage has failed'))
+        else resolve()
+      }
+      world.scheduler.after(delayMs + 1, () => env.post(0, respond))
+    })
+  }
+}

@@ -1,0 +1,84 @@
+import type { Ts } from '../common/ids.js'
+
+/** [start, end). An empty end is unbounded. */
+export interface KeySpan {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+
+/** The log holds every change of these engine keys up to `ts`. */
+export interface CheckpointSpan extends KeySpan {
+  readonly ts: Ts
+}
+
+/** What PD knows of the cluster's log backup task. */
+export interface LogTask {
+  /** The etcd revision of the task's definition. */
+  readonly revision: bigint
+  readonly name: string
+  /** `brpb.StreamBackupTaskInfo`. Like `ranges`, it is empty for a store that has this revision. */
+  readonly info: Uint8Array
+  /** In the keys of TiDB. */
+  readonly ranges: readonly KeySpan[]
+  readonly isPaused: boolean
+  /** The log holds every change up to here; 0 before the first checkpoint. */
+  readonly checkpointTs: Ts
+  /** From here on the log also holds every range destruction; 0 before the first checkpoint. */
+  readonly fromTs: Ts
+  /** The checkpoint that a store has last written to the storage, as far as this PD leader knows. */
+  readonly storedTs: Ts
+  /** For `karst backup`: the last `.meta` file of each store, as of the checkpoint. */
+  readonly heads: readonly string[]
+}
+
+export interface LogBackupRequests {
+  /** A store reports its progress, and gets the task. */
+  SyncLogBackup: {
+    readonly incarnation: number
+    /** The revision of the task that the store runs, or 0. PD ignores the other fields unless it is the current one. */
+    readonly revision: bigint
+    readonly startTs: Ts
+    /** Counts the store's flushes. 0: the request has no `spans` and no `head`. */
+    readonly flush: number
+    readonly spans: readonly CheckpointSpan[]
+    readonly head: string
+    readonly storedTs: Ts
+    /** Asks all stores to flush as soon as they have reached this timestamp. */
+    readonly wantedTs: Ts
+    /** Why the store makes no progress now, or empty. */
+    readonly problem: string
+    /** `brpb.StreamBackupError`, if the store has given up. PD then pauses the task. */
+    readonly failure: Uint8Array
+  }
+  /** Shows or changes the task. */
+  ControlLogBackup: {
+    /** `status`, `start`, `resume` or `stop`. `resume` also replaces the task's `info`. */
+    readonly action: string
+    /** For `resume` and `stop`: the task's revision. */
+    readonly revision: bigint
+    readonly info: Uint8Array
+    readonly startTs: Ts
+    readonly wantedTs: Ts
+  }
+}
+
+export interface LogBackupResponses {
+  SyncLogBackup: {
+    readonly task: LogTask | undefined
+    /** The last flush that PD has a report of, and the `.meta` file after which the store continues. */
+    readonly flush: number
+    readonly head: string
+    readonly wantedTs: Ts
+    /** This store copies the checkpoint to the storage. */
+    readonly writesCheckpoint: boolean
+    /** `karst backup` is reading a snapshot. */
+    readonly isBackingUp: boolean
+  }
+  ControlLogBackup: {
+    readonly task: LogTask | undefined
+    /** Each store's current problem. */
+    readonly problems: readonly string[]
+    /** The `brpb.StreamBackupError` of each store that has paused the task. */
+    readonly failures: readonly Uint8Array[]
+  }
+}

@@ -1,0 +1,138 @@
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import type { Ts } from '../../src/common/ids.js'
+import { logCodec } from '../../src/engine/log-codec.js'
+import type { StreamBackupTaskInfo } from '../../src/gateway/generated/backup.js'
+import type { LogBackupService, SubscribeFlushEventResponse } from '../../src/gateway/generated/logbackup.js'
+import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { decodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { startCluster } from '../../src/server/cluster.js'
+import { replay } from '../../src/sim/log-backup/replay.js'
+import { folder, karst, karstUntil } from '../cli/kit.js'
+import { bytes, EtcdClient } from '../gateway/etcd/etcd-client.js'
+import { answersOf, GrpcClient } from '../gateway/grpc-client.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
+
+const root = folder(t)
+const allowed = join(root, 'allowed')
+mkdirSync(allowed)
+const cluster = await startCluster({
+  stores: 1,
+  dataDir: join(root, 'data'),
+  pdConfig: { 'grpc-addr': '127.0.0.1:0' },
+  storeConfig: { 'backup.allowed-locations': [allowed], 'raftstore.pd-store-heartbeat-tick-interval': '200ms' },
+})
+const [etcd, extra] = [new EtcdClient(cluster.pdAddresses[0]!), new EtcdClient(cluster.pdGrpcAddresses[0]!)]
+const service = new GrpcClient<LogBackupService>(cluster.stores[0]!.standardGrpcAddress, 'logbackup.LogBackup')
+t.teardown(() => {
+  for (const one of [etcd, extra, service]) one.close()
+  return cluster.close()
+})
+const client = cluster.client()
+const command = (...args: string[]): string[] => ['backup', ...args, '--pd', cluster.pdAddresses.join()]
+const infoCodec = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo')
+
+async function putTask(to: EtcdClient, info: Sent<StreamBackupTaskInfo>): Promise<unknown> {
+  const value = infoCodec.encode({ startTs: await client.pd.tso(1), ...info })
+  const puts = [
+    { key: bytes('/tidb/br-stream/info/pitr'), value },
+    { key: bytes('/tidb/br-stream/ranges/pitr/t'), value: utf8('u') },
+  ]
+  return await to.kv.call('Txn', { success: puts.map(requestPut => ({ requestPut })) })
+}
+
+await t.test('create --continuous, status and stop', async t => {
+  const location = join(allowed, 'karst')
+  t.match(await karst(command('status')), { code: 0, out: /no log backup task/ })
+  t.match(await karst(command('stop')), { code: 1, err: /no log backup task/ })
+  t.match(await karst(command('create', join(root, 'elsewhere'), '--continuous')), {
+    code: 1,
+    err: /outside backup.allowed-locations/,
+  })
+  t.match(await karst(command('create', location, '--continuous')), {
+    code: 0,
+    out: /created full backup[^]*the stores log/,
+  })
+  await client.transact(txn => Promise.resolve(txn.put('one', 'x'.repeat(5_000))))
+  t.match(await karst(command('status')), {
+    code: 0,
+    out: /the continuous backup to .*karst is running\nits log reaches/,
+  })
+  t.match(await karst(command('create', join(allowed, 'second'), '--continuous')), {
+    code: 1,
+    err: /one log backup task/,
+  })
+  const again = JSON.parse((await karst(command('create', location, '--continuous', '--json'))).out) as { log: string }
+  t.same(
+    readdirSync(location).filter(name => /^log-\d/.test(name)),
+    [again.log],
+    'it continues the same log',
+  )
+  await client.transact(txn => Promise.resolve(txn.put('two', 'y')))
+  t.match(JSON.parse((await karst(command('stop', '--json'))).out), { kind: 'karst', isComplete: true })
+  t.same((await client.pd.getGcStatus()).barriers, [])
+
+  const paths = readdirSync(join(location, again.log), { recursive: true, encoding: 'utf8' }).filter(path =>
+    path.includes('.'),
+  )
+  const files = new Map(paths.map(path => [path, readFileSync(join(location, again.log, path))]))
+  const checkpoint = decodeCheckpoint(files.get(paths.find(path => path.endsWith('.json'))!)!, logCodec)
+  const rows = await replay(
+    { files, checkpoint, codec: logCodec },
+    new Map(),
+    checkpoint.fromTs,
+    checkpoint.checkpointTs,
+  )
+  t.same(
+    [...rows.values()].map(({ value }) => value.length),
+    [5_000, 1],
+  )
+})
+
+await t.test('a task that karst cannot run is refused, or fails visibly', async t => {
+  const storage = { local: { path: allowed } }
+  await t.rejects(putTask(etcd, { storage, securityConfig: { plaintextDataKey: {} } }), /does not encrypt log backups/)
+  await t.rejects(putTask(etcd, { storage: { gcs: {} } }), /does not support GCS/)
+  await t.rejects(putTask(extra, { storage }), /at PD's client port/)
+  await putTask(etcd, { storage: { local: { path: root } } })
+  const { out } = await karstUntil(command('status'), run => run.out.includes('has failed'))
+  t.match(out, /task pitr of br log[^]*outside backup.allowed-locations[^]*br log resume/)
+  t.match(await karst(command('create', join(allowed, 'karst'), '--continuous')), { code: 1, err: /pitr writes to/ })
+  t.match(await karst(command('stop')), { code: 0, out: /the latest changes are not in the log/ })
+})
+
+await t.test("the store reports its flushes to TiDB's advancer", async t => {
+  t.same(
+    (await service.call('FlushNow', {})).results.filter(({ success }) => success),
+    [],
+  )
+  await putTask(etcd, { storage: { local: { path: allowed } } })
+  await karstUntil(command('status'), run => run.out.includes('is starting') || run.out.includes('is running'))
+  const now: Ts = await client.pd.tso(1)
+  t.match((await service.call('FlushNow', {})).results, [{ taskName: 'pitr', success: true }])
+  const stream = service.stream('SubscribeFlushEvent').on('error', () => {})
+  const [response] = await answersOf<SubscribeFlushEventResponse>(
+    stream.end(Buffer.alloc(0)),
+    'logbackup.SubscribeFlushEventResponse',
+    1,
+  )
+  stream.cancel()
+  t.same(
+    response!.events.map(({ startKey, endKey, checkpoint }) => [startKey.length, endKey.length, checkpoint >= now]),
+    [[0, 0, true]],
+  )
+  const { regionId, epoch } = (await client.pd.getRegion(new Uint8Array()))!.region
+  const [id, epochVersion] = [BigInt(regionId), BigInt(epoch.version)]
+  const regions = [
+    { id, epochVersion },
+    { id, epochVersion: epochVersion + 1n },
+    { id: id + 99n, epochVersion },
+  ]
+  const [found, stale, unknown] = (await service.call('GetLastFlushTSOfRegion', { regions })).checkpoints
+  t.ok(found!.checkpoint >= now && stale!.err?.epochNotMatch !== undefined && unknown!.err?.notLeader !== undefined)
+})

@@ -1,0 +1,82 @@
+import { once } from 'node:events'
+import { connect } from 'node:http2'
+import t from 'tap'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import type { StreamBackupTaskInfo } from '../../src/gateway/generated/backup.js'
+import { Status } from '../../src/gateway/grpc/call.js'
+import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { startCluster } from '../../src/server/cluster.js'
+import { TestAuthority } from '../../src/server/network/test-authority.js'
+import { folder } from '../cli/kit.js'
+import { grpc, pemOf, roleKeys } from '../server/security/kit.js'
+import type { As } from '../server/security/kit.js'
+import { useSteadyClock } from '../steady-clock.js'
+
+useSteadyClock()
+
+const ca = new TestAuthority(folder(t)).create()
+const [node, writer] = [ca.issue('node'), ca.issue('writer')]
+const cluster = await startCluster({ stores: 1, tls: node, pdConfig: roleKeys, storeConfig: roleKeys })
+t.teardown(() => cluster.close())
+const pd = cluster.pdAddresses[0]!
+const secret = 'the-secret-of-the-task'
+const path = '/tidb/br-stream/info/'
+const key = utf8(`${path}pitr`)
+const all = { key: utf8('/'), rangeEnd: utf8('0') }
+
+/** The bytes that a call returns, up to those that have the task's key. */
+async function received(as: As, route: string, request: object): Promise<string> {
+  const message = methodsOf(route.split('/')[0]!)
+    .find(one => one.path === `/${route}`)!
+    .request.encode(request as Sent<unknown>)
+  const header = Buffer.alloc(5)
+  header.writeUInt32BE(message.length, 1)
+  const session = connect(`https://${pd}`, pemOf(as!))
+  const stream = session.request({ ':method': 'POST', ':path': `/${route}`, 'content-type': 'application/grpc' })
+  let text = ''
+  stream.end(Buffer.concat([header, message]))
+  while (!text.includes('pitr')) text += String((await once(stream, 'data'))[0])
+  session.destroy()
+  return text
+}
+
+await t.test("only admins read a task's credentials", async t => {
+  const value = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo').encode({
+    storage: { local: { path: `/${secret}` } },
+    startTs: 1n,
+  })
+  // The task is paused, so that no store runs it.
+  await grpc(node, pd, 'etcdserverpb.KV/Put', { key: utf8('/tidb/br-stream/pause/pitr') })
+  await grpc(node, pd, 'etcdserverpb.KV/Put', { key: utf8('/z') })
+  const put = await grpc<{ header: { revision: bigint } }>(node, pd, 'etcdserverpb.KV/Put', { key, value })
+  t.equal(put.code, Status.OK)
+  await grpc(node, pd, 'etcdserverpb.KV/DeleteRange', { key: utf8('/z') })
+  const { revision } = put.response.header
+  const reads: [string, object][] = [
+    ['etcdserverpb.KV/Range', { key }],
+    ['etcdserverpb.KV/Range', { ...all, revision }],
+    ['meta_storagepb.MetaStorage/Get', all],
+    ['pdpb.PD/LoadGlobalConfig', { configPath: path }],
+    ['pdpb.PD/LoadGlobalConfig', { configPath: path, names: ['pitr'] }],
+  ]
+  const watches = (from: bigint): [string, object][] => [
+    ['etcdserverpb.Watch/Watch', { createRequest: { ...all, startRevision: from, prevKv: true } }],
+    ['meta_storagepb.MetaStorage/Watch', { ...all, startRevision: from, prevKv: true }],
+    ['pdpb.PD/WatchGlobalConfig', { configPath: path, revision: from }],
+  ]
+  const check = async (calls: readonly [string, object][]): Promise<void> => {
+    for (const [route, request] of calls) {
+      const [asAdmin, asWriter] = [await received(node, route, request), await received(writer, route, request)]
+      t.same([asAdmin.includes(secret), asWriter.includes(secret)], [true, false], route)
+    }
+  }
+  await check([...reads, ...watches(revision)])
+  t.equal(
+    (await grpc(writer, pd, 'etcdserverpb.KV/Txn', { success: [{ requestRange: { key } }] })).code,
+    Status.PERMISSION_DENIED,
+  )
+  await t.rejects(cluster.client({ tls: writer }).pd.controlLogBackup({}), /permission denied/)
+  const deleted = await grpc<{ header: { revision: bigint } }>(node, pd, 'etcdserverpb.KV/DeleteRange', { key })
+  await check(watches(deleted.response.header.revision))
+})

@@ -1,0 +1,67 @@
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import type { Ts } from '../../src/common/ids.js'
+import { decodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import type { LogCheckpoint } from '../../src/logbackup/format/continuous.js'
+import type { LogBackupHost } from '../../src/logbackup/store/api.js'
+import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
+import { userKey } from '../../src/mvcc/keys.js'
+import { Bucket, plainCodec } from '../../src/sim/log-backup/bucket.js'
+import { replay } from '../../src/sim/log-backup/replay.js'
+import type { SimEnv } from '../../src/sim/sim-env.js'
+import type { Cluster } from '../pd/cluster-kit.js'
+
+const folder = 'log-20000101-000000-000'
+
+/** The storage and the settings of the log backup of a cluster in virtual time. */
+export class SimLog {
+  readonly settings = {
+    isEnabled: true,
+    maxFlushIntervalMs: 180_000,
+    continuousFlushIntervalMs: 2_000,
+    fileBytes: 32 << 20,
+  }
+  #bucket: Bucket | undefined
+
+  readonly host = (env: SimEnv, cluster: Cluster): LogBackupHost =>
+    (this.#bucket ??= new Bucket(cluster, cluster.random.fork('bucket'))).hostOf(env, this.settings, true)
+
+  get bucket(): Bucket {
+    return this.#bucket!
+  }
+
+  /** The files of the continuous log, by their path in its folder. */
+  get files(): Map<string, Uint8Array> {
+    return new Map([...this.bucket.files].map(([path, bytes]) => [path.slice(folder.length + 1), bytes]))
+  }
+
+  get checkpoint(): LogCheckpoint | undefined {
+    return [...this.files]
+      .filter(([path]) => path.startsWith('checkpoints/'))
+      .map(([, bytes]) => decodeCheckpoint(bytes, plainCodec))
+      .sort((left, right) => Number(right.checkpointTs - left.checkpointTs))[0]
+  }
+
+  /** Starts the task of `karst backup`, and waits for its first checkpoint. */
+  async start(c: Cluster): Promise<void> {
+    await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
+    const startTs = await c.pd.tso(1)
+    await c.pd.controlLogBackup({ action: 'start', info: encodeContinuousTask({ noop: {} }, startTs, folder), startTs })
+    await c.until('the first checkpoint', () => this.checkpoint !== undefined)
+  }
+
+  /** Waits until the stored checkpoint has passed the current time. @returns the ms that it took */
+  async catchUp(c: Cluster): Promise<number> {
+    const now = await c.pd.tso(1)
+    return await c.until('the checkpoint', () => this.checkpoint!.checkpointTs >= now)
+  }
+
+  /** The rows of keyspace 0 that the log has up to a timestamp, by default its checkpoint. */
+  async rows(toTs?: Ts): Promise<Record<string, string>> {
+    const checkpoint = this.checkpoint!
+    const log = { files: this.files, checkpoint, codec: plainCodec }
+    const versions = await replay(log, new Map(), checkpoint.fromTs, toTs ?? checkpoint.checkpointTs)
+    return Object.fromEntries(
+      [...versions.values()].map(({ key, value }) => [fromUtf8(userKey(key).subarray(4)), fromUtf8(value)]),
+    )
+  }
+}

@@ -1,0 +1,40 @@
+import { ts } from '../../src/common/ids.js'
+import type { LogBackupRequests, LogBackupResponses, LogTask } from '../../src/wire/log-backup-messages.js'
+
+const late = ts(1n << 60n)
+const bytes = Uint8Array.of(1, 2)
+const span = { start: Uint8Array.of(1), end: Uint8Array.of(2) }
+const task: LogTask = {
+  revision: 1n << 55n,
+  name: 'task',
+  info: bytes,
+  ranges: [span],
+  isPaused: true,
+  checkpointTs: late,
+  fromTs: ts(2n),
+  storedTs: ts(3n),
+  heads: ['one', 'two'],
+}
+const report = {
+  incarnation: 2 ** 40,
+  revision: 7n,
+  startTs: late,
+  flush: 9,
+  head: 'one',
+  storedTs: ts(3n),
+  wantedTs: ts(4n),
+}
+const synced = { flush: 9, head: 'one', wantedTs: late, writesCheckpoint: true, isBackingUp: true }
+
+export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: readonly LogBackupRequests[N][] } = {
+  SyncLogBackup: [{ ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes }],
+  ControlLogBackup: [{ action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n) }],
+}
+
+export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: readonly LogBackupResponses[N][] } = {
+  SyncLogBackup: [
+    { ...synced, task },
+    { ...synced, task: undefined },
+  ],
+  ControlLogBackup: [{ task, problems: ['why'], failures: [bytes] }],
+}
