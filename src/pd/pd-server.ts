@@ -411,7 +411,7 @@ export class PdServer {
 
   #storeResponse({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
-    const { features, tsoBoundMs, position, hostParents } = this.#node.state
+    const { features, tsoBoundMs, position, hostParents, historySinceMs } = this.#node.state
     return {
       stores: this.liveStores(),
       fullStoreIds: full,
@@ -424,6 +424,7 @@ export class PdServer {
       hasV1Transactions: liveness.hasV1Transactions,
       placementDigest: placement.digest,
       hostParents,
+      historySinceMs,
       barredStoreIds: this.liveStores()
         .map(store => store.storeId)
         .filter(id => coordinator.leaderBar(id) !== undefined),

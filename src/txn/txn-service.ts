@@ -54,6 +54,8 @@ export interface TxnPorts {
   readonly findRoute: FindRoute
   /** Whether clients need all of the event loop's time. Absent: never. */
   readonly isSaturated?: () => boolean
+  /** PD's time before which ingests may be unrecorded; undefined until PD has reported its features. Absent: 0. */
+  readonly historySinceMs?: () => number | undefined
   readonly leaderLocks?: LeaderLockLimits
   /** The memory for watches. Absent: the default. */
   readonly watchBytes?: number | undefined
@@ -84,7 +86,7 @@ export interface Txns extends RangeReads {
 /** Creates the parts of the service, and connects them to each other and to the store. */
 export function openTxns(ports: TxnPorts): Txns {
   const { env, store, storeId, requestTimestamp, findDetector, channelTo, leaderLocks, watchBytes } = ports
-  const { advanceMs = () => advanceMsDefault, findRoute, isSaturated = () => false } = ports
+  const { advanceMs = () => advanceMsDefault, findRoute, isSaturated = () => false, historySinceMs = () => 0 } = ports
   const concurrency = new ConcurrencyManager()
   const waits = new LockWaits(env)
   const memoryLocks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
@@ -97,13 +99,18 @@ export function openTxns(ports: TxnPorts): Txns {
   const resolved = new ResolvedTs(env, store, concurrency)
   const safe = new SafeTs(store)
   const leaders = { env, store, timestamps, resolved }
-  const followed = new FollowedRegions(leaders)
+  const followed = new FollowedRegions(leaders, (led, late) => {
+    subscriptions.onLateCommits(led, late)
+    recorder.recordLate(led, late)
+  })
   const hub = new WatchHub({ ...leaders, safe, followed, memoryBytes: watchBytes })
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
   const calls = new LeaderCalls({ env, store, storeId, channelTo, findRoute, handlers: () => handlers })
-  const subscriptions = new Subscriptions({ ...leaders, safe, followed, rounds, calls, isSaturated })
+  const recordedSince = (): Ts => recorder.recordedSince
+  const subscriptions = new Subscriptions({ ...leaders, safe, followed, rounds, calls, isSaturated, recordedSince })
   const recorder = new IngestRecorder({
     ...leaders,
+    historySinceMs,
     watchedRanges: regionId => [...subscriptions.feedRanges(regionId), ...hub.watchedRanges(regionId)],
   })
   const replicaReads = new ReplicaReads(store, reads, fresh, safe, new LeaderQueries(env, store, channelTo))

@@ -451,6 +451,8 @@ export interface Responses
     readonly hostParents?: readonly string[] | undefined
     /** The cluster has a log backup task, which the store gets with SyncLogBackup. */
     readonly hasLogTask?: boolean | undefined
+    /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
+    readonly historySinceMs?: number | undefined
     readonly position?: PdPosition | undefined
     /** Some store has reported transactional data in the V1 key view. */
     readonly hasV1Transactions?: boolean

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../src/common/ids.js'
+import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { decodeProposal, encodeProposal } from '../../src/pd/core/commands.js'
 import { features, ownFeatures } from '../../src/wire/features.js'
 import { Group, World, must, mustOk } from './kit.js'
@@ -100,6 +101,32 @@ t.test(
     t.same(world.errors, [])
   },
 )
+
+t.test('PD remembers when an upgraded cluster began to record ingests, and a new one has no such time', async t => {
+  const sinceMs = (group: Group, id: number): number | undefined => {
+    const request = { stats: stats(id), incarnation: 0, tsoBoundMs: 0 }
+    const response = must(group, 'StoreHeartbeat', request, { role: 'store', nodeId: id, features: ownFeatures })
+    return response.ok ? response.value.historySinceMs : undefined
+  }
+  const fresh = begin(1, 1, () => ownFeatures)
+  const only = fresh.stores.bootstrap(ownFeatures)
+  fresh.stores.on({ [only]: ownFeatures })
+  t.equal(sinceMs(fresh.group, only), 0)
+
+  const { group, stores } = begin(1, 3, () => ownFeatures)
+  const older = ownFeatures & ~features.ingestHistory
+  const first = stores.bootstrap(older)
+  stores.on({ [first]: older })
+  const nowMs = (): number => mustOk(group, 'Tso', { count: 1 }).physicalMs
+  const beforeMs = nowMs()
+  stores.on({ [first]: ownFeatures })
+  const since = sinceMs(group, first)!
+  t.ok(beforeMs <= since && since <= nowMs())
+  const leader = group.awaitLeader()
+  t.equal(ClusterState.decode(leader.node!.state.encode()).historySinceMs, since)
+  group.kill(leader)
+  t.equal(sinceMs(group, first), since, 'the next leader knows')
+})
 
 t.test('a silent store blocks a new feature until it is a tombstone', async t => {
   const { group, stores } = begin(2, 1, () => next)

@@ -60,6 +60,7 @@ export class TxnStores {
   }
 
   isSaturated = false
+  historySinceMs: number | undefined = 0
   /** The protocol that requests arrive in. */
   protocol: 'kvproto' | undefined
   /** So long PD takes to tell the time. */
@@ -108,6 +109,7 @@ export class TxnStores {
         })
       },
       isSaturated: () => this.isSaturated,
+      historySinceMs: () => this.historySinceMs,
       leaderLocks: this.leaderLocks,
       channelTo: to => this.#channel(machine, this.cluster.machines[to - 1]!),
     })

@@ -43,6 +43,7 @@ const stateVersions = {
   priorities: 11,
   threeNodes: 12,
   nodeState: 13,
+  historySince: 14,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -99,6 +100,7 @@ export class ClusterState {
   readonly #incarnations = new Map<StoreId, number>()
 
   #features = 0n
+  #historySinceMs = 0
   /** Increases each time PD is rebuilt from the stores; 0 if it never was. */
   #generation = 0
   #changes = 0
@@ -146,6 +148,10 @@ export class ClusterState {
 
   get placement(): PlacementState {
     return this.#placement
+  }
+  /** Ingests before this time may be missing from the regions' histories. 0: none is. */
+  get historySinceMs(): number {
+    return this.#historySinceMs
   }
   get generation(): number {
     return this.#generation
@@ -266,6 +272,7 @@ export class ClusterState {
       case 'claimMember':
         return this.#applyClaimMember(command.token, command.member)
       case 'enableFeatures':
+        if (!hasFeature(this.#features, 'ingestHistory')) this.#historySinceMs = command.historySinceMs ?? 0
         this.#enableFeatures(command.features)
         return ok(0)
       case 'gcBarrier':
@@ -458,6 +465,7 @@ export class ClusterState {
       priorities: this.#priorities.size > 0,
       threeNodes: this.#nodeState.legacyHadThree,
       nodeState: !this.#nodeState.isEmpty,
+      historySince: this.#historySinceMs > 0,
     }
     const names = Object.keys(stateVersions) as (keyof typeof stateVersions)[]
     return Math.max(...names.filter(name => isNeeded[name]).map(name => stateVersions[name]))
@@ -507,6 +515,7 @@ export class ClusterState {
     }
     if (version >= stateVersions.threeNodes) writer.u8(Number(this.#nodeState.legacyHadThree))
     if (version >= stateVersions.nodeState) this.#nodeState.write(writer)
+    if (version >= stateVersions.historySince) writer.uint(this.#historySinceMs)
     return writer.finish()
   }
 
@@ -514,7 +523,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.nodeState)
+    const version = reader.version(stateVersions.historySince)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -557,6 +566,7 @@ export class ClusterState {
     }
     if (version >= stateVersions.threeNodes) state.#nodeState.legacyHadThree = reader.u8() === 1
     if (version >= stateVersions.nodeState) state.#nodeState.read(reader)
+    if (version >= stateVersions.historySince) state.#historySinceMs = reader.uint()
     if (hasFeature(state.#features, 'nodeState')) state.#nodeState.enable()
     reader.end()
     return state

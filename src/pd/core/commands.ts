@@ -57,8 +57,11 @@ export type PdCommand =
   | { readonly kind: 'replaceMember'; readonly oldId: number; readonly member: PdMember }
   /** A process claims a reserved member id. The result is 1 if the id belongs to this token, otherwise 0. */
   | { readonly kind: 'claimMember'; readonly token: number; readonly member: PdMember }
-  /** Enables features (bits) that every node supports. Requires the feature `clusterFeatures`. */
-  | { readonly kind: 'enableFeatures'; readonly features: bigint }
+  /**
+   * Enables features (bits) that every node supports. Requires the feature `clusterFeatures`. `historySinceMs` is PD's
+   * time, if the features include `ingestHistory` and an earlier release may have ingested rows without recording them.
+   */
+  | { readonly kind: 'enableFeatures'; readonly features: bigint; readonly historySinceMs?: number }
   /** Sets or drops a GC barrier (core/gc-state.ts). `nowMs` is PD's clock at proposal. Requires the feature `gc`. */
   | { readonly kind: 'gcBarrier'; readonly nowMs: number; readonly barrier: BarrierUpdate }
   /** Raises the GC safe point, as far as barriers allow. Requires the feature `gc`. */
@@ -183,6 +186,7 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
       break
     case 'enableFeatures':
       writer.u64(command.features)
+      if (command.historySinceMs !== undefined) writer.uint(command.historySinceMs)
       break
     case 'gcBarrier': {
       const { owner, ts: from, untilMs, reason } = command.barrier
@@ -261,7 +265,7 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
     case 'claimMember':
       return { kind, token: reader.uint(), member: readMember(reader) }
     case 'enableFeatures':
-      return { kind, features: reader.u64() }
+      return { kind, features: reader.u64(), ...(!reader.isAtEnd && { historySinceMs: reader.uint() }) }
     case 'gcBarrier': {
       const [nowMs, owner, from, untilMs, reason] = [
         reader.uint(),

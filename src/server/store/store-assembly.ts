@@ -125,6 +125,8 @@ export class StoreAssembly {
   /** The stores from PD's latest heartbeat response. */
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
+  /** From PD's last response to a heartbeat. */
+  #historySinceMs: number | undefined
   pdContactAtMs = Number.NEGATIVE_INFINITY
 
   /** @throws StartupError if the folder's parts do not belong to one store */
@@ -243,6 +245,7 @@ export class StoreAssembly {
         this.adapter!.route(engineKey, logging(env, done))
       },
       isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
+      historySinceMs: () => this.#historySinceMs,
       watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
@@ -381,6 +384,7 @@ export class StoreAssembly {
         this.knownStores = stores
       },
       onResponse: response => {
+        this.#historySinceMs = response.historySinceMs ?? 0
         topology.learn(response)
         topology.locatePaths(storeId)
         if (response.hasLogTask === true) this.logBackup?.onTaskExists()

@@ -1,21 +1,23 @@
 import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { peerId } from '../../common/ids.js'
+import { composeTs, peerId } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
 import { encodeIngestNote, isOpen } from '../../common/files/ingest-history.js'
 import type { IngestNote, Span } from '../../common/files/ingest-history.js'
-import { afterKey, singleKey } from '../../common/keys/key-range.js'
+import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { regionContains } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
+import type { Change } from '../../mvcc/changes.js'
 import { ApplyOp } from '../../store/api.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { ResolvedTs } from '../resolved-ts/resolved-ts.js'
+import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { Timestamps } from '../timestamps.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
@@ -40,6 +42,8 @@ interface RecorderPorts {
   readonly store: RegionStore
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
+  /** See `TxnPorts`. */
+  readonly historySinceMs: () => number | undefined
   /** The ranges of a region's watches and change feeds. */
   readonly watchedRanges: (regionId: RegionId) => readonly Span[]
 }
@@ -71,18 +75,46 @@ export class IngestRecorder implements RegionObserver {
   readonly #ports: RecorderPorts
   /** For each region with a round in progress, the ingests that wait for the next one. */
   readonly #waiting = new Map<RegionId, RecordedIngest[]>()
+  /** When this process last ingested without a record. It learns that the history has begun later than PD does. */
+  #unrecordedTs = tsZero
 
   constructor(ports: RecorderPorts) {
     this.#ports = ports
   }
 
+  /** The histories may lack ingests before this timestamp. */
+  get recordedSince(): Ts {
+    return laterTs(composeTs(this.#ports.historySinceMs() ?? 0, 0), this.#unrecordedTs)
+  }
+
+  /**
+   * Records commits that arrived below a resolved timestamp as an ingest of their keys. Every stream that has passed
+   * them then fails, also one that resumes later or on another store.
+   */
+  recordLate(led: LedRegion, late: readonly Change[]): void {
+    const { env, resolved } = this.#ports
+    const range = rangeOfKeys(late.map(({ engineKey }) => engineKey))
+    const oldestTs = late.reduce((oldest, { commitTs }) => (commitTs < oldest ? commitTs : oldest), tsMax)
+    const record = (): void => {
+      if (!resolved.isLed(led)) return
+      const context = { regionId: led.region.regionId, epoch: led.region.epoch, peerId: peerId(0), timeoutMs }
+      const refuse = ({ error }: { error: ServerError }): void => {
+        if (error.kind !== 'KeyNotInRegion') env.setTimer(againMs, record)
+      }
+      this.run({ context, range, oldestTs, refuse, write: (_term, ended) => ended(() => {}) })
+    }
+    env.defer(record)
+  }
+
   run(ingest: RecordedIngest): void {
-    const { store } = this.#ports
+    const { store, timestamps, historySinceMs } = this.#ports
     const { context, range, write, refuse } = ingest
     if (!store.supports('ingestHistory')) {
+      if (historySinceMs() === undefined) return refuse({ ok: false, error: busy('the store has only just started') })
       return store.read(context, range, viewed => {
         if (!viewed.ok) return refuse(viewed)
         write(viewed.value.term, respond => {
+          if (ingest.destroyedEnd === undefined) this.#unrecordedTs = timestamps.estimate ?? this.#unrecordedTs
           respond()
         })
       })

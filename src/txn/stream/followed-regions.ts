@@ -1,7 +1,9 @@
 import type { Env, Timer } from '../../common/env.js'
 import { peerId } from '../../common/ids.js'
 import type { LogIndex, RegionId, Ts } from '../../common/ids.js'
-import { wholeRegion } from '../../common/keys/key-range.js'
+import { isDestruction, isOpen, overlaps } from '../../common/files/ingest-history.js'
+import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { commitsIn } from '../../mvcc/changes.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
@@ -24,6 +26,8 @@ export interface RegionReader {
   readonly led: LedRegion
   /** Whether it needs a later resolved timestamp now, instead of the next safe timestamp. */
   readonly isWaiting: boolean
+  /** Its consumers may have been told that there are no further commits up to this timestamp. */
+  readonly resolvedTs: Ts
   /** The commits of a Raft entry. It runs inside the store's turn, before they are visible. */
   onCommits(changes: readonly Change[]): void
   /** A round that began with another value is not passed on. */
@@ -39,6 +43,8 @@ export interface FollowPorts {
   readonly resolved: ResolvedTs
 }
 
+type LateCommits = (led: LedRegion, late: readonly Change[]) => void
+
 export const contextOf = ({ region: { regionId, epoch } }: LedRegion, timeoutMs = 1_000): RequestContext => ({
   regionId,
   epoch,
@@ -53,6 +59,7 @@ export const contextOf = ({ region: { regionId, epoch } }: LedRegion, timeoutMs 
  */
 export class FollowedRegions implements RegionObserver {
   readonly #ports: FollowPorts
+  readonly #onLate: LateCommits
   readonly #readers = new Map<RegionId, readonly RegionReader[]>()
   #isDue = false
   /** A reader began to wait after the timestamp in flight was requested, so another round is needed. */
@@ -61,8 +68,10 @@ export class FollowedRegions implements RegionObserver {
   #responses = 0
   #respondedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(ports: FollowPorts) {
+  /** @param onLate  gets the commits that arrive at or below a timestamp that was resolved */
+  constructor(ports: FollowPorts, onLate: LateCommits) {
     this.#ports = ports
+    this.#onLate = onLate
   }
 
   follow(reader: RegionReader): void {
@@ -83,10 +92,36 @@ export class FollowedRegions implements RegionObserver {
     const readers = this.#readers.get(regionId)
     if (readers === undefined) return
     const changes = commitsIn(records)
+    let resolvedTs = tsZero
     for (const reader of readers) {
+      resolvedTs = laterTs(resolvedTs, reader.resolvedTs)
       if (changes.length > 0) reader.onCommits(changes)
       this.advanceSoon(reader)
     }
+    if (changes.some(({ commitTs }) => commitTs <= resolvedTs)) this.#reportLate(readers[0]!.led, changes, resolvedTs)
+  }
+
+  /**
+   * A commit is late only if its client obtained the commit timestamp before its prewrites had ended. A rollback that
+   * rewrites a commit record adds no version, and an ingest is already in the region's history.
+   */
+  #reportLate(led: LedRegion, changes: readonly Change[], resolvedTs: Ts): void {
+    const { env, store } = this.#ports
+    const { regionId } = led.region
+    if (!store.supports('ingestHistory')) return
+    const ingests = store.ingestHistory(regionId)?.ranges.filter(one => isOpen(one) && !isDestruction(one)) ?? []
+    const isIngested = (start: Uint8Array): boolean =>
+      ingests.some(one => overlaps(one, { start, end: afterKey(start) }))
+    const late = changes.filter(one => one.commitTs <= resolvedTs && !one.isRewritten && !isIngested(one.engineKey))
+    if (late.length === 0) return
+    const { startTs, commitTs } = late[0]!
+    env.log('error', 'txn.late-commit', {
+      regionId,
+      startTs: `${startTs}`,
+      commitTs: `${commitTs}`,
+      resolvedTs: `${resolvedTs}`,
+    })
+    this.#onLate(led, late)
   }
 
   /** Schedules a round if the reader is waiting. */

@@ -1,7 +1,8 @@
-/** Checks a subscription's position against GC and the region's ingest history. All functions are pure. */
+/** Checks a subscription's position against GC, the last upgrade and the region's ingest history. All functions are pure. */
 import { ingestsIn, isDestruction, isOpen, mayHaveDestruction } from '../../common/files/ingest-history.js'
 import type { IngestedRange, IngestHistory, Span } from '../../common/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
+import type { Change } from '../../mvcc/changes.js'
 import type { BulkWrite, StreamError } from './api.js'
 
 /** A read at the safe point is valid, so the changes above it and the versions before them all exist. */
@@ -11,6 +12,22 @@ export function safePointGap(position: Ts, safePoint: Ts): StreamError | undefin
     `the checkpoint ${position} is below the GC safe point ${safePoint}, so the changes after it may have been deleted: ` +
     'copy the data again from a snapshot, and follow it from that snapshot, with a GC barrier'
   return { kind: 'gap', cause: 'safePoint', reason }
+}
+
+/** @param recordedSince  ingests before it may be missing from the history */
+export function upgradeGap(checkpointTs: Ts, recordedSince: Ts): StreamError | undefined {
+  if (checkpointTs >= recordedSince) return undefined
+  const reason =
+    `the checkpoint ${checkpointTs} is from before the upgrade that ended at ${recordedSince}, and imports and restores of that ` +
+    'time were not recorded: copy the data from a newer snapshot, and follow it from that snapshot'
+  return { kind: 'gap', cause: 'upgrade', reason }
+}
+
+export function lateCommitGap({ startTs, commitTs }: Change): StreamError {
+  const reason =
+    `the transaction ${startTs} committed at ${commitTs}, which was already resolved, because its client obtained that timestamp ` +
+    'before its prewrites: correct the client, copy the data again from a snapshot, and follow it from that snapshot'
+  return { kind: 'gap', cause: 'lateCommit', reason }
 }
 
 /** The ingests and destructions in a range that are in progress, or that ended after the position. */

@@ -125,7 +125,8 @@ export class LockClearer {
         const { errors, lock: held, commitTs } = response
         if (errors.length > 0) {
           if (errors[0]!.kind !== 'TxnNotFound' || rollbackIfNotExist) return done(undefined)
-          if (!hasExpired(startTs, lock.ttl, now)) return done(beforePrewrite)
+          // The primary key may have committed, and then been removed by a range delete. So this proves nothing.
+          if (!hasExpired(startTs, lock.ttl, now)) return done(undefined)
           return this.#check(blocker, { rollbackIfNotExist: true, forceSyncCommit }, done)
         }
         if (held === undefined) return done({ commitTs })

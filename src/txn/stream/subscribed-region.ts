@@ -76,7 +76,7 @@ export class SubscribedRegion<S extends Subscriber> implements RegionReader {
   // Hot path: measure changes with bench feed.
   onCommits(changes: readonly Change[]): void {
     for (const change of changes) {
-      // A rollback can rewrite a commit record, and an ingest can write one below the resolved timestamp.
+      // A rollback can rewrite a commit record. `FollowedRegions` reports those below the resolved timestamp.
       if (change.isRewritten || change.commitTs <= this.resolvedTs) continue
       const { engineKey } = change
       if (this.#listeners.size > fewRanges) {

@@ -2,11 +2,13 @@ import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
+import { overlaps } from '../../common/files/ingest-history.js'
 import type { Span } from '../../common/files/ingest-history.js'
 import { peerId, tsLogicalBits } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import { wholeRegion } from '../../common/keys/key-range.js'
+import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import type { Change } from '../../mvcc/changes.js'
 import type { RegionObserver } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
@@ -25,6 +27,7 @@ import type {
 } from './api.js'
 import { contextOf } from './followed-regions.js'
 import type { FollowedRegions, FollowPorts } from './followed-regions.js'
+import { lateCommitGap, upgradeGap } from './gaps.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
 import { ScanQueue } from './scan-queue.js'
@@ -71,6 +74,8 @@ export interface SubscriptionPorts extends FollowPorts {
   readonly calls: LeaderCalls
   /** Whether clients need all of the event loop's time. */
   readonly isSaturated: () => boolean
+  /** Ingests before this timestamp may be missing from the regions' histories. */
+  readonly recordedSince: () => Ts
 }
 
 /**
@@ -148,6 +153,8 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const { region } = led
     const { scansMax } = this.#settings
     if (!this.#ports.store.supports('ingestHistory')) return { kind: 'busy', reason: notUpgraded }
+    const gap = upgradeGap(request.checkpointTs, this.#ports.recordedSince())
+    if (gap !== undefined) return gap
     if (this.#count >= subscriptionsMax)
       return { kind: 'busy', reason: `this store has reached its limit of ${subscriptionsMax} subscriptions` }
     if (this.#startingCount >= scansMax && this.#startingAhead(owner) >= scansMax)
@@ -232,6 +239,14 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const region = this.#regions.get(regions.at(-1)!.regionId)
     if (region !== undefined)
       this.#endAll(region, { kind: 'region', error: { kind: 'EpochNotMatch', currentRegions: regions } })
+  }
+
+  /** Ends the subscriptions whose range has one of these commits. */
+  onLateCommits({ region }: LedRegion, late: readonly Change[]): void {
+    for (const subscription of this.#regions.get(region.regionId)?.subscribers ?? []) {
+      const missed = late.find(({ engineKey: start }) => overlaps({ start, end: afterKey(start) }, subscription))
+      if (missed !== undefined) subscription.stop(lateCommitGap(missed))
+    }
   }
 
   #endAll(region: Followed, error: StreamError): void {

@@ -205,6 +205,9 @@ export class WatchHub implements RegionObserver {
       get isWaiting() {
         return isNeedy(region)
       },
+      get resolvedTs() {
+        return region.log.mark
+      },
       // A log that is created during a round may lack commits above the round's timestamp.
       get generation() {
         return region.log

@@ -2077,26 +2077,28 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   const t = w.table(layouts.storeHeartbeatResponseLayout)
   w.absent(t, 4)
   {
-    const list = w.offsetVector(t + 32, v.stores.length)
+    const list = w.offsetVector(t + 40, v.stores.length)
     for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.stores[i]!))
   }
-  w.u64s(t + 36, v.fullStoreIds)
-  w.u64s(t + 40, v.lowStoreIds)
+  w.u64s(t + 44, v.fullStoreIds)
+  w.u64s(t + 48, v.lowStoreIds)
   w.setBig(t + 4, v.features)
   w.setU64(t + 12, v.tsoBoundMs)
   w.setBig(t + 20, v.safePoint)
-  w.setU32(t + 44, v.pollMs)
+  w.setU32(t + 52, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
-  else w.link(t + 48, writePdPosition(w, v.position))
-  w.setU8(t + 64, v.hasV1Transactions ? 1 : 0)
+  else w.link(t + 56, writePdPosition(w, v.position))
+  w.setU8(t + 72, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
-  else w.setU32(t + 52, v.placementDigest)
+  else w.setU32(t + 60, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
-  else w.u64s(t + 56, v.barredStoreIds)
+  else w.u64s(t + 64, v.barredStoreIds)
   if (v.hostParents === undefined) w.absent(t, 28)
-  else w.strings(t + 60, v.hostParents)
+  else w.strings(t + 68, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 65, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 73, v.hasLogTask ? 1 : 0)
+  if (v.historySinceMs === undefined) w.absent(t, 32)
+  else w.setU64(t + 28, v.historySinceMs)
   return t
 }
 
@@ -2116,6 +2118,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     barredStoreIds: r.u64sOrNone(t, vt, 26) as never,
     hostParents: r.strings(t, vt, 28),
     hasLogTask: r.fieldU8(t, vt, 30) !== 0,
+    historySinceMs: r.fieldU64OrNone(t, vt, 32) as never,
   }
 }
 

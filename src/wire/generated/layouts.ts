@@ -1223,7 +1223,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 68, vtable: [32, 68, 28, 32, 36, 40, 4, 12, 20, 44, 48, 64, 52, 56, 60, 65],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 76, vtable: [34, 76, 36, 40, 44, 48, 4, 12, 20, 52, 56, 72, 60, 64, 68, 73, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1239,6 +1239,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'barredStoreIds', slot: 26, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'hostParents', slot: 28, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'hasLogTask', slot: 30, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'historySinceMs', slot: 32, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

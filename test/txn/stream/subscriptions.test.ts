@@ -4,7 +4,7 @@ import type { Test } from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../../src/common/encoding/rows.js'
-import { regionId } from '../../../src/common/ids.js'
+import { physicalOf, regionId } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { tsNext, tsPrevious, tsZero } from '../../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
@@ -217,7 +217,6 @@ scenario('live transactions are pushed, delay the feed by about a second, and co
   const received = world.subscribe(world.now())
   const lockTtl = 600_000n
   const long = world.prewrite([put('long', '1')], { lockTtl })
-  const early = world.prewrite([put('early', '1')], { lockTtl, primary: key('late primary') })
   const pessimistic = world.now()
   world.must('KvPessimisticLock', world.lockOf(pessimistic, 'locked', 0, { lockTtl }))
   world.prewrite([put('unlocked', '1')], { lockTtl, primary: key('locked'), forUpdateTs: pessimistic }, pessimistic)
@@ -226,12 +225,66 @@ scenario('live transactions are pushed, delay the feed by about a second, and co
   t.match(world.must('KvCommit', { keys: [key('long')], startTs: long, commitTs: staleTs }).errors, [
     { kind: 'CommitTsExpired' },
   ])
-  world.prewrite([put('late primary', '1')], { lockTtl }, early)
   world.must('KvCommit', { keys: [key('long')], startTs: long, commitTs: world.now() })
+  const early = world.prewrite([put('early', '1')], { lockTtl, primary: key('late primary') })
+  world.run(2_000)
+  world.prewrite([put('late primary', '1')], { lockTtl }, early)
+  t.ok(world.reach(received) < 1_300, 'a primary lock that arrives late is pushed too')
   world.must('KvCommit', { keys: [key('late primary'), key('early')], startTs: early, commitTs: world.now() })
   world.reach(received)
   t.same(received.changes.slice(5).map(nameOf), ['long', 'late primary', 'early'])
   t.equal(world.metric('resolved_locks_total'), 0)
+})
+
+scenario('a secondary key is delivered although a range delete has removed its committed primary key', (t, world) => {
+  const received = world.subscribe(world.now(), between('s', 't'))
+  const startTs = world.prewrite([put('primary', '1'), put('secondary', '1')], { lockTtl: 600_000n })
+  const commitTs = world.now()
+  world.must('KvCommit', { keys: [key('primary')], startTs, commitTs })
+  world.must('KvDeleteRange', between('p', 'q'))
+  world.run(3_000)
+  t.ok(received.resolvedTs < commitTs)
+  world.must('KvCommit', { keys: [key('secondary')], startTs, commitTs })
+  world.reach(received)
+  t.same([received.changes.map(nameOf), received.error], [['secondary'], undefined])
+})
+
+for (const how of ['KvCommit', 'KvResolveLock'] as const) {
+  scenario(`${how} below a resolved timestamp fails every stream of its key, also after a resume`, (t, world) => {
+    const from = world.now()
+    const [feed, beside] = [between('a', 'b'), between('b', 'c')].map(range => world.subscribe(from, range))
+    const backup = world.subscribe(from, {}, world.consumer('backup'))
+    const [startTs, commitTs] = [world.now(), world.now()]
+    for (const received of [feed!, backup]) world.reach(received)
+    world.prewrite([put('a', 'late')], {}, startTs)
+    if (how === 'KvCommit') world.must(how, { keys: [key('a')], startTs, commitTs })
+    else world.must(how, { fates: [{ startTs, commitTs }], keys: [] })
+    world.run(100)
+    for (const { error } of [feed!, backup]) t.match(error, { kind: 'gap', cause: 'lateCommit' })
+    world.reach(beside!)
+    t.equal(beside!.error, undefined)
+    world.transfer()
+    world.run(50)
+    const [resumed, fresh] = [feed!.resolvedTs, world.now()].map(ts => world.subscribe(ts, between('a', 'b')))
+    world.reach(fresh!)
+    t.match([resumed!.error, fresh!.error === undefined], [{ kind: 'gap' }, true])
+  })
+}
+
+scenario('a commit below the position of a watch fails the watch', (t, world) => {
+  const [startTs, commitTs] = [world.now(), world.now()]
+  const poll = (after: Ts, wanted: Ts): unknown => {
+    const request = { ...between('a', 'b'), after, afterKey: emptyBytes, wanted, waitMs: 500 }
+    const asked = world.ask('KvWatch' as 'KvGet', request as never)
+    world.cluster.world.until(() => asked.result !== undefined)
+    return asked.result
+  }
+  const position = world.now()
+  t.match(poll(startTs, position), { ok: true })
+  world.prewrite([put('a', 'late')], {}, startTs)
+  world.must('KvCommit', { keys: [key('a')], startTs, commitTs })
+  world.run(100)
+  t.match(poll(position, tsZero), { error: { code: 'MissedIngest' } })
 })
 
 scenario('overlapping prewrites of transactions that began long ago do not hold the feed back', (t, world) => {
@@ -347,6 +400,25 @@ scenario('subscriptions are refused until every node records its ingests', (t, w
   const late = world.subscribe(world.now())
   world.reach(late)
   t.equal(late.error, undefined)
+  const before = world.subscribe(from)
+  world.reach(before)
+  t.match(before.error, { kind: 'gap', cause: 'upgrade' }, 'the ingest after its checkpoint has no record')
+})
+
+scenario('a checkpoint from before the upgrade is a gap on every store', (t, world) => {
+  const from = world.now()
+  world.run(10)
+  world.historySinceMs = physicalOf(world.now())
+  const [before, after] = [from, world.now()].map(ts => world.subscribe(ts))
+  world.reach(after!)
+  t.match(before!.error, { kind: 'gap', cause: 'upgrade', reason: /before the upgrade/ })
+  t.equal(after!.error, undefined)
+})
+
+scenario('a restarted store ingests nothing until it knows whether to record that', (t, world) => {
+  world.cluster.leader()!.store!.supports = () => false
+  world.historySinceMs = undefined
+  t.match(world.ingest('row1', world.now()), /only just started/)
 })
 
 scenario('scans are limited in number and rate, and slow down while the store is saturated', (t, world) => {
