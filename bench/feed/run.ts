@@ -12,7 +12,7 @@ import type { FeedPart } from './parts.js'
 import { isMet, sectionOf, type FeedResult } from './report.js'
 import { FeedTrial } from './trial.js'
 
-const defaults = { rounds: 9, seconds: 2, warmUp: 4, regions: 16, records: 50_000, inFlight: [1, 64] }
+const defaults = { rounds: 9, seconds: 2, warmUp: 10, regions: 16, records: 50_000, inFlight: [1, 64] }
 const measures = { delay: measureDelay, restart: measureRestart, cpu: measureCpu, memory: measureMemory }
 
 export async function runFeed(parts: readonly FeedPart[], given: BenchOptions, context: RunContext): Promise<void> {

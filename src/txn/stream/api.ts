@@ -128,7 +128,7 @@ export interface SubscriptionInfo {
 }
 
 export interface StreamSettings {
-  /** The interval at which idle regions advance. A region with commits advances within milliseconds. */
+  /** The interval at which regions advance. On a quiet store, a region with a commit advances within milliseconds. */
   readonly resolvedIntervalMs: number
   /** The memory for the queued changes of all sessions. */
   readonly memoryBytes: number

@@ -11,6 +11,31 @@ import type { RegionReader } from './followed-regions.js'
 /** Comparing a key with this many ranges is cheaper than looking it up. */
 const fewRanges = 8
 
+/** More Raft entries with commits than this in one interval are a stream of commits. */
+const streamEntriesMin = 8
+
+/**
+ * Tells single commits from a stream of them, for a whole store. A round for each commit of a stream would cost more
+ * than its delivery, so the regions then advance at the interval of idle ones.
+ */
+export class CommitPace {
+  #entries = 0
+  #entriesBefore = 0
+
+  get isStream(): boolean {
+    return Math.max(this.#entries, this.#entriesBefore) > streamEntriesMin
+  }
+
+  onEntry(): void {
+    this.#entries++
+  }
+
+  onInterval(): void {
+    this.#entriesBefore = this.#entries
+    this.#entries = 0
+  }
+}
+
 /** A subscription, as its region sees it. */
 export interface Subscriber extends Span {
   /** Whether it wants a resolved timestamp right after each commit. */
@@ -42,20 +67,31 @@ export class SubscribedRegion<S extends Subscriber> implements RegionReader {
    */
   readonly #eager = new Set<S>()
   #wantedTs = tsZero
+  /** `#wantedTs` at the start of the current interval. */
+  #wantedBeforeTs = tsZero
+  readonly #pace: CommitPace
   /** The resolved timestamp that all subscribers have been told about. */
   #announcedTs = tsZero
   /** Whether the next round must resolve it once. */
   #isPrompted = false
   readonly #onAdvanced: () => void
 
-  constructor(led: LedRegion, nowMs: number, onAdvanced: () => void) {
+  constructor(led: LedRegion, nowMs: number, pace: CommitPace, onAdvanced: () => void) {
+    this.#pace = pace
     this.led = led
     this.checkedAtMs = nowMs
     this.#onAdvanced = onAdvanced
   }
 
   get isWaiting(): boolean {
-    return this.#isPrompted || this.#wantedTs > this.resolvedTs
+    return this.#isPrompted || (this.#wantedTs > this.resolvedTs && !this.#pace.isStream)
+  }
+
+  /** Starts an interval. @returns whether open transactions have held a commit back for all of the last one */
+  onInterval(): boolean {
+    const isOverdue = this.#wantedBeforeTs > this.resolvedTs
+    this.#wantedBeforeTs = this.#wantedTs
+    return isOverdue
   }
 
   prompt(): void {
@@ -75,6 +111,7 @@ export class SubscribedRegion<S extends Subscriber> implements RegionReader {
 
   // Hot path: measure changes with bench feed.
   onCommits(changes: readonly Change[]): void {
+    this.#pace.onEntry()
     for (const change of changes) {
       // A rollback can rewrite a commit record. `FollowedRegions` reports those below the resolved timestamp.
       if (change.isRewritten || change.commitTs <= this.resolvedTs) continue

@@ -33,7 +33,7 @@ import { LockClearer } from './lock-clearer.js'
 import { ScanQueue } from './scan-queue.js'
 import { Session } from './session.js'
 import type { SessionHost } from './session.js'
-import { SubscribedRegion } from './subscribed-region.js'
+import { CommitPace, SubscribedRegion } from './subscribed-region.js'
 import { RegionSubscription } from './subscription.js'
 import type { Owner, StreamParts } from './subscription.js'
 
@@ -87,6 +87,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   readonly #parts: StreamParts
   readonly #host: SessionHost
   readonly #clearer: LockClearer
+  readonly #pace = new CommitPace()
   readonly #sessions = new Set<Session>()
   readonly #regions = new Map<RegionId, Followed>()
   /** The subscriptions that have not caught up yet, by session. */
@@ -201,7 +202,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const { regionId } = led.region
     let region = this.#regions.get(regionId)
     if (region !== undefined) return region
-    region = new SubscribedRegion(led, env.clock.monotonicMs(), () => followed.countResponses(1))
+    region = new SubscribedRegion(led, env.clock.monotonicMs(), this.#pace, () => followed.countResponses(1))
     this.#regions.set(regionId, region)
     followed.follow(region)
     this.#followSafeTs(region)
@@ -301,6 +302,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     this.#isTicking = false
     this.#tickSoon()
     const { rounds, store } = this.#ports
+    this.#pace.onInterval()
     rounds.runNow(this.#onRound)
     for (const session of this.#sessions) {
       if (store.safePoint !== this.#safePoint) for (const subscription of session.subscriptions) subscription.verify()
@@ -317,6 +319,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     for (const region of this.#regions.values()) {
       region.led.locks.noteIssued(now)
       this.#followSafeTs(region)
+      if (region.onInterval()) this.#prompt(region.led)
       if (region.resolvedTs >= laggingTs || nowMs - region.checkedAtMs < checkMs) continue
       region.checkedAtMs = nowMs
       this.#clearer.clear(region.led, ago(checkMs), now)

@@ -148,6 +148,26 @@ scenario('a commit is resolved within 20 ms, and a rewritten commit record is no
   t.same(received.changes.map(nameOf), ['a', 'b'])
 })
 
+scenario('a stream of commits is resolved at the interval, and single commits at once again', (t, world) => {
+  const consumer = world.consumer()
+  const received = world.subscribe(world.now(), {}, consumer)
+  const writeFor = (ms: number): Ts => {
+    const untilMs = world.cluster.world.nowMs + ms
+    for (; ; world.run(2)) {
+      const { commitTs } = world.write([put('a', '1')])
+      if (world.cluster.world.nowMs >= untilMs) return commitTs
+    }
+  }
+  writeFor(300)
+  const before = consumer.batchSizes.length
+  const last = writeFor(1_000)
+  const count = consumer.batchSizes.length - before
+  t.ok(count >= 9 && count <= 11, `${count} resolved timestamps in a second`)
+  t.ok(world.reach(received, last) < 120)
+  world.run(300)
+  t.ok(world.reach(received, world.write([put('a', '2')]).commitTs) < 20)
+})
+
 scenario('idle regions advance together, and stay in hibernation', (t, world) => {
   const { cluster } = world
   const leader = cluster.leader()!
