@@ -1,7 +1,7 @@
 // @ts-check
 // The Node release that the Debian package, and so the container image, ships.
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
@@ -38,6 +38,21 @@ export async function findRuntime() {
 }
 
 /**
+ * conda writes its install folder into libcrypto, which then reads PREFIX/ssl/openssl.cnf on every host. Node exits if it
+ * may not read that path, as under /root or /home in the units' sandbox. This moves such paths to /etc/ssl, where Node's
+ * official builds look. Like conda, it pads each string with zeros, so that no offset changes.
+ * @param {Buffer} library @param {string} prefix
+ */
+export function relocateOpenssl(library, prefix) {
+  for (let at = library.indexOf(`${prefix}/`); at >= 0; at = library.indexOf(`${prefix}/`, at + 1)) {
+    const end = library.indexOf(0, at)
+    const moved = `/etc${library.toString('latin1', at + Buffer.byteLength(prefix), end)}`
+    library.fill(0, at, end).write(moved, at, end - at, 'latin1')
+  }
+  return library
+}
+
+/**
  * Copies the executable to `folder`/node. A build that has libraries of its own finds them in `folder`/lib.
  * @param {Runtime} runtime @param {string} folder
  * @returns {string[]} the binaries
@@ -49,6 +64,9 @@ export function copyRuntime({ path }, folder) {
   const copies = new Map([[join(folder, 'node'), path]])
   for (const library of libraries) copies.set(join(folder, 'lib', basename(library)), library)
   for (const [target, source] of copies) cpSync(source, target, { dereference: true })
+  for (const target of [...copies.keys()].filter(one => basename(one).startsWith('libcrypto.'))) {
+    writeFileSync(target, relocateOpenssl(readFileSync(target), prefix))
+  }
   const license = ['LICENSE', 'share/doc/nodejs/copyright', 'share/doc/nodejs/LICENSE'].map(name => join(prefix, name)).find(existsSync)
   if (license !== undefined) cpSync(license, join(folder, 'LICENSE'))
   for (const name of existsSync(join(prefix, 'conda-meta')) ? readdirSync(join(prefix, 'conda-meta')) : []) {

@@ -7,6 +7,7 @@ import t from 'tap'
 import { parse } from 'yaml'
 import { programPath } from '#package'
 import { neededPrograms, programFiles } from '#scripts/package/debian-contents.mjs'
+import { relocateOpenssl } from '#scripts/package/node-runtime.mjs'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
@@ -98,3 +99,11 @@ t.test(
     t.equal(tokens.size, 1)
   },
 )
+
+t.test("the package's OpenSSL reads nothing from the folder in which the builder had Node", async t => {
+  const library = Buffer.from('a\0/root/n/ssl\0DIR: "/root/n/ssl/certs"\0/root/next\0', 'latin1')
+  t.equal(
+    relocateOpenssl(library, '/root/n').toString('latin1'),
+    'a\0/etc/ssl\0\0\0\0DIR: "/etc/ssl/certs"\0\0\0\0/root/next\0',
+  )
+})
