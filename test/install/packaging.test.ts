@@ -79,7 +79,11 @@ t.test(
       })
       const exited = once(child, 'exit')
       t.teardown(() => child.kill('SIGKILL'))
-      t.equal((await waitFor('PD', patienceMs, () => overview({}), 100)).status, 401)
+      const afterStart = async (): Promise<number | undefined> => {
+        const { status: code } = await overview({})
+        return code === 503 ? undefined : code
+      }
+      t.equal(await waitFor('PD', patienceMs, afterStart, 100), 401)
       const token = execFileSync('sh', ['-c', /compose exec pd (.*token.*)/.exec(read('docs/containers.md'))![1]!], {
         cwd: home,
         encoding: 'utf8',
