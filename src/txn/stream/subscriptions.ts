@@ -98,6 +98,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   #bytes = 0
   #isEvictionDue = false
   #isTicking = false
+  #hasRoundEnded = true
   /** The GC safe point that the subscriptions were last checked against. */
   #safePoint = tsZero
 
@@ -302,11 +303,14 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     this.#isTicking = false
     this.#tickSoon()
     const { rounds, store } = this.#ports
+    // Changes leave with their resolved timestamp. While rounds fail, they leave without it.
+    const isStuck = !this.#hasRoundEnded
+    this.#hasRoundEnded = false
     this.#pace.onInterval()
     rounds.runNow(this.#onRound)
     for (const session of this.#sessions) {
       if (store.safePoint !== this.#safePoint) for (const subscription of session.subscriptions) subscription.verify()
-      session.flushSoon()
+      if (isStuck) session.flushSoon()
     }
     this.#safePoint = store.safePoint
   }
@@ -325,6 +329,8 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       this.#clearer.clear(region.led, ago(checkMs), now)
       this.#prompt(region.led)
     }
+    this.#hasRoundEnded = true
+    for (const session of this.#sessions) session.flushSoon()
   }
 
   #followSafeTs(region: Followed): void {
