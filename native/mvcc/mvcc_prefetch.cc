@@ -90,8 +90,10 @@ void TakeCached(RecordSource& source, const NewestVersions& newest, const KeyRea
   found->versionsToData = 1;
 }
 
-void FindVersions(RecordSource& source, Rows& rows, const KeyRead& read, KeyVersions* found) {
+void FindVersions(RecordSource& source, Rows& rows, NewestVersions& newest, const KeyRead& read, KeyVersions* found) {
   rows.Seek(VersionKey(read.engineKey, kTsMax));
+  // A row that is only ever read with a lock gets into the cache here.
+  if ((read.parts & kNewestValue) && IsVersionOf(rows, read.engineKey)) newest.Offer(read.engineKey, VersionTs(rows), rows.value());
   for (; IsVersionOf(rows, read.engineKey); rows.Next()) {
     WriteRecord record;
     if (!record.Parse(rows.value())) return source.FailRecord("not a write record", rows.key());
@@ -183,7 +185,7 @@ void Prefetch(RecordSource& source, NewestVersions& newest, const ReadRequest& r
     const bool isLocked = source.GetLock(read.engineKey, &lock);
     if (read.parts & kVersions) {
       if (newest.Find(read.engineKey, read.startTs)) TakeCached(source, newest, read, &versions);
-      else FindVersions(source, rows ? *rows : rows.emplace(source), read, &versions);
+      else FindVersions(source, rows ? *rows : rows.emplace(source), newest, read, &versions);
     }
     const std::string valueKey = ValueKey(source, read, versions);
     const bool hasValue = !valueKey.empty() && source.Get(kFamilyDefault, valueKey, &value);
