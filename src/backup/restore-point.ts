@@ -48,6 +48,8 @@ export interface RestoredPoint extends Restored {
   /** The number of log files and of their changes that this run has replayed. */
   readonly logFiles: number
   readonly changes: number
+  /** The time for checking and replaying them. */
+  readonly replayMs: number
 }
 
 /**
@@ -68,6 +70,7 @@ export async function restorePoint(
   const isResumed = isSamePoint(earlier, { log, base, toTs })
   if (!isResumed) await restore.checkEmpty(earlier, true)
 
+  const startedMs = link.router.nowMs
   const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
   if (missing.length > 0) throw missing[0]!
   const interval = { log: log.folder, files, baseTs: base.ts, toTs }
@@ -77,6 +80,7 @@ export async function restorePoint(
     options.onLogProgress?.({ done: ++done, total: files.length, bytes: 0 }, 'checked')
     return checking.pace(0)
   })
+  const checkMs = link.router.nowMs - startedMs
   await passTimestamp(link, toTs)
 
   const firstTs = String(base.ts - BigInt(chain.length - 1))
@@ -90,7 +94,9 @@ export async function restorePoint(
     if (isResumed) await steps.checkUnchanged('the restore was interrupted', isIntact ? pauseTs : undefined)
     if (!isIntact) await steps.prepare()
     const warnings = await steps.restoreBase(isResumed, destructions)
+    const baseDoneMs = link.router.nowMs
     const replayed = await steps.replay(destructions)
+    const replayMs = Math.round(checkMs + link.router.nowMs - baseDoneMs)
     const keys = await steps.checkUnchanged('it was being restored', BigInt(restore.record.point!.pauseTs!) as Ts)
     await steps.closeHistory()
     const times = { toTs: String(toTs), to: timeText(toTs), baseTime: timeText(base.ts) }
@@ -98,6 +104,7 @@ export async function restorePoint(
       ...restore.totals,
       ...times,
       ...replayed,
+      replayMs,
       keys,
       isResumed,
       warnings: [...warnings, ...(await restore.finish())],
@@ -140,7 +147,7 @@ async function choosePoint(
 
 /** A store checks its features before the pause, so only a cluster that cannot replay responds with Unsupported. */
 async function checkSupport(link: ClusterLink): Promise<void> {
-  const request = { rows: PackedRows.of([]), isRangeUnused: true }
+  const request = { rows: PackedRows.of([]), isRangeUnused: true, isResumable: false }
   await link
     .call('KvReplay', 'read', destroyableRanges[0]!.start, context => ({ context, ...request }))
     .catch((cause: unknown) => {

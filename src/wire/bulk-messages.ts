@@ -77,6 +77,8 @@ export interface BulkRequests extends IngestRequests {
     readonly rows: PackedRows
     /** No transaction has used the keys since their range was destroyed, so the store reads nothing. */
     readonly isRangeUnused: boolean
+    /** The caller may resume under a later pause without sending these rows again (common/files/replayed-deletes.ts). */
+    readonly isResumable: boolean
   }
   /** Writes rows as RawExport returns them. */
   RawIngest: { readonly context: RequestContext; readonly rows: PackedRows }

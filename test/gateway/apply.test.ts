@@ -309,6 +309,15 @@ await t.test('a failure that will not pass is a status, and a region error is in
   t.same(await v1.rows('td'), {})
 })
 
+await t.test('BR cannot resume after its pause was ended by hand, but can restore into new tables', async t => {
+  const deleted = await partOf('write', [[keyAt('ta1', 30), record('D', 29)]])
+  t.equal((await v1.apply('te', [deleted])).error, undefined)
+  t.same([await setRatio(1.1), await setRatio(-1)], [200, 200])
+  await t.rejects(v1.apply('te', [one]), /FAILED_PRECONDITION: this restore cannot be resumed/)
+  t.equal((await v1.apply('tf', [one])).error, undefined)
+  t.same([await v1.rows('te'), await v1.rows('tf')], [{}, { tf1: 'v' }])
+})
+
 await t.test("one of TiDB's hosts may change gc.ratio-threshold, and nothing else", async t => {
   const gcPause = { set: () => Promise.resolve() } as unknown as BrGcPause
   const restore = { gcPause, isTidbHost: () => Promise.resolve(true) }

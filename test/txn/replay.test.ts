@@ -39,7 +39,7 @@ async function send(c: Cluster, rows: readonly Row[], at = rows[0]!.key): Promis
   const { region, leader } = (await c.pd.getRegion(at))!
   if (leader === undefined) return 'NotLeader'
   const context = { regionId: region.regionId, epoch: region.epoch, peerId: leader.peerId, timeoutMs: 5_000 }
-  const request = { context, rows: PackedRows.of(rows), isRangeUnused: false }
+  const request = { context, rows: PackedRows.of(rows), isRangeUnused: false, isResumable: true }
   const call = await c.channel(`${c.nameOf(leader.storeId)}:20160`).call('KvReplay', request, { timeoutMs: 10_000 })
   if (!call.answered) return call.failure.kind
   return call.result.ok ? 'ok' : JSON.stringify(call.result.error)
@@ -107,6 +107,51 @@ t.test('no replica collects a Delete before the older versions have arrived', t 
     t.same([await read(c, 'a'), await read(c, 'b'), await read(c, 'z')], [undefined, long, undefined])
   }),
 )
+
+t.test('after its pause has ended, a restore cannot send a Put that one of its Deletes hid', t =>
+  play(t, shape, async c => {
+    await paused(c)
+    await replay(c, row(ReplayKind.delete, 'b', 30), row(ReplayKind.delete, 'y', 40))
+    await c.split('m')
+    await c.pd.dropGcBarrier(gcPauseOwners.br)
+    await c.until('GC', () => [...c.stores.keys()].every(store => rowsOn(c, store) === 0))
+    for (const store of [...c.stores.keys()]) {
+      c.kill(store)
+      await c.startStore(store)
+    }
+    await c.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.br, await c.pd.tso(1)))
+    // Another restore writes other tables, and one that continues a finished restore has later timestamps.
+    await replay(c, row(ReplayKind.put, 'a', 20, 'other'))
+    await replay(c, row(ReplayKind.put, 'z', 20, 'other'), row(ReplayKind.put, 'x', 41, 'later'))
+    await replay(c, row(ReplayKind.delete, 'c', 50))
+    await replay(c, row(ReplayKind.put, 'c', 45, 'hidden under this pause'))
+    for (const old of [row(ReplayKind.put, 'b', 20, 'old'), row(ReplayKind.longPut, 'y', 39)])
+      t.match(await send(c, [old]), /this restore cannot be resumed/)
+    t.same(await Promise.all(['b', 'c', 'x', 'y'].map(name => read(c, name))), [
+      undefined,
+      undefined,
+      'later',
+      undefined,
+    ])
+  }),
+)
+
+t.test('the record of replayed Deletes is bounded, and outlives merges', async t => {
+  const deleted = (at: number): typeof noIngests => {
+    const [pauseTs, start, end] = [ts(BigInt(at)), Uint8Array.of(at), Uint8Array.of(at + 1)]
+    const deletes = { pauseTs, start, end, newestTs: pauseTs }
+    return withNote(withNote(noIngests, { kind: 'pause', pauseTs, oldestTs: tsZero, deletes }), {
+      kind: 'resume',
+      pauseTs,
+    })
+  }
+  const merged = decodeIngestHistory(encodeIngestHistory([6, 1, 2, 3, 4, 5].map(deleted).reduce(joinedHistory)))
+  t.equal(merged.gcPauseTs, undefined)
+  t.same(
+    merged.deletes!.map(({ start, end, newestTs }) => `${start[0]}-${end[0]} ${newestTs}`),
+    ['1-4 3', '4-5 4', '5-6 5', '6-7 6'],
+  )
+})
 
 t.test('a replay is refused without the pause, and with a malformed row', t =>
   play(t, shape, async c => {

@@ -53,7 +53,7 @@ const file = { part: 'write', sha256: key, storedBytes: 1, rows: 2, rowBytes: 3,
 
 export const bulkRequests: { readonly [N in keyof BulkRequests]: readonly BulkRequests[N][] } = {
   KvIngest: [{ context, commitTs: ts(1n << 60n), rows, deletes: [key], isRangeUnused: true }],
-  KvReplay: [{ context, rows, isRangeUnused: true }],
+  KvReplay: [{ context, rows, isRangeUnused: true, isResumable: true }],
   RawIngest: [{ context, rows }],
   RawExport: [{ context, start: key, end: emptyBytes }],
   Export: [

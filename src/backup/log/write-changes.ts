@@ -60,7 +60,7 @@ export function writeChanges(
       // A retry may find another region, so each attempt cuts its own batch.
       await link.call('KvReplay', 'idempotentWrite', run[first]!.key, (context, { region }) => {
         rows = batchOf(run, first, region.endKey)
-        return { context, rows, isRangeUnused: true }
+        return { context, rows, isRangeUnused: true, isResumable: false }
       })
       await pace?.(rows.bytes.length)
     }

@@ -310,7 +310,8 @@ const restore: Action = async (storage, options, name) => {
   const baseNote = `${unlogged} are not in the log: they are those of the base backup, from ${restored.baseTime}`
   if (options.json) return printJson({ ...restored, warnings: [baseNote, ...restored.warnings] })
   printBackup(restored)
-  printLine(`replayed ${restored.changes} changes from ${restored.logFiles} log files`)
+  const seconds = (restored.replayMs / 1_000).toFixed(1)
+  printLine(`replayed ${restored.changes} changes from ${restored.logFiles} log files in ${seconds} s`)
   printLine(`the target has the ${restored.keys} transactional keys of ${restored.to}`)
   for (const warning of [baseNote, ...restored.warnings]) printLine(`! ${warning}`)
 }

@@ -38,13 +38,14 @@ export const notPausedReason =
   'GC is not paused, so deleted rows could come back during a point-in-time restore. Check that nobody has ended the ' +
   "pause, and that BR can set gc.ratio-threshold on the stores' status ports"
 
+export const pauseEndedReason =
+  'this restore cannot be resumed: its GC pause was ended meanwhile, so deleted rows could come back. Restore into a ' +
+  "new cluster, or drop the restored databases and BR's checkpoint databases and start again"
+
 export function gcPauseText(owner: string): string {
   const [cause, afterwards] =
     owner === gcPauseOwners.br
-      ? [
-          '`br restore point` (gc.ratio-threshold is negative)',
-          'do not resume that restore: deleted rows could come back',
-        ]
+      ? ['`br restore point` (gc.ratio-threshold is negative)', 'that restore has to start again, in an empty cluster']
       : ['`karst backup restore --to`', 'that restore starts again from its beginning']
   return (
     `GC is paused by ${cause}, until the restore has finished. To give the restore up, run: ` +

@@ -7,6 +7,8 @@ import { compareBytes } from '../encoding/bytes.js'
 import { ts } from '../ids.js'
 import type { Ts } from '../ids.js'
 import { laterTs, tsMax, tsZero } from '../keys/ts-codec.js'
+import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
+import type { ReplayedDeletes } from './replayed-deletes.js'
 
 /** A range of engine keys, [start, end). */
 export interface Span {
@@ -33,6 +35,8 @@ export interface IngestHistory {
    * Versions then arrive in any order, so no replica may collect a Delete or a long value of the region.
    */
   readonly gcPauseTs?: Ts
+  /** Where BR has replayed Deletes. It outlives the pause, and is never empty. */
+  readonly deletes?: readonly ReplayedDeletes[]
 }
 
 export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
@@ -84,17 +88,25 @@ export type IngestNote =
   | PauseNote
 
 type PauseNote =
-  | { readonly kind: 'pause'; readonly pauseTs: Ts; readonly oldestTs: Ts }
+  | {
+      readonly kind: 'pause'
+      readonly pauseTs: Ts
+      readonly oldestTs: Ts
+      readonly deletes?: ReplayedDeletes | undefined
+    }
   | { readonly kind: 'resume'; readonly pauseTs: Ts }
 
 const withPause = (history: IngestHistory, gcPauseTs = tsZero): IngestHistory =>
   gcPauseTs > (history.gcPauseTs ?? tsZero) ? { ...history, gcPauseTs } : history
 
+const withDeletes = (history: IngestHistory, more: readonly ReplayedDeletes[] = []): IngestHistory =>
+  more.length === 0 ? history : { ...history, deletes: coalescedDeletes([...(history.deletes ?? []), ...more]) }
+
 export function withNote(history: IngestHistory, note: IngestNote): IngestHistory {
   const { gcPauseTs, ...unpaused } = history
-  if (note.kind === 'pause') return withPause(history, note.pauseTs)
+  if (note.kind === 'pause') return withDeletes(withPause(history, note.pauseTs), note.deletes && [note.deletes])
   if (note.kind === 'resume') return gcPauseTs !== undefined && gcPauseTs <= note.pauseTs ? unpaused : history
-  return withPause(withRangeNote(unpaused, note), gcPauseTs)
+  return { ...history, ...withRangeNote(history, note) }
 }
 
 function withRangeNote({ ranges, floorTs }: IngestHistory, note: Exclude<IngestNote, PauseNote>): IngestHistory {
@@ -114,14 +126,21 @@ export function historyWithin(
 ): IngestHistory {
   if (history === noIngests) return noIngests
   // The ranges are not clipped: a region's boundary may be longer than their keys, which would break the size limit.
-  return { ...history, ranges: ingestsIn(history, { start: startKey, end: endKey }) }
+  const [{ deletes, ...rest }, span] = [history, { start: startKey, end: endKey }]
+  return withDeletes(
+    { ...rest, ranges: ingestsIn(history, span) },
+    deletes?.filter(one => overlaps(one, span)),
+  )
 }
 
 /** The history of two merged regions. */
 export function joinedHistory(one: IngestHistory, other: IngestHistory): IngestHistory {
   if (one === noIngests && other === noIngests) return noIngests
-  const joined = { ranges: bounded([...one.ranges, ...other.ranges]), floorTs: laterTs(one.floorTs, other.floorTs) }
-  return withPause(withPause(joined, one.gcPauseTs), other.gcPauseTs)
+  const joined: IngestHistory = {
+    ranges: bounded([...one.ranges, ...other.ranges]),
+    floorTs: laterTs(one.floorTs, other.floorTs),
+  }
+  return [one, other].reduce((all, part) => withDeletes(withPause(all, part.gcPauseTs), part.deletes), joined)
 }
 
 const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
@@ -162,11 +181,12 @@ const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => 
 const recordVersion = 1
 const noteKinds = ['open', 'close', 'pause', 'resume'] as const
 
-export function encodeIngestHistory({ ranges, floorTs, gcPauseTs }: IngestHistory): Uint8Array {
+export function encodeIngestHistory({ ranges, floorTs, gcPauseTs, deletes }: IngestHistory): Uint8Array {
   const writer = new ByteWriter('wide').u8(recordVersion).u64(floorTs).uint(ranges.length)
   for (const { start, end, oldestTs, ingestedTs } of ranges)
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
-  if (gcPauseTs !== undefined) writer.u64(gcPauseTs)
+  if ((gcPauseTs ?? deletes) !== undefined) writer.u64(gcPauseTs ?? tsZero)
+  for (const one of deletes ?? []) writeDeletes(writer, one)
   return writer.finish()
 }
 
@@ -185,13 +205,18 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
       ingestedTs: ts(reader.u64()),
     })
   const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
-  reader.end()
-  return withPause({ ranges, floorTs }, gcPauseTs)
+  const deletes: ReplayedDeletes[] = []
+  while (!reader.isAtEnd) deletes.push(readDeletes(reader))
+  return withDeletes(withPause({ ranges, floorTs }, gcPauseTs), deletes)
 }
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
   const writer = new ByteWriter('wide').u8(noteKinds.indexOf(note.kind))
-  if (note.kind === 'pause') return writer.u64(note.pauseTs).u64(note.oldestTs).finish()
+  if (note.kind === 'pause') {
+    writer.u64(note.pauseTs).u64(note.oldestTs)
+    if (note.deletes !== undefined) writeDeletes(writer, note.deletes)
+    return writer.finish()
+  }
   if (note.kind === 'resume') return writer.u64(note.pauseTs).finish()
   if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
   writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
@@ -204,7 +229,10 @@ export function decodeIngestNote(bytes: Uint8Array): IngestNote {
   const reader = new ByteReader(bytes, 'ingest note', 'wide')
   const watched: Span[] = []
   const kind = reader.choice(noteKinds)
-  if (kind === 'pause') return { kind, pauseTs: ts(reader.u64()), oldestTs: ts(reader.u64()) }
+  if (kind === 'pause') {
+    const [pauseTs, oldestTs] = [ts(reader.u64()), ts(reader.u64())]
+    return { kind, pauseTs, oldestTs, deletes: reader.isAtEnd ? undefined : readDeletes(reader) }
+  }
   if (kind === 'resume') return { kind, pauseTs: ts(reader.u64()) }
   const note: IngestNote =
     kind === 'open'

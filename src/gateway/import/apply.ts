@@ -47,9 +47,8 @@ export class Applies {
   async run(request: pb.ApplyRequest, caller: Caller): Promise<void> {
     try {
       const parts = partsOf(request)
-      const batch = new ReplayBatch(this.calls, this.calls.contextOf(request.context), caller, () =>
-        this.env.clock.monotonicMs(),
-      )
+      const nowMs = (): number => this.env.clock.monotonicMs()
+      const batch = new ReplayBatch(this.calls, this.calls.contextOf(request.context), caller, nowMs, true)
       const storage = await openBackend(this.external, caller.call!, request.storageBackend)
       try {
         await batch.check()

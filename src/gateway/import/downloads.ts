@@ -182,7 +182,7 @@ export class Downloads {
     regionEnd: Uint8Array,
   ): TikvFile {
     if ((rule?.ignoreAfterTimestamp ?? 0n) !== 0n || (rule?.ignoreBeforeTimestamp ?? 0n) !== 0n) {
-      refuse('the rewrite rule filters by timestamp, which only log backups need: karst does not support them')
+      refuse('the rewrite rule filters by timestamp, which only compacted logs need: karst does not support them')
     }
     const { range, endKeyExclusive } = sst!
     return {

@@ -15,12 +15,16 @@ export class ReplayBatch {
   #rows: Row[] = []
   #bytes = 0
 
-  /** @param nowMs  the monotonic clock */
+  /**
+   * @param nowMs  the monotonic clock
+   * @param isResumable  BR does not send these rows again when it resumes
+   */
   constructor(
     readonly calls: StoreCalls,
     readonly context: RequestContext,
     readonly caller: Caller,
     readonly nowMs: () => number,
+    readonly isResumable = false,
   ) {}
 
   /** @returns a promise if the earlier rows have to be written first. Await it before the next call. */
@@ -46,8 +50,8 @@ export class ReplayBatch {
   }
 
   async #send(rows: readonly Row[]): Promise<void> {
-    const { calls, context, caller } = this
-    const request = { context, rows: PackedRows.of(rows), isRangeUnused: false }
+    const { calls, context, caller, isResumable } = this
+    const request = { context, rows: PackedRows.of(rows), isRangeUnused: false, isResumable }
     for (const untilMs = this.nowMs() + busyMsMax; ; await calls.pause(busyStepMs)) {
       try {
         await calls.send('KvReplay', request, caller)

@@ -3,6 +3,9 @@ import { compareBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { PackedRows, Row } from '../../common/encoding/rows.js'
 import type { RequestError } from '../../common/errors.js'
 import { encodeIngestNote } from '../../common/files/ingest-history.js'
+import type { IngestHistory } from '../../common/files/ingest-history.js'
+import { mayHide } from '../../common/files/replayed-deletes.js'
+import type { ReplayedDeletes } from '../../common/files/replayed-deletes.js'
 import { isCommitKind, replayHeadBytes, ReplayKind, replayRowsMax } from '../../common/files/replayed-rows.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
@@ -84,10 +87,33 @@ export function checkReplayed(packed: PackedRows): Replayed | RequestError {
   return { rows, span, oldestTs, newestTs }
 }
 
+const commitTsOf = ({ key }: Row): Ts => readTs(key, key.length - tsBytes)
+
+/** @returns undefined if no row is a Delete */
+export function deletesOf({ rows }: Replayed, pauseTs: Ts): ReplayedDeletes | undefined {
+  const deletes = rows.filter(({ value }) => value[0] === ReplayKind.delete)
+  if (deletes.length === 0) return undefined
+  const keys = deletes.map(({ key }) => engineKeyOfVersion(key)).sort(compareBytes)
+  const newestTs = deletes.map(commitTsOf).reduce(laterTs)
+  return { pauseTs, start: keys[0]!, end: afterVersions(keys.at(-1)!), newestTs }
+}
+
+/** Whether a Put is older than a Delete whose pause has ended, so that GC may have collected it. */
+export function mayRevive({ rows }: Replayed, pauseTs: Ts, history: IngestHistory | undefined): boolean {
+  const isPut = ({ value }: Row): boolean => value[0] === ReplayKind.put || value[0] === ReplayKind.longPut
+  return (history?.deletes ?? [])
+    .filter(deletes => deletes.pauseTs !== pauseTs || deletes.pauseTs !== history?.gcPauseTs)
+    .some(deletes => rows.some(row => isPut(row) && mayHide(deletes, row.key, commitTsOf(row))))
+}
+
 /** The records of one Raft entry. The first pauses the region's GC, so no replica has the versions without the pause. */
-export function replayRecords({ rows, oldestTs }: Replayed, pauseTs: Ts, shortValueBytes: number): Uint8Array {
+export function replayRecords(
+  { rows, oldestTs }: Replayed,
+  pause: { readonly pauseTs: Ts; readonly deletes: ReplayedDeletes | undefined },
+  shortValueBytes: number,
+): Uint8Array {
   const writer = new BatchWriter()
-  writer.add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote({ kind: 'pause', pauseTs, oldestTs }))
+  writer.add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote({ kind: 'pause', ...pause, oldestTs }))
   for (const { key, value } of rows) {
     const kind = value[0]
     if (kind === ReplayKind.value) writer.put(Cf.Default, key, value.subarray(1))

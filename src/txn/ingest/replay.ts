@@ -2,7 +2,7 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { ceilDecoded } from '../../common/encoding/memcomparable.js'
 import type { ServerError } from '../../common/errors.js'
-import { notPausedReason } from '../../common/files/gc-pause.js'
+import { notPausedReason, pauseEndedReason } from '../../common/files/gc-pause.js'
 import { isCommitKind } from '../../common/files/replayed-rows.js'
 import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
@@ -23,7 +23,7 @@ import { erasePointers } from './last-changes.js'
 import type { Erasure } from './last-changes.js'
 import { PausedRegions } from './paused-regions.js'
 import type { PausedRegionsPorts } from './paused-regions.js'
-import { checkReplayed, replayRecords } from './replay-records.js'
+import { checkReplayed, deletesOf, mayRevive, replayRecords } from './replay-records.js'
 import type { Replayed } from './replay-records.js'
 
 type Done = (result: Result<unknown, ServerError>) => void
@@ -44,7 +44,7 @@ const disturbed = busy('a range of rows is being deleted or ingested')
 export function replayHandler(ports: ReplayPorts): RpcHandler<'KvReplay'> {
   const replays = new Replays(ports)
   let heldBytes = 0
-  return ({ context, rows, isRangeUnused }, respond) => {
+  return ({ context, rows, isRangeUnused, isResumable }, respond) => {
     if (!ports.store.supports('logReplay'))
       return respond(err({ kind: 'Unimplemented', what: 'point-in-time restore, until every node is upgraded' }))
     const done: Done = result => {
@@ -58,7 +58,7 @@ export function replayHandler(ports: ReplayPorts): RpcHandler<'KvReplay'> {
     if ('kind' in replayed) return respond(err(replayed))
     heldBytes += bytes
     let hasEnded = false
-    replays.run({ context, replayed, isRangeUnused }, result => {
+    replays.run({ context, replayed, isRangeUnused, isResumable }, result => {
       if (hasEnded) return
       hasEnded = true
       heldBytes -= bytes
@@ -71,7 +71,11 @@ interface Replay {
   readonly context: RequestContext
   readonly replayed: Replayed
   readonly isRangeUnused: boolean
+  readonly isResumable: boolean
 }
+
+/** A replay that has found the GC pause. */
+type PausedReplay = Replay & { readonly pauseTs: Ts }
 
 class Replays {
   readonly #ports: ReplayPorts
@@ -98,14 +102,16 @@ class Replays {
     })
   }
 
-  run(replay: Replay, done: Done): void {
-    const { context, replayed, isRangeUnused } = replay
+  run(request: Replay, done: Done): void {
+    const { context, replayed, isRangeUnused, isResumable } = request
     this.whilePaused(context, replayed.span, done, pauseTs => {
+      const replay = { ...request, pauseTs }
       this.#passTs(replayed.newestTs, done, () => {
         const shortValueBytes = this.#ports.store.supports('kilobyteValues')
           ? shortValueBytesMax
           : oldShortValueBytesMax
-        const records = replayRecords(replayed, pauseTs, shortValueBytes)
+        const deletes = isResumable ? deletesOf(replayed, pauseTs) : undefined
+        const records = replayRecords(replayed, { pauseTs, deletes }, shortValueBytes)
         const [{ regionId }, limitBytes] = [context, limits.entryBytesMax]
         if (records.length > limitBytes)
           return done(err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes }))
@@ -115,8 +121,16 @@ class Replays {
     })
   }
 
-  #propose({ context, replayed }: Replay, records: Uint8Array, term: Term, done: Done): void {
-    this.#ports.store.write(context, replayed.span, records, done, { term, onSettled: this.#paused.watch })
+  #propose(
+    { context, replayed, isResumable, pauseTs }: PausedReplay,
+    records: Uint8Array,
+    term: Term,
+    done: Done,
+  ): void {
+    const { store } = this.#ports
+    if (isResumable && mayRevive(replayed, pauseTs, store.ingestHistory(context.regionId)))
+      return done(invalid(pauseEndedReason))
+    store.write(context, replayed.span, records, done, { term, onSettled: this.#paused.watch })
   }
 
   /** Continues once PD has issued a timestamp. The source's clock may be ahead, so it moves PD's if necessary. */
@@ -145,7 +159,7 @@ class Replays {
   }
 
   /** Stops the region's transactional commands, erases the last-change pointers of the keys, and writes the records. */
-  #writeAlone(replay: Replay, records: Uint8Array, done: Done): void {
+  #writeAlone(replay: PausedReplay, records: Uint8Array, done: Done): void {
     const { context, replayed } = replay
     this.#inTurn(context.regionId, leave => {
       const bar = this.#ports.bar(context.regionId, replayed.span)
@@ -182,7 +196,7 @@ class Replays {
   }
 
   #eraseAndWrite(
-    replay: Replay,
+    replay: PausedReplay,
     records: Uint8Array,
     { term, bar }: { readonly term: Term; readonly bar: RegionBar },
     done: Done,

@@ -69,6 +69,7 @@ export function writeKvReplayRequest(w: FrameWriter, v: Requests['KvReplay']): n
   w.link(t + 4, writeRequestContext(w, v.context))
   blocks.writeRows(w, t + 8, v.rows)
   w.setU8(t + 12, v.isRangeUnused ? 1 : 0)
+  w.setU8(t + 13, v.isResumable ? 1 : 0)
   return t
 }
 
@@ -78,6 +79,7 @@ export function readKvReplayRequest(r: BodyReader, t: number): Requests['KvRepla
     context: readRequestContext(r, r.target(t, vt, 4)),
     rows: blocks.readRows(r, r.target(t, vt, 6))!,
     isRangeUnused: r.fieldU8(t, vt, 8) !== 0,
+    isResumable: r.fieldU8(t, vt, 10) !== 0,
   }
 }
 

@@ -249,11 +249,12 @@ export const kvIngestRequestLayout: Layout = {
 }
 
 export const kvReplayRequestLayout: Layout = {
-  name: 'KvReplayRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  name: 'KvReplayRequest', isResponse: false, tableBytes: 16, vtable: [12, 16, 4, 8, 12, 13],
   fields: [
     { path: 'context', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => requestContextLayout },
     { path: 'rows', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'isRangeUnused', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isResumable', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
