@@ -45,6 +45,8 @@ export class Health {
   readonly #port: HealthPort
   readonly #census = new RegionCensus()
   readonly #pace = new PatrolPace(regionsPerStep)
+  /** Set by the coordinator of log backup, which builds on PD. */
+  logBackupProblems: () => readonly HealthProblem[] = () => []
 
   constructor(port: HealthPort) {
     this.#port = port
@@ -144,6 +146,7 @@ export class Health {
       ...inconsistentRegions(stores),
       ...this.#storeProblems(stores),
       ...this.#port.gcProblems(),
+      ...this.logBackupProblems(),
     ]
     first.push(...stores.flatMap(stalledReplicaProblems))
     const { counts, problems } = this.#census

@@ -59,10 +59,14 @@ await t.test('create --continuous, status and stop', async t => {
     out: /created full backup[^]*the stores log/,
   })
   await client.transact(txn => Promise.resolve(txn.put('one', 'x'.repeat(5_000))))
+  const written = await client.pd.tso(1)
   t.match(await karst(command('status')), {
     code: 0,
     out: /the continuous backup to .*karst is running\nits log reaches/,
   })
+  await karstUntil(command('status', '--json'), run => BigInt(/"checkpointTs": ?"(\d+)/.exec(run.out)![1]!) > written)
+  const metrics = await (await fetch(`http://${cluster.stores[0]!.statusAddress}/metrics`)).text()
+  t.match(metrics, /^tikv_log_backup_handle_kv_batch_sum 1$/m)
   t.match(await karst(command('create', join(allowed, 'second'), '--continuous')), {
     code: 1,
     err: /one log backup task/,
@@ -102,6 +106,7 @@ await t.test('a task that karst cannot run is refused, or fails visibly', async 
   await putTask(etcd, { storage: { local: { path: root } } })
   const { out } = await karstUntil(command('status'), run => run.out.includes('has failed'))
   t.match(out, /task pitr of br log[^]*outside backup.allowed-locations[^]*br log resume/)
+  t.match(await karst(['ctl', 'status', '--pd', cluster.pdAddresses.join()]), { code: 1, out: /task pitr has failed/ })
   t.match(await karst(command('create', join(allowed, 'karst'), '--continuous')), { code: 1, err: /pitr writes to/ })
   t.match(await karst(command('stop')), { code: 0, out: /the latest changes are not in the log/ })
 })

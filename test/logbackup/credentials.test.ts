@@ -2,12 +2,18 @@ import { once } from 'node:events'
 import { connect } from 'node:http2'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { gcPauseBarrier, gcPauseOwners } from '../../src/common/files/gc-pause.js'
 import type { StreamBackupTaskInfo } from '../../src/gateway/generated/backup.js'
+import type { GetResponse, RawBatchPutResponse } from '../../src/gateway/generated/kvrpcpb.js'
+import type { GetRegionResponse } from '../../src/gateway/generated/pdpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { versionKey } from '../../src/mvcc/keys.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { TestAuthority } from '../../src/server/network/test-authority.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { grpc, pemOf, roleKeys } from '../server/security/kit.js'
 import type { As } from '../server/security/kit.js'
@@ -79,4 +85,31 @@ await t.test("only admins read a task's credentials", async t => {
   await t.rejects(cluster.client({ tls: writer }).pd.controlLogBackup({}), /permission denied/)
   const deleted = await grpc<{ header: { revision: bigint } }>(node, pd, 'etcdserverpb.KV/DeleteRange', { key })
   await check(watches(deleted.response.header.revision))
+})
+
+await t.test("only admins restore schema keys with BR's raw puts, or replay a log", async t => {
+  const admin = cluster.client({ tls: node })
+  const store = cluster.stores[0]!.standardGrpcAddress
+  await admin.pd.setGcBarrier(gcPauseBarrier(gcPauseOwners.br, await admin.pd.tso(1)))
+  const commitTs = await admin.pd.tso(1)
+  const found = await grpc<GetRegionResponse>(node, pd, 'pdpb.PD/GetRegion', { regionKey: encodeBytes(utf8('m')) })
+  const { region, leader: peer } = found.response
+  const context = { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
+  const put = async (as: As, name: string, cf: string, value: string): Promise<string> => {
+    const pairs = [{ key: versionKey(encodeBytes(utf8(name)), commitTs), value: utf8(value) }]
+    const { response } = await grpc<RawBatchPutResponse>(as, store, 'tikvpb.Tikv/RawBatchPut', { context, cf, pairs })
+    return response.regionError?.message ?? response.error
+  }
+  const isVisible = async (name: string): Promise<boolean> => {
+    const request = { context, key: utf8(name), version: await admin.pd.tso(1) }
+    return !(await grpc<GetResponse>(node, store, 'tikvpb.Tikv/KvGet', request)).response.notFound
+  }
+  const record = 'P\x07v\x01x'
+  await waitFor('the feature', patienceMs, async () => (await put(node, 'mAdmin', 'write', record)) === '' || undefined)
+  t.match(await put(writer, 'mWriter', 'write', record), /only a point-in-time restore.*needs an admin certificate/)
+  t.same([await isVisible('mAdmin'), await isVisible('mWriter')], [true, false])
+  t.equal(await put(writer, 'mWriter', 'default', 'raw'), '')
+  const raw = { context, key: versionKey(encodeBytes(utf8('mWriter')), commitTs) }
+  t.equal(String((await grpc<GetResponse>(writer, store, 'tikvpb.Tikv/RawGet', raw)).response.value), 'raw')
+  t.equal((await grpc(writer, store, 'import_sstpb.ImportSST/Apply', { context })).code, Status.PERMISSION_DENIED)
 })

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Test } from 'tap'
-import { toHex, utf8 } from '../../src/common/encoding/bytes.js'
+import { concatBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { physicalOf, ts } from '../../src/common/ids.js'
@@ -22,6 +22,7 @@ import { features, ownFeatures } from '../../src/wire/features.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { put as putMutation, TxnStores } from '../txn/stores.js'
 import { SimLog } from './kit.js'
 
 function withLog(t: Test, shape: Partial<Shape>, script: (c: Cluster, log: SimLog) => Promise<void>): Promise<void> {
@@ -33,9 +34,10 @@ const oneStore: Partial<Shape> = { stores: 1, pd: { maxReplicas: 1 } }
 const putter = (client: ReturnType<Cluster['client']>) => (key: string | Uint8Array, value: string) =>
   client.transact(txn => Promise.resolve(txn.put(key, value)))
 const owners = async (c: Cluster): Promise<string[]> => (await c.pd.getGcStatus()).barriers.map(({ owner }) => owner)
+const problemKinds = async (c: Cluster): Promise<string[]> => (await c.pd.getHealth()).problems.map(({ kind }) => kind)
 const etcdOf = (c: Cluster): EtcdMember => c.members.get(c.leader)!.etcd
 
-async function toLeader<N extends 'KvIngest' | 'KvDeleteRange' | 'SplitRegion'>(
+async function toLeader<N extends 'KvIngest' | 'KvPrewrite' | 'KvCommit' | 'KvDeleteRange' | 'SplitRegion'>(
   c: Cluster,
   key: Uint8Array,
   name: N,
@@ -136,11 +138,12 @@ t.test('failing storage costs bounded memory, holds GC, and delays no write', t 
     t.ok(c.figures.get('store-1')!()['log_backup_buffered_bytes']! < 3 * (64 << 10))
     const { problems, task } = await c.pd.controlLogBackup({})
     t.match(problems, [/the simulated storage has failed/])
+    t.same(await problemKinds(c), ['log-backup-stalled'])
     t.ok((await c.pd.raiseSafePoint(await c.pd.tso(1))).safePoint <= task!.checkpointTs)
     log.bucket.downUntilMs = 0
     await log.catchUp(c)
     t.equal(Object.keys(await log.rows()).length, rounds)
-    t.same((await c.pd.controlLogBackup({})).problems, [])
+    t.same([(await c.pd.controlLogBackup({})).problems, await problemKinds(c)], [[], []])
   }),
 )
 
@@ -160,6 +163,20 @@ t.test('a task that GC has passed fails visibly', t =>
     await c.until('the pause', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
     t.match((await c.pd.controlLogBackup({})).failures.map(describeFailure), [/the log has a gap.*safe point/])
     t.ok(log.checkpoint!.checkpointTs < safePoint)
+    t.same(await problemKinds(c), ['log-backup-failed'])
+  }),
+)
+
+t.test('a commit below the checkpoint fails the task visibly', t =>
+  withLog(t, oneStore, async (c, log) => {
+    await log.start(c)
+    const [startTs, commitTs] = [await c.pd.tso(1), await c.pd.tso(1)]
+    await log.catchUp(c)
+    const [late, at] = [putMutation('late', 'v'), engineKey('late', 'x')]
+    t.equal(await toLeader(c, at, 'KvPrewrite', TxnStores.prototype.prewriteOf(startTs, [late])), '')
+    t.equal(await toLeader(c, at, 'KvCommit', { keys: [late.key], startTs, commitTs }), '')
+    await c.until('the pause', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
+    t.match((await c.pd.controlLogBackup({})).failures.map(describeFailure), [/the log has a gap.*already resolved/])
   }),
 )
 
@@ -207,6 +224,11 @@ t.test('no task starts while a store has an older release', t =>
 
 const keys = keysOfTask('pitr')
 
+const tableKey = (id: number, rest = ''): Uint8Array =>
+  Uint8Array.of(0x74, 0x80, 0, 0, 0, 0, 0, id >> 8, id, ...utf8(rest))
+const tidbClient = (c: Cluster): ReturnType<Cluster['client']> =>
+  connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe })
+
 async function startBrTask(c: Cluster): Promise<Ts> {
   const startTs = await c.pd.tso(1)
   const info = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo').encode({
@@ -231,9 +253,7 @@ t.test("a task of br log writes TiKV's files, and pauses after lasting failures"
   withLog(t, oneStore, async (c, log) => {
     await c.sleep(6_000)
     await startBrTask(c)
-    const put = putter(connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe }))
-    const tableKey = (id: number, rest = ''): Uint8Array =>
-      Uint8Array.of(0x74, 0x80, 0, 0, 0, 0, 0, id >> 8, id, ...utf8(rest))
+    const put = putter(tidbClient(c))
     const written = [tableKey(300, '_r1'), tableKey(301, '_r1'), utf8('mDB:1'), utf8('other')]
     for (const key of written) await put(encodeBytes(key), 'v'.repeat(300))
     const storedTs = (): bigint => {
@@ -274,11 +294,6 @@ t.test("a task of br log writes TiKV's files, and pauses after lasting failures"
     for (const key of [`${keys.checkpoints}central_global`, `${keys.storageCheckpoints}${storeId}`])
       t.equal(readU64((await valueOf(key))!, 0), storedTs())
 
-    const destroy = (start: Uint8Array, end: Uint8Array): Promise<string> =>
-      toLeader(c, KeyCodec.v1.toEngine(start), 'KvDeleteRange', KeyCodec.v1.engineRange(start, end))
-    t.match(await destroy(tableKey(300, '_r1'), tableKey(300, '_r2')), /cannot record the destruction/)
-    t.same([await destroy(tableKey(301), tableKey(302)), await destroy(utf8('o'), utf8('p'))], ['', ''])
-
     log.bucket.downUntilMs = Infinity
     await put(encodeBytes(tableKey(400, '_r1')), 'v')
     await c.until('the pause', async () => (await valueOf(keys.pause)) !== undefined, 600_000)
@@ -294,5 +309,54 @@ t.test("a task of br log writes TiKV's files, and pauses after lasting failures"
     await c.until('the pause', async () => (await valueOf(keys.pause)) !== undefined)
     await deleteKeys(etcdOf(c), { key: keyBytes(keys.info) })
     await c.until('no barrier', async () => (await owners(c)).length === 0)
+  }),
+)
+
+t.test('under br log, only the ranges that TiDB has dropped can be destroyed, and an ingested index is logged', t =>
+  withLog(t, oneStore, async (c, log) => {
+    log.settings.maxFlushIntervalMs = 5_000
+    const client = tidbClient(c)
+    const put = (key: Uint8Array, value: string): Promise<unknown> => putter(client)(encodeBytes(key), value)
+    const field = (hash: string, name: string): Uint8Array =>
+      concatBytes(utf8('m'), encodeBytes(utf8(hash)), utf8('\0\0\0\0\0\0\0h'), encodeBytes(utf8(name)))
+    await put(field('DBs', 'DB:1'), '{"id":1,"db_name":{"O":"mysql","L":"mysql"}}')
+    await put(field('DB:1', 'TID:20'), '30000')
+    await put(field('DB:1', 'Table:20'), '{"id":20,"name":{"L":"gc_delete_range"}}')
+    await put(field('DB:1', 'Table:22'), '{"id":22,"name":{"L":"gc_delete_range_done"}}')
+    await c.sleep(6_000)
+    await startBrTask(c)
+    const index = (id: number): Uint8Array => tableKey(300, `_i\0\0\0\0\0\0\0${String.fromCharCode(id)}`)
+    const destroy = (start: Uint8Array, end: Uint8Array): Promise<string> =>
+      toLeader(c, KeyCodec.v1.toEngine(start), 'KvDeleteRange', KeyCodec.v1.engineRange(start, end))
+    const refused = /cannot record the destruction/
+    await put(tableKey(20, '_r1'), `\x01\x02${toHex(tableKey(301))}${toHex(tableKey(302))}\x03`)
+    await put(tableKey(20, '_r2'), `\x01\x02${toHex(tableKey(303))}${toHex(tableKey(304))}\x03`)
+    await put(tableKey(22, '_r1'), `\x02\x4c${toHex(index(1))}\x08\x08\x02\x4c${toHex(index(2))}\x08`)
+    t.match(await destroy(tableKey(301), tableKey(302)), refused, 'the log has not reached the drop')
+    await c.sleep(20_000)
+    await client.transact(txn => Promise.resolve(txn.delete(encodeBytes(tableKey(20, '_r2')))))
+    await c.sleep(10)
+    t.match(await destroy(tableKey(303), tableKey(304)), refused, 'a recovered table')
+    t.match(await destroy(tableKey(300), tableKey(301)), refused, 'a live table')
+    t.match(await destroy(tableKey(300), tableKey(302)), refused, 'a live table beside a dropped one')
+    t.match(await destroy(index(2), index(3)), refused, 'a live index')
+    t.match(await destroy(tableKey(300, '_r1'), tableKey(300, '_r2')), refused, 'some rows')
+    t.equal(await destroy(tableKey(301), tableKey(302)), '')
+    t.equal(await destroy(tableKey(301, '_r5'), tableKey(302)), '', "a region's part")
+    t.equal(await destroy(index(1), index(2)), '')
+    t.equal(await destroy(utf8('o'), utf8('p')), '', 'keys that are not logged')
+
+    const entry = concatBytes(index(7), utf8('entry'))
+    const rows = PackedRows.of([{ key: KeyCodec.v1.toStored(entry), value: utf8('0') }])
+    const request = { commitTs: await c.pd.tso(1), rows, deletes: [] }
+    t.equal(await toLeader(c, KeyCodec.v1.toEngine(entry), 'KvIngest', request), '')
+    await c.sleep(10_000)
+    t.ok(
+      [...log.bucket.files].some(
+        ([path, bytes]) => path.endsWith('.log') && toHex(bytes).includes(toHex(encodeBytes(entry))),
+      ),
+    )
+    await putKey(etcdOf(c), { key: keyBytes(keys.pause), value: utf8('') })
+    t.same(await problemKinds(c), ['log-backup-paused'])
   }),
 )

@@ -8,7 +8,7 @@ import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
 import { hasFeature } from '../../wire/features.js'
-import type { Requests, Responses } from '../../wire/messages.js'
+import type { HealthProblem, Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { Advancer } from './advancer.js'
 import { holdGc, releaseGc } from './barriers.js'
@@ -29,6 +29,19 @@ function errorOf(error: unknown): ServerError {
   const reason = (error as Error).message
   const isBrief = error instanceof EtcdError && error.status === 'UNAVAILABLE'
   return isBrief ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : { kind: 'OtherFailure', reason }
+}
+
+function problemsOf(advancer: Advancer | undefined): HealthProblem[] {
+  if (advancer === undefined) return []
+  const { task, problems } = advancer
+  const report = (kind: string, state: string): HealthProblem[] => [
+    { kind, subject: 0, text: `the log backup task ${task.name.slice(0, 100)} ${state}. See: karst backup status` },
+  ]
+  if (!task.isPaused)
+    return problems.length === 0 ? [] : report('log-backup-stalled', `cannot advance (${problems[0]!})`)
+  return task.failures.length > 0
+    ? report('log-backup-failed', 'has failed, so new changes are not backed up')
+    : report('log-backup-paused', 'is paused, so new changes are not backed up')
 }
 
 /** PD's part of log backup: it hands the task to the stores, and serves the commands. It has no timer: the stores' requests drive it. */
@@ -95,6 +108,7 @@ export class LogCoordinator {
         [...this.#node.state.stores.values()].filter(one => one.state !== 'tombstone').map(one => one.storeId)
       const isLeading = (): boolean => this.#node.leadership === leadership
       this.#current = { leadership, advancer: new Advancer({ env, gc: leadership.gc, storeIds, isLeading }, task) }
+      leadership.health.logBackupProblems = () => problemsOf(this.#advancerOf(leadership))
     }
     return this.#current?.advancer
   }
@@ -137,11 +151,14 @@ export class LogCoordinator {
     })
   }
 
-  /** Only the leader has them, and only while there is a task. */
+  /** Only the leader has them. Both are 0 without a task. */
   metrics(): Record<string, number> {
     const { leadership } = this.#node
-    const advancer = leadership && this.#advancerOf(leadership)
-    if (advancer === undefined) return {}
-    return { pd_log_backup_lag_seconds: advancer.lagMs / 1_000, pd_log_backup_paused: Number(advancer.task.isPaused) }
+    if (leadership === undefined) return {}
+    const advancer = this.#advancerOf(leadership)
+    return {
+      pd_log_backup_lag_seconds: (advancer?.lagMs ?? 0) / 1_000,
+      pd_log_backup_paused: Number(advancer?.task.isPaused === true),
+    }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * A range destruction removes versions that the log may not have read yet, and rows that a running backup has not. So with
- * `karst backup` it waits for both. The log of `br log` cannot record it, so there only TiDB's GC may destroy logged keys.
+ * `karst backup` it waits for both. The log of `br log` cannot record it, so there only what TiDB has dropped may be destroyed.
  */
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
@@ -12,14 +12,16 @@ import type { Requests } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { overlaps } from '../spans.js'
 import { sleep } from './api.js'
+import type { DroppedRanges } from './dropped-ranges.js'
 import type { LogBackup } from './log-backup.js'
-import { brKeys, endsWithTidbObject, txnRanges } from './task-keys.js'
+import { brKeys, txnRanges } from './task-keys.js'
 
 export interface GuardPorts {
   readonly env: Env
   readonly store: Pick<RegionStore, 'supports'>
   readonly pd: Pick<PdClient, 'tso'>
   readonly log: LogBackup
+  readonly dropped: Pick<DroppedRanges, 'has'>
   readonly isV1: () => boolean
 }
 
@@ -31,17 +33,17 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 const noPd = busy('a range cannot be destroyed while PD is unreachable, because a log backup may need its rows')
 
 async function refusalOf(ports: GuardPorts, request: Requests['KvDeleteRange']): Promise<ServerError | undefined> {
-  const { env, pd, log, isV1 } = ports
+  const { env, pd, log, dropped, isV1 } = ports
   const untilMs = env.clock.monotonicMs() + Math.min(waitMsMax, 0.8 * (request.context.timeoutMs || waitMsMax))
   if (!(await log.sync())) return noPd
   const name = log.state?.task?.name
   if (name === undefined) return undefined
   if (name !== continuousTaskName) {
     const isLogged = log.ranges.length > 0 && brKeys(isV1(), log.ranges).ranges.some(range => overlaps(range, request))
-    if (!isLogged || endsWithTidbObject(isV1(), request)) return undefined
+    if (!isLogged || (await dropped.has(request))) return undefined
     const reason =
       `the log backup task ${name} cannot record the destruction of this range: ` +
-      'delete the rows with transactions, or stop the task'
+      "delete the rows with transactions, leave a dropped table or index to TiDB's GC, or stop the task"
     return { kind: 'InvalidArgument', reason }
   }
   const ts = await pd.tso(1)
@@ -71,7 +73,9 @@ export function guardDestructions(
     if (waiting >= waitingMax) return respond(err(busy(`${waitingMax} range destructions are waiting`)))
     waiting++
     void refusalOf(ports, request)
-      .catch(() => noPd)
+      .catch((error: unknown) =>
+        busy(`cannot tell whether the log backup needs this range: ${(error as Error).message}`),
+      )
       .then(refusal => {
         waiting--
         if (refusal !== undefined) return respond(err(refusal))

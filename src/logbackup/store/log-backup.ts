@@ -27,7 +27,7 @@ export class LogBackup implements FlushedCheckpoints {
   readonly #ports: LogBackupPorts
   readonly #led = new Map<RegionId, Region>()
   readonly #listeners = new Set<() => void>()
-  readonly #counters = { bytes: 0, files: 0, errors: 0 }
+  readonly #counters = { changes: 0, bytes: 0, files: 0, errors: 0 }
   /** The task that runs, with its definition. */
   #running: { readonly task: LogTask; readonly run: TaskRun } | undefined
   /** The last flush. Its number keeps growing over all tasks, because PD ignores a report that is not newer. */
@@ -63,6 +63,11 @@ export class LogBackup implements FlushedCheckpoints {
   /** The task's ranges, in the keys of TiDB. */
   get ranges(): LogTask['ranges'] {
     return this.#ranges
+  }
+
+  /** The number of changes that this process has logged. */
+  get changes(): number {
+    return this.#counters.changes
   }
 
   /** PD's response to a heartbeat says that there is a task. */

@@ -32,7 +32,7 @@ export interface FeedPorts {
   /** The global checkpoint, or the start of the task. */
   readonly checkpointTs: () => Ts
   /** The changes after the timestamp cannot be read any more. */
-  readonly onGap: (ts: Ts, reason: string) => void
+  readonly onGap: (ts: Ts, gap: StreamError & { readonly kind: 'gap' }) => void
 }
 
 /** The subscription of one region. */
@@ -176,13 +176,11 @@ export class RegionFeeds {
 
   #onError(feed: Feed, error: StreamError): void {
     this.#end(feed)
-    if (error.kind === 'gap') this.#ports.onGap(feed.positionTs, error.reason)
+    if (error.kind === 'gap') this.#ports.onGap(feed.positionTs, error)
   }
 
   #onBulkWrite(feed: Feed, write: BulkWrite): void {
-    const { keys, sink } = this.#ports
-    if (write.kind === 'ingest' ? keys.isRebuilt(write) : sink.destroy === undefined && write.oldestTs > write.doneTs)
-      return
+    if (write.kind === 'destruction' && this.#ports.sink.destroy === undefined && write.oldestTs > write.doneTs) return
     const isPrompt = feed.isFollowing && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
     if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
     else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)

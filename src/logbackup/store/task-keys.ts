@@ -1,6 +1,6 @@
 /** Which keys a task logs, and their form in its files. */
 import { compareBytes, utf8 } from '../../common/encoding/bytes.js'
-import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { RegionId } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import { sharedSpace } from '../../common/keys/row-kinds.js'
@@ -17,8 +17,6 @@ export interface TaskKeys {
   readonly hull: KeySpan
   /** @returns undefined if the task does not log the key */
   place(regionId: RegionId, engineKey: Uint8Array): { readonly key: Uint8Array; readonly scope: PartScope } | undefined
-  /** Whether rows that are ingested into this range can stay out of the log, because the restore builds them again. */
-  isRebuilt(range: KeySpan): boolean
 }
 
 const encoded = (text: string): Uint8Array => encodeBytes(utf8(text))
@@ -35,34 +33,16 @@ export const continuousKeys: TaskKeys = {
   ranges: txnRanges,
   hull: { start: txnRanges[0]!.start, end: txnRanges.at(-1)!.end },
   place: (_regionId, key) => ({ key, scope: wholeLog }),
-  isRebuilt: () => false,
 }
 
 const metaPrefix = 0x6d
 const tablePrefix = 0x74
-/** The lengths of `t` ‖ table id, and of that ‖ `_i` ‖ index id. */
-const tableKeyBytes = 9
-const indexKeyBytes = 19
 
-const isIndexKey = (key: Uint8Array): boolean => key[0] === tablePrefix && key[9] === 0x5f && key[10] === 0x69
-
-/** TiDB's key for an engine key, which may have trailing bytes. */
-function tidbKeyOf(codec: KeyCodec, engineKey: Uint8Array): Uint8Array | undefined {
-  const stored = decodeBytes(engineKey)?.plain
-  return stored !== undefined && codec.contains(stored) ? codec.toLogical(stored) : undefined
-}
-
-const codecOf = (isV1: boolean): KeyCodec => (isV1 ? KeyCodec.v1 : KeyCodec.unprefixed)
-
-/** Whether a range ends with a table or an index, as do those that TiDB's GC destroys. Its start may be any region's. */
-export function endsWithTidbObject(isV1: boolean, { end }: KeySpan): boolean {
-  const key = tidbKeyOf(codecOf(isV1), end)
-  return key?.[0] === tablePrefix && (key.length === tableKeyBytes || (key.length === indexKeyBytes && isIndexKey(key)))
-}
+export const tidbCodecOf = (isV1: boolean): KeyCodec => (isV1 ? KeyCodec.v1 : KeyCodec.unprefixed)
 
 /** The keys of `br log`. @param tidbRanges  at least one */
 export function brKeys(isV1: boolean, tidbRanges: readonly KeySpan[]): TaskKeys {
-  const codec = codecOf(isV1)
+  const codec = tidbCodecOf(isV1)
   const ranges = tidbRanges
     .map(({ start, end }) => codec.engineRange(start, end))
     .sort((left, right) => compareBytes(left.start, right.start))
@@ -76,11 +56,6 @@ export function brKeys(isV1: boolean, tidbRanges: readonly KeySpan[]): TaskKeys 
       const isMeta = key[0] === metaPrefix
       const tableId = tableIdOf(key)
       return { key, scope: { id: `${regionId} ${isMeta ? 'm' : tableId}`, regionId, tableId, isMeta } }
-    },
-    isRebuilt(range) {
-      const [first, last] = [tidbKeyOf(codec, range.start), tidbKeyOf(codec, range.end)]
-      if (first === undefined || last === undefined || !isIndexKey(first) || !isIndexKey(last)) return false
-      return compareBytes(first.subarray(0, tableKeyBytes), last.subarray(0, tableKeyBytes)) === 0
     },
   }
 }

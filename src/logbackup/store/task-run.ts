@@ -21,6 +21,7 @@ import { brKeys, continuousKeys } from './task-keys.js'
 import type { TaskKeys } from './task-keys.js'
 
 export interface Counters {
+  changes: number
   bytes: number
   files: number
   errors: number
@@ -129,11 +130,14 @@ export class TaskRun {
       keys,
       led,
       checkpointTs: () => this.#checkpointTs,
-      onGap: (ts, reason) => {
+      onGap: (ts, { cause, reason }) => {
+        const fail = (): void => {
+          this.#fail('KV:LogBackup:Other', `the log has a gap: ${reason}. Stop the task, and start a new one`)
+        }
+        if (cause === 'lateCommit') return fail()
         // The store may only have missed that the checkpoint, and with it the GC safe point, has moved on.
         void this.#ports.sync().then(isCurrent => {
-          if (isCurrent && this.#checkpointTs <= ts)
-            this.#fail('KV:LogBackup:Other', `the log has a gap: ${reason}. Stop the task, and start a new one`)
+          if (isCurrent && this.#checkpointTs <= ts) fail()
         })
       },
       sink: {
@@ -141,6 +145,7 @@ export class TaskRun {
           const placed = keys.place(regionId, change.key)
           if (placed === undefined) return
           const { key, scope } = placed
+          this.#ports.counters.changes++
           const writer = scope.isMeta ? this.#batch.schema : this.#batch.rows
           writer.add(scope, key === change.key ? change : { ...change, key })
           if (this.#flushingBytes === undefined && this.#isBatchFull()) this.#flush()

@@ -38,7 +38,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_read_bytes_total: 'Bytes that clients read from this store, as of the last heartbeat.',
   store_cold_reads_total: 'Reads that missed the caches and ran on a read thread.',
   pd_log_backup_lag_seconds:
-    "Age of the log backup's checkpoint in its storage. Only PD's leader has it, and only while there is a task.",
+    "Age of the log backup's checkpoint in its storage. Only PD's leader has it. It is 0 without a task.",
   pd_log_backup_paused: '1 while the log backup task is paused, by an operator or by a store that has failed.',
   log_backup_written_bytes_total: 'Compressed bytes that this store has written to the storage of log backup.',
   log_backup_written_files_total: 'Files that this store has written to the storage of log backup.',

@@ -16,7 +16,7 @@ export class NodeMetrics {
   readonly #labels: SeriesLabels
   readonly #lateLabels: (() => SeriesLabels) | undefined
   readonly #sources: MetricsSource[] = []
-  #unlabelled = ''
+  readonly #unlabelled: (() => string)[] = []
 
   /**
    * @param labels  added to every series, such as the node's name
@@ -38,12 +38,24 @@ export class NodeMetrics {
   /** TiDB's CALIBRATE RESOURCE reads this series from a store, and cannot parse labels. */
   addCoresQuota(cores = usableCores()): void {
     const name = 'tikv_server_cpu_cores_quota'
-    this.#unlabelled = `# HELP ${name} CPU cores that the store may use.\n# TYPE ${name} gauge\n${name} ${cores}\n`
+    this.#unlabelled.push(
+      () => `# HELP ${name} CPU cores that the store may use.\n# TYPE ${name} gauge\n${name} ${cores}\n`,
+    )
+  }
+
+  /** `br log status` estimates a task's speed from the sum, and cannot parse labels. Each change counts as one batch. */
+  addLoggedChanges(count: () => number): void {
+    const name = 'tikv_log_backup_handle_kv_batch'
+    const head = `# HELP ${name} Changes that log backup has read on this store.\n# TYPE ${name} summary\n`
+    this.#unlabelled.push(() => `${head}${name}_sum ${count()}\n${name}_count ${count()}\n`)
   }
 
   async text(): Promise<string> {
     const metrics = mergeMetrics(this.#sources.map(source => source()))
-    return (await exposition(metrics, { ...this.#labels, ...this.#lateLabels?.() })) + this.#unlabelled
+    return (
+      (await exposition(metrics, { ...this.#labels, ...this.#lateLabels?.() })) +
+      this.#unlabelled.map(series => series()).join('')
+    )
   }
 }
 

@@ -4,12 +4,15 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { ClusterLink } from '../../backup/cluster-link.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
 import type { LogBackupHost } from '../../logbackup/store/api.js'
 import { guardDestructions } from '../../logbackup/store/destruction-guard.js'
+import { DroppedRanges } from '../../logbackup/store/dropped-ranges.js'
 import { LogBackup } from '../../logbackup/store/log-backup.js'
+import { tidbCodecOf } from '../../logbackup/store/task-keys.js'
 import { versionedRows } from '../../mvcc/gc.js'
 import type { PdClient } from '../../pd/api.js'
 import { rawExpiring } from '../../rawkv/codec.js'
@@ -293,10 +296,28 @@ export class StoreAssembly {
     const { storeId, clusterId } = this.identity!
     const log = new LogBackup({ env, host, storeId, clusterId, incarnation: this.incarnation!, store, changes, pd })
     this.logBackup = log
+    const hello = (): Hello => ({ ...this.hello(), role: 'client', nodeId: 0 })
+    let link: ClusterLink | undefined
+    const dropped = new DroppedRanges({
+      env,
+      pd,
+      codec: () => tidbCodecOf(host.isV1()),
+      pages: (range, ts) => {
+        link ??= new ClusterLink({
+          env,
+          pd,
+          timeoutMs: 10_000,
+          openChannel: address => openChannel({ env, address, hello }),
+        })
+        return link.txnPages(range, ts)
+      },
+    })
     this.#closers.add(() => {
       log.close()
+      link?.close()
     })
-    return { KvDeleteRange: guardDestructions({ env, store, pd, log, isV1: host.isV1 }, handlers.KvDeleteRange!) }
+    const guard = { env, store, pd, log, dropped, isV1: host.isV1 }
+    return { KvDeleteRange: guardDestructions(guard, handlers.KvDeleteRange!) }
   }
 
   #openClock(ownId: StoreId, directory: StoreDirectory): ClusterClock {

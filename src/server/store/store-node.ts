@@ -435,6 +435,7 @@ export class StoreNode implements StorePageSource {
     metrics.add(() => exports.metrics())
     metrics.add(() => consumers.metrics())
     metrics.addCoresQuota(this.#options.cores)
+    metrics.addLoggedChanges(() => assembly.logBackup?.changes ?? 0)
     await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard'), this.#restorePorts(external)))
   }
 

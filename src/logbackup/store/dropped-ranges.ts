@@ -1,0 +1,129 @@
+/**
+ * Reads which ranges TiDB has dropped. The log of `br log` cannot record a range destruction, and needs none for those:
+ * it has the schema change that dropped them. TiDB lists them in two system tables, from which its GC destroys them.
+ */
+import {
+  compareBytes,
+  concatBytes,
+  equalBytes,
+  fromHex,
+  fromUtf8,
+  textKey,
+  toHex,
+  utf8,
+} from '../../common/encoding/bytes.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import type { Row } from '../../common/encoding/rows.js'
+import type { Env } from '../../common/env.js'
+import type { Ts } from '../../common/ids.js'
+import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
+import { tsZero, writeU64 } from '../../common/keys/ts-codec.js'
+import type { PdClient } from '../../pd/api.js'
+import type { KeySpan } from '../../wire/log-backup-messages.js'
+
+export interface DroppedRangesPorts {
+  readonly env: Env
+  readonly pd: Pick<PdClient, 'getGcStatus'>
+  /** Where TiDB's keys are. */
+  readonly codec: () => KeyCodec
+  /** Scans the cluster's transactional rows. */
+  readonly pages: (range: EngineRange, ts: Ts) => AsyncIterable<{ readonly rows: readonly Row[] }>
+}
+
+/** TiDB's GC moves a row to the second table, and destroys its range once more a day later. */
+const tableNames = ['gc_delete_range', 'gc_delete_range_done']
+/** One round of TiDB's GC destroys many ranges, each through every store, so a list is reused for this long. */
+const freshMs = 10_000
+const rangesMax = 1_000_000
+
+/** The first key of a table or of an index, in hex. */
+const keyPattern = '(7480[\\da-f]{14}(?:5f69[\\da-f]{16})?)'
+/** The columns `start_key` and `end_key`. They are adjacent in row format 2, and four bytes apart in format 1. */
+const boundsPattern = new RegExp(`${keyPattern}(?:[^]{4})??${keyPattern}`)
+
+const hashType = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0x68)
+/** The prefix of the fields of one of TiDB's schema hashes. */
+const hashPrefix = (name: string): Uint8Array => concatBytes(utf8('m'), encodeBytes(utf8(name)), hashType)
+
+function recordPrefix(tableId: number): Uint8Array {
+  const id = new Uint8Array(8)
+  writeU64(id, 0, BigInt(tableId) + (1n << 63n))
+  return concatBytes(utf8('t'), id, utf8('_r'))
+}
+
+export class DroppedRanges {
+  readonly #ports: DroppedRangesPorts
+  /** The start of each range, by its end. Both are TiDB's keys in hex. */
+  #starts = new Map<string, string>()
+  #readAtMs = Number.NEGATIVE_INFINITY
+  #reading: Promise<void> | undefined
+
+  constructor(ports: DroppedRangesPorts) {
+    this.#ports = ports
+  }
+
+  /** Whether a request destroys only dropped keys. Its end is that of a dropped range, and its start may be any region's. */
+  async has({ start, end }: KeySpan): Promise<boolean> {
+    const [{ env }, codec] = [this.#ports, this.#ports.codec()]
+    const tidbEnd = codec.toLogical(decodeBytes(end)?.plain ?? end)
+    if (!equalBytes(codec.toEngine(tidbEnd), end)) return false
+    const isListed = (): boolean => {
+      const listed = this.#starts.get(toHex(tidbEnd))
+      return listed !== undefined && compareBytes(codec.toEngine(fromHex(listed)!), start) <= 0
+    }
+    if (env.clock.monotonicMs() - this.#readAtMs < freshMs && isListed()) return true
+    await (this.#reading ??= this.#read().finally(() => {
+      this.#reading = undefined
+    }))
+    return isListed()
+  }
+
+  /**
+   * A range counts if it was dropped before the lowest GC barrier, so that the log has all its versions and TiDB's GC may
+   * have reached it, and if `RECOVER TABLE` has not taken it off the list since.
+   */
+  async #read(): Promise<void> {
+    const { env, pd } = this.#ports
+    const atMs = env.clock.monotonicMs()
+    const { barriers, safePoint, now } = await pd.getGcStatus()
+    const heldTs = barriers[0]?.ts ?? safePoint
+    const held = heldTs === tsZero ? new Map<string, string>() : await this.#listAt(heldTs)
+    const current = await this.#listAt(now)
+    for (const [end, start] of held) if (current.get(end) !== start) held.delete(end)
+    this.#starts = held
+    this.#readAtMs = atMs
+  }
+
+  async #listAt(ts: Ts): Promise<Map<string, string>> {
+    const starts = new Map<string, string>()
+    for (const schemaId of await this.#idsIn('DBs', 'db_name', ['mysql'], ts)) {
+      for (const tableId of await this.#idsIn(`DB:${schemaId}`, 'name', tableNames, ts)) {
+        for await (const value of this.#values(recordPrefix(tableId), ts)) {
+          const [, start, end] = boundsPattern.exec(textKey(value)) ?? []
+          if (start !== undefined && starts.size < rangesMax) starts.set(end!, start)
+        }
+      }
+    }
+    return starts
+  }
+
+  /** The ids of the schemas or tables with the given names. */
+  async #idsIn(hash: string, nameField: string, names: readonly string[], ts: Ts): Promise<number[]> {
+    const ids: number[] = []
+    for await (const value of this.#values(hashPrefix(hash), ts)) {
+      const parsed = parseJson(fromUtf8(value))
+      if (!parsed.ok || !isObject(parsed.value)) continue
+      const { id, [nameField]: name } = parsed.value
+      if (Number.isSafeInteger(id) && isObject(name) && names.includes(name['L'] as string)) ids.push(id as number)
+    }
+    return ids
+  }
+
+  /** @param prefix  its last byte is below 0xff */
+  async *#values(prefix: Uint8Array, ts: Ts): AsyncGenerator<Uint8Array, void> {
+    const { codec, pages } = this.#ports
+    const end = prefix.with(-1, prefix.at(-1)! + 1)
+    for await (const { rows } of pages(codec().engineRange(prefix, end), ts)) for (const { value } of rows) yield value
+  }
+}
