@@ -21,13 +21,21 @@ const drills = new Map([
   [5, runCommitOrderDrill],
 ])
 
+/** These seeds end with a log backup in a world of its own, which has the faults of a cluster seed. */
+const logBackupRemainder = 3
+
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */
 export async function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
   const clock = performance
   const wallMs = (): number => clock.now()
   if (level === 'raft') return await runRaftLevel({ ...options, wallMs })
   const drill = await drills.get(options.seed % drillEach)?.({ ...options, wallMs })
-  return drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
+  const outcome = drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
+  if (options.seed % drillEach !== logBackupRemainder || outcome.failure !== undefined || options.untilMs !== undefined)
+    return outcome
+  // Only this drill needs the gateway's protobuf definitions.
+  const logged = await (await import('./log-backup/run.js')).runLogBackupDrill({ ...options, wallMs })
+  return logged.failure === undefined ? outcome : logged
 }
 
 /** Runs a seed twice to check determinism. `otherHash` is set if the second run differs. */

@@ -1,11 +1,12 @@
-/** A restore of a continuous log into a map, with the format's own functions. */
-import { compareBytes, toHex } from '../../common/encoding/bytes.js'
+/** Restores a continuous log into a map, with the code of `karst backup restore --to`. */
+import { LogFolder } from '../../backup/log/log-folder.js'
+import type { LogStorage } from '../../backup/log/log-folder.js'
+import { replayLog, surveyLog } from '../../backup/log/replay.js'
+import { textKey, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
-import { checkMetaFile, filesToReplay, logFolders } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
-import { decodeMetadata, readChanges } from '../../logbackup/format/metadata.js'
 
 /** The last change of each key, by the key in hex. */
 export type Versions = Map<string, LoggedChange>
@@ -17,40 +18,40 @@ export interface ReplayedLog {
   readonly codec: LogCodec
 }
 
-/** Applies the log's changes in (`baseTs`, `toTs`] to the base. @throws if a file is missing or damaged */
+/** Small rounds, so that the versions of a key arrive in several of them. */
+const limits = { bytes: 1 << 20, changes: 100, files: 4 }
+
+/** Its paths begin with a slash, because the log's folder has an empty name. */
+const storageOf = (files: ReplayedLog['files']): LogStorage => ({
+  describe: path => path,
+  read: path => Promise.resolve(files.get(path.slice(1))),
+  async *files(folder) {
+    const prefix = `${folder.slice(1)}/`
+    for (const path of await Promise.resolve(files.keys())) if (path.startsWith(prefix)) yield path.slice(prefix.length)
+  },
+})
+
+/** Applies the log's changes in (`baseTs`, `toTs`] to the base. @throws BackupError if a file is missing or damaged */
 export async function replay(
-  { files, checkpoint, codec }: ReplayedLog,
+  { files: stored, checkpoint, codec }: ReplayedLog,
   base: Versions,
   baseTs: Ts,
   toTs: Ts,
 ): Promise<Versions> {
-  const metaFolder = `${logFolders.meta}/`
-  const names = [...files.keys()].filter(path => path.startsWith(metaFolder)).map(path => path.slice(metaFolder.length))
-  const { files: needed, missing } = filesToReplay(checkpoint, names, baseTs, toTs)
-  if (missing.length > 0) throw new Error(`the log lacks ${missing.join(', ')}`)
-  const isInside = (ts: bigint): boolean => baseTs < ts && ts <= toTs
-  const versions: Versions = new Map(base)
-  const destructions = []
-  for (const file of needed) {
-    const bytes = files.get(metaFolder + file.name)!
-    checkMetaFile(file, bytes, codec)
-    const metadata = decodeMetadata(bytes)
-    destructions.push(...metadata.destructions.filter(({ ts }) => isInside(ts)))
-    for (const group of metadata.fileGroups) {
-      const data = files.get(group.path)
-      if (data === undefined) throw new Error(`the log lacks ${group.path}`)
-      for (const change of await readChanges(data, group, codec)) {
-        const key = toHex(change.key)
-        if (isInside(change.commitTs) && change.commitTs > (versions.get(key)?.commitTs ?? 0n))
-          versions.set(key, change)
-      }
+  const log = new LogFolder(storageOf(stored), '', codec)
+  const { files, missing } = await log.select(checkpoint, baseTs, toTs)
+  if (missing.length > 0) throw missing[0]!
+  const interval = { log, files, baseTs, toTs }
+  const destructions = await surveyLog(interval)
+  const versions: Versions = new Map([...base].filter(([, { key }]) => destructions.timeOf(textKey(key)) === 0n))
+  const write = (changes: readonly LoggedChange[]): Promise<void> => {
+    for (const change of changes) {
+      const name = toHex(change.key)
+      if (change.commitTs >= (versions.get(name)?.commitTs ?? 0n)) versions.set(name, change)
     }
+    return Promise.resolve()
   }
-  for (const [name, { key, commitTs, isDelete }] of versions) {
-    const isDestroyed = destructions.some(
-      ({ startKey, endKey, ts }) => commitTs < ts && compareBytes(startKey, key) <= 0 && compareBytes(key, endKey) < 0,
-    )
-    if (isDelete || isDestroyed) versions.delete(name)
-  }
+  await replayLog(interval, destructions, { write, limits })
+  for (const [name, { isDelete }] of versions) if (isDelete) versions.delete(name)
   return versions
 }
