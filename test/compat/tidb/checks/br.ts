@@ -12,6 +12,7 @@ import { isolateProcess } from '../../../backup/s3-server.js'
 import { Seaweed } from '../../../backup/seaweed.js'
 import { checkDeadStore, checkRestoreAfterGc, checkRestoreWithStoreDown } from '../br/cluster-faults.js'
 import { br, checksums, expectRows, latestLog, localUrl, withSource } from '../br/kit.js'
+import { checkLogTask } from '../br/log-task.js'
 import { checkLocations, checkOutage, checkPermissions, checkProxy, checkSlowLink } from '../br/s3-cases.js'
 import { killAndRestart, metricOf, whileStaging } from '../faults.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
@@ -65,6 +66,19 @@ async function checkRefusals(source: Testbed): Promise<void> {
   await assert.rejects(
     br(source, ...table, '-s', localUrl(source, 'encrypted'), ...cipher),
     /does not support encrypted backup files/,
+  )
+  await assert.rejects(
+    br(
+      source,
+      'log',
+      'start',
+      '--task-name',
+      'log',
+      '-s',
+      localUrl(source, 'log'),
+      ...cipher.map(flag => flag.replace('--', '--log.')),
+    ),
+    /does not encrypt log backups/,
   )
 }
 
@@ -187,6 +201,7 @@ const cases: Readonly<Record<string, (testbed: Testbed) => Promise<void>>> = {
   'dead-store': checkDeadStore,
   gc: checkRestoreAfterGc,
   'store-down': checkRestoreWithStoreDown,
+  log: checkLogTask,
 }
 const names = [...Object.keys(parts), ...Object.keys(cases)]
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { GetObjectCommand, ListObjectsV2Command } from '@aws-sdk/client-s3'
+import { GetObjectCommand } from '@aws-sdk/client-s3'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { isolateProcess } from '../../../backup/s3-server.js'
 import { Seaweed } from '../../../backup/seaweed.js'
@@ -12,17 +12,13 @@ import { karstProcess } from '../../../cli/kit.js'
 import { killAndRestart } from '../faults.js'
 import { connectSql, Testbed } from '../kit.js'
 import type { Check } from '../main.js'
+import { keysIn, s3Url } from '../pitr/s3.js'
 import { Site } from '../pitr/site.js'
-import { createTables, expectPoint, phases, pointAt, withTransfers } from '../pitr/workload.js'
+import { createTables, expectIngestedIndex, expectPoint, phases, pointAt, withTransfers } from '../pitr/workload.js'
 import type { Point } from '../pitr/workload.js'
 
 const task = ['--task-name', 'pitr']
 const checkpointMsMax = 240_000
-
-/** It has all that BR and the stores need, so that they look for nothing elsewhere. */
-const s3Url = ({ endpoint, region, credentials }: Seaweed, prefix: string): string =>
-  `s3://backups/${prefix}?endpoint=${endpoint}` +
-  `&region=${region}&provider=other&access-key=${credentials.accessKeyId}&secret-access-key=${credentials.secretAccessKey}`
 
 async function prepare(site: Site): Promise<void> {
   const sql = await connectSql(site.tidb)
@@ -42,6 +38,7 @@ async function runPhases(site: Site, faults: readonly (() => Promise<unknown>)[]
     }
     return taken
   })
+  await expectIngestedIndex(site.tidb)
   return await Promise.all(times.map(ts => pointAt(site.tidb, ts)))
 }
 
@@ -63,13 +60,10 @@ async function untilStored(ts: bigint, read: () => Promise<readonly Uint8Array[]
   await waitFor('the checkpoint', checkpointMsMax, async () => (await read()).some(isPast) || undefined, 1_000)
 }
 
-async function checkpointsIn({ client }: Seaweed): Promise<Uint8Array[]> {
-  const { Contents: objects = [] } = await client.send(
-    new ListObjectsV2Command({ Bucket: 'backups', Prefix: 'log/v1/global_checkpoint/' }),
-  )
-  const read = async (key: string | undefined): Promise<Uint8Array> =>
-    await (await client.send(new GetObjectCommand({ Bucket: 'backups', Key: key }))).Body!.transformToByteArray()
-  return await Promise.all(objects.map(({ Key: key }) => read(key)))
+async function checkpointsIn(s3: Seaweed): Promise<Uint8Array[]> {
+  const read = async (key: string): Promise<Uint8Array> =>
+    await (await s3.client.send(new GetObjectCommand({ Bucket: 'backups', Key: key }))).Body!.transformToByteArray()
+  return await Promise.all((await keysIn(s3, 'log/v1/global_checkpoint/')).map(read))
 }
 
 /** A new cluster whose GC safe point is above all versions of the log. */
@@ -156,48 +150,19 @@ async function checkKarst(s3: Seaweed): Promise<void> {
   }
 }
 
-/** Each system's log, in a directory, is restored into the other. */
-async function checkTikv(programs: string, folder: string): Promise<void> {
-  const onKarst = (body: (site: Site) => Promise<void>): Promise<void> =>
-    Testbed.run(async testbed => body(await Site.of(testbed)))
-  const onTikv = (body: (site: Site) => Promise<void>): Promise<void> => Site.onTikv(resolve(programs), body)
-  for (const [name, onSource, onTarget] of [
-    ['karst', onKarst, onTikv],
-    ['tikv', onTikv, onKarst],
-  ] as const) {
-    console.log(`# the log of ${name}`)
-    const [log, full] = [join(folder, `${name}-log`), `local://${join(folder, `${name}-full`)}`]
-    const checkpoints = join(log, 'v1/global_checkpoint')
-    let point!: Point
-    await onSource(async site => {
-      await prepare(site)
-      await site.br('log', 'start', ...task, '-s', `local://${log}`)
-      await site.br('backup', 'full', '-s', full)
-      point = (await runPhases(site, [])).at(-1)!
-      await untilStored(point.ts, async () =>
-        (existsSync(checkpoints) ? readdirSync(checkpoints).filter(file => file.endsWith('.ts')) : []).map(file =>
-          readFileSync(join(checkpoints, file)),
-        ),
-      )
-    })
-    await onTarget(site => restoreWithBr(site, point, `local://${log}`, full))
-  }
-}
-
 export const check: Check = {
   about:
-    'log backup under faults, and the restore of three points: with BR, with --karst, or to and from --tikv FOLDER',
+    'log backup under faults, and the restore of three points: with BR, or with `karst backup` if --karst is given',
   run: async args => {
-    const { values } = parseArgs({ args, options: { karst: { type: 'boolean' }, tikv: { type: 'string' } } })
+    const { values } = parseArgs({ args, options: { karst: { type: 'boolean' } } })
     isolateProcess()
+    const s3 = await Seaweed.create()
     const folder = mkdtempSync(join(tmpdir(), 'karst-pitr-'))
-    const s3 = values.tikv === undefined ? await Seaweed.create() : undefined
     try {
-      await s3?.start()
-      if (s3 === undefined) await checkTikv(values.tikv!, folder)
-      else await (values.karst ? checkKarst(s3) : checkBr(s3, folder))
+      await s3.start()
+      await (values.karst ? checkKarst(s3) : checkBr(s3, folder))
     } finally {
-      await s3?.close()
+      await s3.close()
       rmSync(folder, { recursive: true })
     }
   },

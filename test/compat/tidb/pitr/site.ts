@@ -1,10 +1,8 @@
-/** A cluster of karst or TiKV with one TiDB, and the steps of BR's log backup on it. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+/** A cluster with one TiDB, and the steps of BR's log backup on it. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { installTidb } from '#scripts/install/tidb.mjs'
-import { TikvCluster } from '../../../../bench/systems/tikv-cluster.js'
-import { TidbProcess, tidbProgram } from '../../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
 import { connectSql, scalar } from '../kit.js'
 import type { Testbed } from '../kit.js'
 import { runProgram } from '../programs.js'
@@ -25,21 +23,6 @@ export class Site {
   static async of(testbed: Testbed): Promise<Site> {
     const tidb = await testbed.startTidb()
     return new Site(testbed.folder, testbed.cluster!.pdAddresses.join(), tidb)
-  }
-
-  /** @param programs  the folder of `pd-server` and `tikv-server` */
-  static async onTikv<T>(programs: string, body: (site: Site) => Promise<T>): Promise<T> {
-    const folder = mkdtempSync(join(tmpdir(), 'karst-pitr-tikv-'))
-    const cluster = await TikvCluster.start(programs, join(folder, 'tikv'), new AbortController().signal)
-    const tidb = await TidbProcess.spawn({ program: await tidbProgram(), folder: join(folder, 'tidb'), pd: cluster.pd })
-    try {
-      const result = await body(new Site(folder, cluster.pd[0], await tidb.ready()))
-      process.once('exit', () => rmSync(folder, { recursive: true }))
-      return result
-    } finally {
-      await tidb.kill()
-      await cluster.stop()
-    }
   }
 
   /** @returns its output @throws with its last warnings */

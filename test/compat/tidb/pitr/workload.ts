@@ -92,6 +92,13 @@ export async function pointAt(tidb: TidbProcess, ts: bigint): Promise<Point> {
   return { ts, tables }
 }
 
+/** An index that is built with transactions would leave the log's handling of ingests untested. */
+export async function expectIngestedIndex(tidb: TidbProcess): Promise<void> {
+  const sql = await connectSql(tidb)
+  const jobs = await rows(sql, "admin show ddl jobs 100 where table_name = 'wide'").finally(() => sql.destroy())
+  assert.match(jobs.flat().join(' '), /add index.*ingest/)
+}
+
 export async function expectPoint(tidb: TidbProcess, { tables }: Point): Promise<void> {
   const sql = await connectSql(tidb, 'shop')
   assert.deepEqual(await tablesOf(sql), tables)
