@@ -88,7 +88,7 @@ export function decide<Request, Value>(
     outcome = action.run(request, views, changes, concurrency)
   } catch (error) {
     if (!(error instanceof Unread)) throw error
-    return { kind: 'unread', reads: widen(reads, views.indexOf(error.view), error.what) }
+    return { kind: 'unread', reads: widen(reads, views, error) }
   }
   if (!outcome.ok) changes.clear()
   const { modifies, released, acquired, memoryLocks } = changes
@@ -125,8 +125,14 @@ export const readVersions = (key: Uint8Array, startTs: Ts): KeyRead => ({
   value: 'none',
 })
 
-/** Extends the reads by what was missing. If one key needs its versions, the others probably do too. */
-function widen(reads: readonly KeyRead[], missing: number, what: 'versions' | Ts): readonly KeyRead[] {
-  if (what === 'versions') return reads.map(read => ({ ...read, withVersions: true }))
-  return reads.map((read, at) => (at === missing ? { ...read, value: what } : read))
+/**
+ * Extends the reads by what was missing. If one key needs its versions, the others probably do too. The exception is a
+ * key that was locked despite a conflict: that is usually the one hot row of a transaction.
+ */
+function widen(reads: readonly KeyRead[], views: readonly KeyView[], { view, what }: Unread): readonly KeyRead[] {
+  if (what !== 'versions') return reads.map((read, at) => (views[at] === view ? { ...read, value: what } : read))
+  const hadConflict = ({ lock }: KeyView): boolean => lock?.isLockedWithConflict === true
+  return reads.map((read, at) =>
+    !hadConflict(view) || hadConflict(views[at]!) ? { ...read, withVersions: true } : read,
+  )
 }
