@@ -74,10 +74,11 @@ const lined = ({ nested }, depth = 1) => Object.entries(nested).map(([name, item
 }).join(',\n')
 files.set('definitions.ts', `// Written by scripts/generate-protos.mjs.\nexport const definitions: object = { "nested": {\n${lined(root.toJSON())}\n} }\n`)
 
-const numbered = packages.filter(one => ['kvrpcpb', 'metapb', 'tikvpb'].includes(one.name)).flatMap(one => one.items)
+const tsoMessages = ['RequestHeader', 'ResponseHeader', 'Timestamp', 'TsoRequest', 'TsoResponse'].map(name => root.lookupType(`pdpb.${name}`))
+const numbered = [...packages.filter(one => ['kvrpcpb', 'metapb', 'tikvpb'].includes(one.name)).flatMap(one => one.items), ...tsoMessages]
   .filter(item => item instanceof protobuf.Type && item.fieldsArray.length > 0)
   .map(type => `export const ${flatNameOf(type)} = { ${type.fieldsArray.map(({ name, id }) => `${name}: ${id}`).join(', ')} } as const\n`)
-files.set('field-numbers.ts', `// Written by scripts/generate-protos.mjs: the field numbers of kvrpcpb, metapb and tikvpb.\n${numbered.join('')}`)
+files.set('field-numbers.ts', `// Written by scripts/generate-protos.mjs: the field numbers of kvrpcpb, metapb, tikvpb and pdpb's Tso stream.\n${numbered.join('')}`)
 
 if (process.argv.includes('--check')) {
   const wrong = [...files].filter(([name, text]) => !existsSync(join(target, name)) || readFileSync(join(target, name), 'utf8') !== text)

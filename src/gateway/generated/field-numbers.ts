@@ -1,4 +1,4 @@
-// Written by scripts/generate-protos.mjs: the field numbers of kvrpcpb, metapb and tikvpb.
+// Written by scripts/generate-protos.mjs: the field numbers of kvrpcpb, metapb, tikvpb and pdpb's Tso stream.
 export const Context = { regionId: 1, regionEpoch: 2, peer: 3, priority: 6, isolationLevel: 7, replicaRead: 12, resolvedLocks: 13, maxExecutionDurationMs: 14, staleRead: 17, isRetryRequest: 20, apiVersion: 21, committedLocks: 22, txnSource: 25, clusterId: 35, term: 5, keyspaceIdentity: 38, notFillCache: 8, syncLog: 9, recordTimeStat: 10, recordScanStat: 11, appliedIndex: 15, taskId: 16, resourceGroupTag: 18, diskFullOpt: 19, traceContext: 23, requestSource: 24, busyThresholdMs: 27, resourceControlContext: 28, requestOrigin: 29, keyspaceName: 31, keyspaceId: 32, bucketsVersion: 33, sourceStmt: 34, traceId: 36, traceControlFlags: 37 } as const
 export const LockInfo = { primaryLock: 1, lockVersion: 2, key: 3, lockTtl: 4, txnSize: 5, lockType: 6, lockForUpdateTs: 7, useAsyncCommit: 8, minCommitTs: 9, secondaries: 10 } as const
 export const WriteConflict = { startTs: 1, conflictTs: 2, key: 3, primary: 4, conflictCommitTs: 5, reason: 6 } as const
@@ -115,3 +115,8 @@ export const BatchedResponse = { Get: 1, Scan: 2, Prewrite: 3, Commit: 4, Cleanu
 export const UnsupportedResponse = { regionError: 1 } as const
 export const EmptyRequest = { testId: 1, delayTime: 2 } as const
 export const EmptyResponse = { testId: 1 } as const
+export const RequestHeader = { clusterId: 1, senderId: 2, callerId: 3, callerComponent: 4 } as const
+export const ResponseHeader = { clusterId: 1, error: 2 } as const
+export const Timestamp = { physical: 1, logical: 2, suffixBits: 3 } as const
+export const TsoRequest = { header: 1, count: 2, dcLocation: 3 } as const
+export const TsoResponse = { header: 1, count: 2, timestamp: 3 } as const

@@ -1,5 +1,6 @@
 /** The messages of the Tso stream. Nearly every SQL statement needs a timestamp, so the usual ones do without the general codec. */
-import type { TsoRequest } from '../generated/pdpb.js'
+import { RequestHeader, ResponseHeader, Timestamp, TsoRequest, TsoResponse } from '../generated/field-numbers.js'
+import type * as pdpb from '../generated/pdpb.js'
 import { BackwardWriter } from '../grpc/backward-writer.js'
 import { decoded } from '../grpc/call.js'
 import { codecOf } from '../grpc/proto-codec.js'
@@ -18,10 +19,8 @@ export interface LastTimestamp {
   readonly logical: number
 }
 
-/** The fields of pdpb.TsoRequest and TsoResponse, of their headers, and of pdpb.Timestamp. */
-const Field = { header: 1, count: 2, dcLocation: 3, timestamp: 3, clusterId: 1, physical: 1, logical: 2 } as const
 const responseBytesMax = 64
-const requests = codecOf<TsoRequest>('pdpb.TsoRequest')
+const requests = codecOf<pdpb.TsoRequest>('pdpb.TsoRequest')
 const global = Buffer.from('global')
 
 /** @throws CallError if the message is malformed */
@@ -40,9 +39,9 @@ function readUsual(reader: FastReader): TsoCall {
   let [clusterId, count] = [0n, 0]
   while (reader.pos < reader.len) {
     const tag = reader.small()
-    if (tag === delimited(Field.header)) clusterId = readClusterId(reader)
-    else if (tag === varint(Field.count)) count = reader.small()
-    else if (tag !== delimited(Field.dcLocation) || !global.equals(reader.bytes())) giveUp()
+    if (tag === delimited(TsoRequest.header)) clusterId = readClusterId(reader)
+    else if (tag === varint(TsoRequest.count)) count = reader.small()
+    else if (tag !== delimited(TsoRequest.dcLocation) || !global.equals(reader.bytes())) giveUp()
   }
   return { clusterId, count, dcLocation: '' }
 }
@@ -52,8 +51,13 @@ function readClusterId(reader: FastReader): bigint {
   let clusterId = 0n
   while (reader.pos < end) {
     const tag = reader.small()
-    if (tag === varint(Field.clusterId)) clusterId = reader.uint64()
-    else if (tag === varint(2) || tag === delimited(3) || tag === delimited(4)) reader.skip(tag)
+    if (tag === varint(RequestHeader.clusterId)) clusterId = reader.uint64()
+    else if (
+      tag === varint(RequestHeader.senderId) ||
+      tag === delimited(RequestHeader.callerId) ||
+      tag === delimited(RequestHeader.callerComponent)
+    )
+      reader.skip(tag)
     else giveUp()
   }
   return reader.pos === end ? clusterId : giveUp()
@@ -61,12 +65,12 @@ function readClusterId(reader: FastReader): bigint {
 
 export function tsoResponse(clusterId: bigint, count: number, { physicalMs, logical }: LastTimestamp): Uint8Array {
   const writer = new BackwardWriter(responseBytesMax)
-  writer.number(Field.logical, logical)
-  writer.number(Field.physical, physicalMs)
-  writer.wrap(Field.timestamp, responseBytesMax)
-  writer.number(Field.count, count)
+  writer.number(Timestamp.logical, logical)
+  writer.number(Timestamp.physical, physicalMs)
+  writer.wrap(TsoResponse.timestamp, responseBytesMax)
+  writer.number(TsoResponse.count, count)
   const headerEnd = writer.at
-  writer.number(Field.clusterId, clusterId)
-  writer.wrap(Field.header, headerEnd)
+  writer.number(ResponseHeader.clusterId, clusterId)
+  writer.wrap(TsoResponse.header, headerEnd)
   return writer.written
 }
