@@ -247,7 +247,7 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
     followed.isEmpty = true
     const end = concatBytes(start, Uint8Array.of(0))
     followed.subscription = this.#session!.subscribe(
-      { ...followed.position, start, end, wantsOldValues: false },
+      { ...followed.position, start, end, wantsOldValues: false, isProgressOnly: true },
       followed,
     )
   }

@@ -39,6 +39,8 @@ export interface SubscribeRequest {
   /** The subscription delivers the commits above this timestamp. */
   readonly checkpointTs: Ts
   readonly wantsOldValues: boolean
+  /** The consumer discards the range's changes, so an ingest there is neither refused nor a gap. */
+  readonly isProgressOnly?: boolean
 }
 
 /**

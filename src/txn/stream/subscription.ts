@@ -80,6 +80,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   readonly owner: Owner
   readonly region: SubscribedRegion<RegionSubscription>
   readonly queue: ChangeQueue
+  readonly isProgressOnly: boolean
   readonly #parts: StreamParts
   readonly #wantsOldValues: boolean
   /** The last resolved timestamp that the consumer has received, or else its checkpoint. */
@@ -110,6 +111,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.tag = tag
     this.position = request.checkpointTs
     this.#wantsOldValues = request.wantsOldValues
+    this.isProgressOnly = request.isProgressOnly === true
     this.start = request.start
     this.end = request.end
     this.queue = new ChangeQueue(request.start, request.checkpointTs)
@@ -180,7 +182,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     const { position } = this
     const history = store.ingestHistory(this.regionId) ?? noIngests
     let gap = safePointGap(position, laterTs(store.safePoint, history.floorTs))
-    if (history !== this.#history) {
+    if (history !== this.#history && !this.isProgressOnly) {
       this.#history = history
       const writes = bulkWritesAfter(history, this, position)
       if (this.owner.kind === 'feed') gap ??= ingestGap(writes, position)

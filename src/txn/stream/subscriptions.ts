@@ -139,7 +139,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   /** The ranges of a region in which ingests are refused. */
   feedRanges(regionId: RegionId): Span[] {
     const subscriptions = [...(this.#regions.get(regionId)?.subscribers ?? [])]
-    return subscriptions.filter(({ owner }) => owner.kind === 'feed')
+    return subscriptions.filter(({ owner, isProgressOnly }) => owner.kind === 'feed' && !isProgressOnly)
   }
 
   // --- admission -------------------------------------------------------------------------------------------------------
@@ -247,7 +247,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   onLateCommits({ region }: LedRegion, late: readonly Change[]): void {
     for (const subscription of this.#regions.get(region.regionId)?.subscribers ?? []) {
       const missed = late.find(({ engineKey: start }) => overlaps({ start, end: afterKey(start) }, subscription))
-      if (missed !== undefined) subscription.stop(lateCommitGap(missed))
+      if (missed !== undefined && !subscription.isProgressOnly) subscription.stop(lateCommitGap(missed))
     }
   }
 

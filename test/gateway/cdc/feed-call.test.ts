@@ -319,6 +319,27 @@ t.test("the stream's errors are mapped, come last, and free the ids", async t =>
   await until(() => session.open.size === cases.length)
 })
 
+t.test('a range without a key in its region gets only progress', async t => {
+  const { client, session, consumer, all } = await (await start(t)).subscribe([{ header, regionId: 1n }], multiplexed)
+  const startKey = KeyCodec.v1.toEngine(bytes('t'))
+  const error: ServerError = {
+    kind: 'KeyNotInRegion',
+    regionId: regionId(1),
+    key: emptyBytes,
+    startKey,
+    endKey: emptyBytes,
+  }
+  session.open.clear()
+  consumer.onError(all[0]!, { kind: 'region', error })
+  const [empty] = session.open
+  t.equal(empty!.request.isProgressOnly, true)
+  consumer.onChanges(empty!, [change('t')])
+  consumer.onCaughtUp(empty!)
+  consumer.onResolved(ts(20n), [empty!])
+  await client.untilResolved(20n)
+  t.same(client.rows, [])
+})
+
 t.test('an exception ends only its own call', async t => {
   const { subscribe, errors } = await start(t)
   const [broken, other] = [await subscribe([{ header, regionId: 1n }]), await subscribe([{ header, regionId: 1n }])]

@@ -7,7 +7,10 @@ import { PackedRows } from '../../../src/common/encoding/rows.js'
 import { physicalOf, regionId } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { tsNext, tsPrevious, tsZero } from '../../../src/common/keys/ts-codec.js'
+import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
+import { userKey } from '../../../src/mvcc/keys.js'
+import { largeLocksMin } from '../../../src/mvcc/lock-index.js'
 import type { ChangeStream, ConsumerKind, SubscribeRequest } from '../../../src/txn/stream/api.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import type { Requests } from '../../../src/wire/messages.js'
@@ -256,6 +259,109 @@ scenario('live transactions are pushed, delay the feed by about a second, and co
   t.equal(world.metric('resolved_locks_total'), 0)
 })
 
+scenario('a pipelined transaction is pushed, and delivers the last flush of each key', (t, world) => {
+  const long = 'l'.repeat(3_000)
+  world.write([put('a', 'before'), put('b', 'before')])
+  const from = world.now()
+  const live = world.subscribe(from)
+  const startTs = world.now()
+  const flush = (generation: bigint, ...mutations: Mutation[]): void => {
+    const request = { mutations, primary: key('primary'), startTs, generation, lockTtl: 600_000n, txnSource: 5n }
+    t.same(world.must('KvFlush', { ...request, assertionLevel: 'Off' }).errors, [])
+  }
+  // More locks than the leader tracks one by one.
+  const rows = Array.from({ length: largeLocksMin + 10 }, (_, at) => put(`row${at}`, '1'))
+  flush(1n, put('primary', '1'), put('a', long), put('b', 'first'), ...rows)
+  const staleTs = world.now()
+  t.ok(world.reach(live) < 1_300)
+  flush(2n, put('primary', '2'), put('a', 'short'), del('b'), put('c', long))
+  flush(1n, put('a', 'a delayed copy'))
+  t.match(world.must('KvCommit', { keys: [key('primary')], startTs, commitTs: staleTs }).errors, [
+    { kind: 'CommitTsExpired' },
+  ])
+  t.same(live.changes, [])
+  const commitTs = world.now()
+  world.must('KvCommit', { keys: [key('primary')], startTs, commitTs })
+  world.reach(live)
+  flush(2n, put('c', long))
+  const scanned = world.subscribe(from)
+  for (const received of [live, scanned]) {
+    world.reach(received)
+    const { changes, error } = received
+    t.same(
+      [
+        error,
+        changes.length,
+        changes
+          .filter(one => !nameOf(one).startsWith('row'))
+          .map(textOf)
+          .sort(),
+      ],
+      [
+        undefined,
+        rows.length + 4,
+        ['a: before -> short', 'b: before -> none', `c: none -> ${long}`, 'primary: none -> 2'],
+      ],
+    )
+    t.ok(changes.every(one => one.startTs === startTs && one.commitTs === commitTs && one.txnSource === 5n))
+  }
+})
+
+scenario('keys of the V1 view have their old values, and the store resolves their locks', (t, world) => {
+  const { v1 } = KeyCodec
+  const long = 'l'.repeat(3_000)
+  const putV1 = (name: string, value: string): Mutation => put(name, value, { key: v1.toStored(utf8(name)) })
+  world.write([putV1('t', long), putV1('t\0', 'before')])
+  const [from, range] = [world.now(), v1.engineRange(utf8('t'), utf8('u'))]
+  const live = world.subscribe(from, range)
+  world.reach(live)
+  const mutations = ['s', 't', 't\0', 't, in two groups', 'u'].map(name => putV1(name, 'new'))
+  const startTs = world.prewrite([...mutations, put('t', 'of the V2 view')], { lockTtl: 600_000n })
+  world.must('KvCommit', { keys: [mutations[0]!.key], startTs, commitTs: world.now() })
+  world.reach(live)
+  const scanned = world.subscribe(from, range)
+  world.reach(scanned)
+  for (const { changes } of [live, scanned]) {
+    t.same(
+      changes.map(({ engineKey, oldValue }) => [
+        fromUtf8(v1.toClient(userKey(engineKey))),
+        oldValue && fromUtf8(oldValue),
+      ]),
+      [
+        ['t', long],
+        ['t\0', 'before'],
+        ['t, in two groups', undefined],
+      ],
+    )
+  }
+})
+
+scenario('old timestamps that correct clients commit at are not late', (t, world) => {
+  const feed = world.subscribe(world.now(), between('a', 'i'))
+  const backup = world.subscribe(world.now(), {}, world.consumer('backup'))
+  const [lockTtl, oldTs] = [600_000n, world.now()]
+  const rewrittenTs = world.write([put('a', '1')]).commitTs
+  const fallsBack = world.now()
+  for (const received of [feed, backup]) world.reach(received)
+  world.must('KvCleanup', { key: key('a'), startTs: rewrittenTs, currentTs: tsZero })
+  t.match(world.ingest('index', oldTs), /"ok":true/)
+  world.prewrite([put('b', '1')], { lockTtl, secondaries: [key('c')] }, fallsBack)
+  world.prewrite([put('c', '1')], { lockTtl, primary: key('b'), secondaries: [], maxCommitTs: oldTs }, fallsBack)
+  const slow = world.now()
+  const { minCommitTs } = world.must(
+    'KvPrewrite',
+    world.prewriteOf(slow, [put('d', '1')], { lockTtl, secondaries: [] }),
+  )
+  world.run(3_000)
+  world.must('KvCommit', { keys: [key('b'), key('c')], startTs: fallsBack, commitTs: world.now() })
+  world.run(1_000)
+  world.must('KvCommit', { keys: [key('d')], startTs: slow, commitTs: minCommitTs })
+  for (const received of [feed, backup]) {
+    world.reach(received)
+    t.same([received.error, received.changes.map(nameOf).sort()], [undefined, ['a', 'b', 'c', 'd']])
+  }
+})
+
 scenario('a secondary key is delivered although a range delete has removed its committed primary key', (t, world) => {
   const received = world.subscribe(world.now(), between('s', 't'))
   const startTs = world.prewrite([put('primary', '1'), put('secondary', '1')], { lockTtl: 600_000n })
@@ -486,6 +592,17 @@ scenario('an ingest is refused in a followed range, and fails a consumer that wa
   world.reach(later!)
   t.match(missed!.error, { kind: 'gap', cause: 'ingest', reason: /an import or restore/ })
   t.same([missed!.changes, later!.error], [[], undefined])
+})
+
+scenario('a subscription that wants only progress neither refuses an ingest nor fails for one', (t, world) => {
+  const from = world.now()
+  const request = { ...between('row', 'rox'), isProgressOnly: true }
+  const live = world.subscribe(from, request)
+  world.reach(live)
+  t.match(world.ingest('row1', from), /"ok":true/)
+  const resumed = world.subscribe(from, request)
+  for (const received of [live, resumed]) world.reach(received)
+  t.same([live.error, resumed.error], [undefined, undefined])
 })
 
 scenario('a log backup refuses nothing, and is told about ingests and destructions, also later', (t, world) => {
