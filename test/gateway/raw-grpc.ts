@@ -4,6 +4,7 @@ import { connect } from 'node:http2'
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
+import type { SecureContextOptions } from 'node:tls'
 import type { Test } from 'tap'
 import type { Env } from '../../src/common/env.js'
 import type { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
@@ -60,8 +61,9 @@ export interface Outcome {
 export class RawGrpc {
   readonly session: ClientHttp2Session
 
-  constructor(t: Test, address: string) {
-    this.session = connect(`http://${address}`, { maxSessionMemory: 1_000 }).on('error', () => {})
+  constructor(t: Test, address: string, tls?: SecureContextOptions) {
+    const options = { maxSessionMemory: 1_000, ...tls }
+    this.session = connect(`${tls === undefined ? 'http' : 'https'}://${address}`, options).on('error', () => {})
     t.teardown(() => {
       this.session.destroy()
     })

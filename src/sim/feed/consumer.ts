@@ -278,10 +278,12 @@ export class Consumer implements StreamOwner {
     const { notLeader, epochNotMatch, regionNotFound, serverIsBusy, compatibility } = error
     if ((notLeader ?? epochNotMatch ?? regionNotFound ?? serverIsBusy) !== undefined) return
     const safePoint = this.world.latestSafePoint()
-    if (compatibility === undefined || !(this.options.meetsIngests || history.position < safePoint)) {
-      const reason = compatibility?.requiredVersion ?? Object.keys(error).join()
+    const reason = compatibility?.requiredVersion ?? Object.keys(error).join()
+    const isJustified = reason.includes('GC safe point')
+      ? history.position < safePoint
+      : this.options.meetsIngests && reason.includes('import')
+    if (!isJustified)
       throw history.failure(feedRules.gap, `it is at ${history.position}, the safe point at ${safePoint}: ${reason}`)
-    }
     this.#end(attempt, 'gap')
   }
 }

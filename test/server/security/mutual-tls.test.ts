@@ -4,6 +4,7 @@ import t from 'tap'
 import { InvalidArgumentError, PermissionDeniedError } from '../../../src/client/errors.js'
 import { openTable } from '../../../src/client/table/index.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { storeId } from '../../../src/common/ids.js'
 import type * as pdpb from '../../../src/gateway/generated/pdpb.js'
 import type { BatchCommandsResponse } from '../../../src/gateway/generated/tikvpb.js'
@@ -21,6 +22,8 @@ import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import type { Hello } from '../../../src/wire/messages.js'
 import { folder } from '../../cli/kit.js'
+import { FeedClient, multiplexed, text } from '../../gateway/cdc/feed-client.js'
+import { RawGrpc } from '../../gateway/raw-grpc.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { hello } from '../../transport/real.js'
 import { grpc, http, pemOf, recordedLog, roleKeys } from './kit.js'
@@ -269,6 +272,38 @@ t.test('gRPC: each command of a batch is checked, also when another store forwar
     t.match(deleted.DeleteRange!.regionError, { message: /KvDeleteRange needs the role admin/ })
     t.match(await grpc(reader, address, 'tikvpb.Tikv/RawPut', put.RawPut, headers), { code: Status.PERMISSION_DENIED })
   }
+})
+
+t.test('gRPC: a change feed needs the role read-only', async t => {
+  const writing = cluster.client({ tls: writer })
+  const checkpointTs = await writing.pd.tso(1)
+  await writing.transact(txn => {
+    txn.put('followed', 'v')
+    return Promise.resolve()
+  })
+  const writtenTs = await writing.pd.tso(1)
+  const follow = async (as: CertificateFiles): Promise<FeedClient> => {
+    const { region, leader } = (await writing.pd.getRegion(encodeBytes(utf8('x\0\0\0followed'))))!
+    const { grpcAddress } = cluster.stores.find(one => one.storeId === leader?.storeId) ?? store
+    const client = new FeedClient(new RawGrpc(t, grpcAddress, pemOf(as)), multiplexed)
+    const regionEpoch = { version: BigInt(region.epoch.version) }
+    client.send({ regionId: BigInt(region.regionId), regionEpoch, checkpointTs, requestId: 1n })
+    return client
+  }
+  const refused = await follow(unlisted)
+  await new Promise(resolve => refused.stream.on('close', resolve))
+  t.same(refused.responses, [])
+  // PD may move the region's leader.
+  const client = await waitFor('the feed', patienceMs, async () => {
+    const one = await follow(reader)
+    await one.untilResolved(writtenTs)
+    return one
+  })
+  t.same(
+    client.rows.map(({ key, value }) => [text(key), text(value)]),
+    [['x\0\0\0followed', 'v']],
+  )
+  client.stream.end()
 })
 
 t.test('HTTP: roles hold on the leader and through a follower', async t => {

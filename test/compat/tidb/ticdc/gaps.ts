@@ -58,7 +58,7 @@ export async function checkImport(testbed: Testbed, ticdc: TicdcServer, sql: Sql
     one => hasError(one) || one.checkpointTs > importedTs,
   )
   console.log(`# an import during a pause: ${state}, ${error}`)
-  assert.match(error, /ingest|import/)
+  assert.match(error, /an import or restore/)
   // TiCDC may restart the changefeed after 10 s, and must then meet the same error.
   await sleep(15_000)
   assert.ok((await ticdc.status(id)).checkpointTs < importedTs, 'the checkpoint has passed the import')
