@@ -128,7 +128,7 @@ export class StoreAssembly {
   /** The stores from PD's latest heartbeat response. */
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
-  /** From PD's last response to a heartbeat. */
+  /** From PD's responses to heartbeats. */
   #historySinceMs: number | undefined
   pdContactAtMs = Number.NEGATIVE_INFINITY
 
@@ -405,7 +405,8 @@ export class StoreAssembly {
         this.knownStores = stores
       },
       onResponse: response => {
-        this.#historySinceMs = response.historySinceMs ?? 0
+        // A PD that was rebuilt from the stores has forgotten it.
+        this.#historySinceMs = Math.max(this.#historySinceMs ?? 0, response.historySinceMs ?? 0)
         topology.learn(response)
         topology.locatePaths(storeId)
         if (response.hasLogTask === true) this.logBackup?.onTaskExists()
