@@ -37,12 +37,9 @@ const owners = async (c: Cluster): Promise<string[]> => (await c.pd.getGcStatus(
 const problemKinds = async (c: Cluster): Promise<string[]> => (await c.pd.getHealth()).problems.map(({ kind }) => kind)
 const etcdOf = (c: Cluster): EtcdMember => c.members.get(c.leader)!.etcd
 
-async function toLeader<N extends 'KvIngest' | 'KvPrewrite' | 'KvCommit' | 'KvDeleteRange' | 'SplitRegion'>(
-  c: Cluster,
-  key: Uint8Array,
-  name: N,
-  request: Omit<Requests[N], 'context'>,
-): Promise<string> {
+async function toLeader<
+  N extends 'KvIngest' | 'KvPrewrite' | 'KvCommit' | 'KvDeleteRange' | 'KvReplay' | 'SplitRegion',
+>(c: Cluster, key: Uint8Array, name: N, request: Omit<Requests[N], 'context'>): Promise<string> {
   const { region, leader } = (await c.pd.getRegion(key))!
   const context = { regionId: region.regionId, epoch: region.epoch, peerId: leader!.peerId, timeoutMs: 5_000 }
   const call = await c
@@ -209,6 +206,39 @@ t.test('ingests and range destructions reach the log', t =>
     await log.catchUp(c)
     t.same(await log.rows(before), { a: 'a', a2: 'not logged yet', b: 'b', c: 'c', i: 'i'.repeat(2_000) })
     t.same(await log.rows(), { b: 'again', c: 'c', i: 'i'.repeat(2_000) })
+  }),
+)
+
+t.test("a restarted store neither destroys nor replays before it knows the cluster's features", t =>
+  withLog(t, oneStore, async (c, log) => {
+    await log.start(c)
+    const client = c.client()
+    for (const key of ['a', 'b']) await putter(client)(key, key)
+    await log.catchUp(c)
+    c.kill('store-1')
+    await c.startStore('store-1')
+    c.cut('store-1', ['pd-1'])
+    await c.sleep(5_000)
+    t.notOk(c.stores.get('store-1')!.supports('logBackup'))
+    const range = { start: engineKey('a', 'x'), end: engineKey('b', 'x') }
+    t.match(await toLeader(c, range.start, 'KvDeleteRange', range), /ServerIsBusy/)
+    const check = { rows: PackedRows.of([]), isRangeUnused: false, isResumable: false }
+    t.match(await toLeader(c, range.start, 'KvReplay', check), /ServerIsBusy/, 'BR gives up at any other refusal')
+    c.links.heal()
+    await log.catchUp(c)
+    t.equal((await log.rows())['a'] !== undefined, (await client.transact(txn => txn.get('a'))) !== undefined)
+  }),
+)
+
+t.test('a key that no backup holds, and no restore accepts, is not logged', t =>
+  withLog(t, oneStore, async (c, log) => {
+    await log.start(c)
+    const [stray, startTs] = [{ ...putMutation('', 'v'), key: utf8('other') }, await c.pd.tso(1)]
+    const at = encodeBytes(stray.key)
+    t.equal(await toLeader(c, at, 'KvPrewrite', TxnStores.prototype.prewriteOf(startTs, [stray])), '')
+    t.equal(await toLeader(c, at, 'KvCommit', { keys: [stray.key], startTs, commitTs: await c.pd.tso(1) }), '')
+    await log.catchUp(c)
+    t.same(await log.rows(), {})
   }),
 )
 

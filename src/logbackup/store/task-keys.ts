@@ -32,7 +32,9 @@ export const txnRanges: readonly KeySpan[] = ['mn', 'tu', 'xy'].map(pair => ({
 export const continuousKeys: TaskKeys = {
   ranges: txnRanges,
   hull: { start: txnRanges[0]!.start, end: txnRanges.at(-1)!.end },
-  place: (_regionId, key) => ({ key, scope: wholeLog }),
+  // The binary protocol accepts transactions on other keys too, and a restore would fail at them.
+  place: (_regionId, key) =>
+    txnRanges.some(({ start }) => start[0] === key[0]) ? { key, scope: wholeLog } : undefined,
 }
 
 const metaPrefix = 0x6d

@@ -4,6 +4,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { err } from '../../common/result.js'
 import { ClusterLink } from '../../backup/cluster-link.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind } from '../../engine/api.js'
@@ -20,7 +21,7 @@ import { rawEvaluator } from '../../rawkv/evaluator.js'
 import type { StoreApi, StoreConfig, StoreDependencies } from '../../store/api.js'
 import { flushFirstRegion } from '../../store/recovery/recovery.js'
 import { createStore } from '../../store/store.js'
-import type { RaftLinks, RpcHandlers } from '../../transport/api.js'
+import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import { Incarnations } from '../../transport/auth/incarnations.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { PeerPaths } from '../../transport/peers/peer-paths.js'
@@ -279,7 +280,9 @@ export class StoreAssembly {
       ...this.#v1.watching(this.txns.handlers),
       ...this.#openLogBackup(serviceEnv, store, this.txns, pd),
       ...checks.handlers,
-      KvReplay: replayHandler({ env: serviceEnv, store, ...this.txns.ingestGuards, ...replayPdOf(env, pd) }),
+      KvReplay: this.#afterFirstHeartbeat(
+        replayHandler({ env: serviceEnv, store, ...this.txns.ingestGuards, ...replayPdOf(env, pd) }),
+      ),
       StoreVitals: this.latencies.handler,
       ListSubscriptions: subscriptionList(() => this.changes),
       CompactRange: compactRange(this.#place.engine),
@@ -317,7 +320,15 @@ export class StoreAssembly {
       link?.close()
     })
     const guard = { env, store, pd, log, dropped, isV1: host.isV1 }
-    return { KvDeleteRange: guardDestructions(guard, handlers.KvDeleteRange!) }
+    return { KvDeleteRange: this.#afterFirstHeartbeat(guardDestructions(guard, handlers.KvDeleteRange!)) }
+  }
+
+  /** Until PD has responded to a heartbeat, a restarted store takes every feature of the cluster for disabled. */
+  #afterFirstHeartbeat<N extends 'KvDeleteRange' | 'KvReplay'>(handler: RpcHandler<N>): RpcHandler<N> {
+    return (request, respond, context) => {
+      if (this.#historySinceMs !== undefined) handler(request, respond, context)
+      else respond(err({ kind: 'ServerIsBusy', reason: 'the store has only just started', backoffMs: 100 }))
+    }
   }
 
   #openClock(ownId: StoreId, directory: StoreDirectory): ClusterClock {
