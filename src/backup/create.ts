@@ -54,7 +54,7 @@ export async function createBackup(
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
     const isResumed = unfinished !== undefined && (await barrier.resume(unfinished))
-    const plan = isResumed ? unfinished : await newPlan(link, now, base)
+    let plan = isResumed ? unfinished : await newPlan(link, now, base)
     if (!isResumed && !(await barrier.set(plan))) {
       throw new BackupError(
         'BaseUnusable',
@@ -62,6 +62,9 @@ export async function createBackup(
           `${fullAdvice}, with --hold for as long as it takes until the next incremental one`,
       )
     }
+    // Beside a log, the barrier also holds back range destructions. The backup must be after those that preceded it.
+    if (!isResumed)
+      plan = { ...plan, ts: String(await link.pd.tso(1).catch((error: unknown) => barrier.dropAndThrow(error))) }
     const folder = new BackupFolder(storage, nameOf(tsOf(plan.ts)))
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
     const access = options.isDirect === false ? undefined : await StoreAccess.open(link, 'Export', folder)

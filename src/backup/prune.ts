@@ -29,6 +29,8 @@ export interface Pruned {
   /** The number of all deleted files. */
   readonly files: number
   readonly isDryRun: boolean
+  /** Why nothing was deleted, if damage is the reason. */
+  readonly warnings: readonly string[]
 }
 
 const batchFiles = 4_096
@@ -51,16 +53,18 @@ export async function prune(storage: BackupStorage, { keepMs, isDryRun }: PruneO
   const newestTs = ends.reduce(laterTs, tsZero)
   const cutTs = composeTs(Math.max(0, Math.floor(physicalOf(newestTs) - keepMs)), 0)
   const kept = keptBackups(backups, logs, cutTs)
+  const result = { keptFrom: timeText(cutTs), newest: timeText(newestTs), isDryRun }
+  const warnings = blockingDamage(backups, logs, kept, cutTs).map(damage => `nothing can be deleted: ${damage}`)
+  if (warnings.length > 0) return { ...result, backups: [], logs: [], files: 0, warnings }
   const keptTimes = backups.filter(({ name, ts }) => kept.has(name) && ts !== undefined).map(tsOf)
 
   const deleter = new Deleter(storage, isDryRun)
   const deleted = { backups: backups.map(({ name }) => name).filter(name => !kept.has(name)), logs: [] as string[] }
   // Without its plan, `create` does not take the rest of a backup for one to resume.
   for (const name of [...deleted.backups].reverse()) await deleter.folder(name, [planPath, manifestPath])
-  for (const { folder, checkpoint, problems } of logs) {
+  for (const { folder, checkpoint } of logs) {
     // The task may still write to the newest log, and so reach backups that are beyond its checkpoint now.
     const mayGrow = folder === logs.at(-1)!.folder || (checkpoint?.checkpointTs ?? tsZero) >= cutTs
-    if (problems.length > 0) continue
     const baseTs =
       checkpoint && keptTimes.find(ts => ts >= checkpoint.fromTs && (mayGrow || ts <= checkpoint.checkpointTs))
     if (baseTs !== undefined) await deleter.paths(await obsoleteFiles(folder, checkpoint!, baseTs))
@@ -71,7 +75,7 @@ export async function prune(storage: BackupStorage, { keepMs, isDryRun }: PruneO
       deleted.logs.push(folder.name)
     }
   }
-  return { keptFrom: timeText(cutTs), newest: timeText(newestTs), ...deleted, files: deleter.count, isDryRun }
+  return { ...result, ...deleted, files: deleter.count, warnings }
 }
 
 /** The names of the backups that are in the period, or that a point of it needs. */
@@ -79,14 +83,38 @@ function keptBackups(backups: readonly Summary[], logs: readonly Log[], cutTs: T
   const newest = backups.findLast(({ status }) => status === 'complete')!.name
   // A backup after the newest complete one may still be running.
   const kept = new Set(backups.map(({ name }) => name).filter(name => name >= nameOf(cutTs) || name >= newest))
-  for (const { checkpoint, bases, problems } of logs) {
-    // A log with a damaged checkpoint may reach further than is known, so all that it could build on is kept.
-    if (problems.length > 0) return new Set(backups.map(({ name }) => name))
+  for (const { checkpoint, bases } of logs) {
     const base = bases.findLast(({ ts }) => ts <= cutTs)
     if (base !== undefined && checkpoint!.checkpointTs >= cutTs) kept.add(base.name)
   }
   for (const { name, base } of [...backups].reverse()) if (base !== undefined && kept.has(name)) kept.add(base)
   return kept
+}
+
+/**
+ * The damage that hides what the period needs: a checkpoint, whose log may reach further than is known; the manifest of
+ * a kept backup, which names its base; or the only backup that the first points of the period could start from.
+ */
+function blockingDamage(
+  backups: readonly Summary[],
+  logs: readonly Log[],
+  kept: ReadonlySet<string>,
+  cutTs: Ts,
+): string[] {
+  const isOnlyBase = (name: string): boolean =>
+    logs.some(
+      ({ checkpoint, bases }) =>
+        checkpoint !== undefined &&
+        checkpoint.checkpointTs >= cutTs &&
+        name >= nameOf(checkpoint.fromTs) &&
+        bases.every(({ ts }) => ts > cutTs),
+    )
+  return [
+    ...logs.flatMap(({ problems }) => problems.map(({ message }) => message)),
+    ...backups
+      .filter(({ name, status, ts }) => status === 'damaged' && (kept.has(name) ? ts === undefined : isOnlyBase(name)))
+      .map(({ name, problem }) => `backup ${name} is damaged: ${problem!}`),
+  ]
 }
 
 /** The paths of the log's files that no restore from a base at or after `baseTs` reads. */

@@ -82,6 +82,8 @@ export async function restorePoint(
   })
   const checkMs = link.router.nowMs - startedMs
   await passTimestamp(link, toTs)
+  // Checking the log can take minutes, and the next steps destroy whatever a client has written meanwhile.
+  if (!isResumed) await restore.checkEmpty(earlier, true)
 
   const firstTs = String(base.ts - BigInt(chain.length - 1))
   const steps = new PointRestore(link, restore, interval, options, point =>

@@ -241,6 +241,34 @@ await t.test("a client's write fails the restore, and `abandon` keeps it unless 
   await abandon(true)
 })
 
+await t.test('a row that a client writes while the log is being checked is not destroyed', async t => {
+  let written: Promise<unknown> | undefined
+  const slow = Object.assign(new DirectoryStorage(location), {
+    read: async (path: string) => {
+      if (path.endsWith('.meta')) await (written ??= to.transact(txn => txn.put('mine', 'v')))
+      return await storage.read(path)
+    },
+  })
+  await t.rejects(restore(at(middle.ts), {}, slow), { code: 'TargetNotEmpty' })
+  t.ok(await to.transact(txn => txn.get('mine')))
+  await reset()
+})
+
+await t.test("a base's timestamp is after its barrier, which is what holds back range destructions", async t => {
+  let unguardedTs = 0n
+  const slow = Object.assign(new DirectoryStorage(join(root, 'slow')), {
+    folders: async () => {
+      const { barriers } = await from.pd.getGcStatus()
+      if (barriers.every(({ owner }) => owner.endsWith('-hold'))) unguardedTs = await from.pd.tso(1)
+      return []
+    },
+  })
+  const { ts } = await onCluster(source, link =>
+    createBackup(link, slow, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test' }),
+  )
+  t.ok(unguardedTs > 0n && unguardedTs < BigInt(ts!))
+})
+
 await t.test('a lost or damaged file is found by `verify` and by the restore', async t => {
   const flip = (path: string): void =>
     writeFileSync(
@@ -306,6 +334,25 @@ await t.test('prune keeps what the period needs, wherever it is interrupted', as
   await restore('latest', { name: secondBase }, pruned.storage)
   t.equal(await checksumOf(target), late.sum)
   await reset()
+})
+
+await t.test('prune deletes nothing that a kept point needs once a damaged backup is repaired', async t => {
+  const firstManifest = join(location, firstBase, 'manifest.json')
+  const firstFile = filesIn(location).find(path => path.startsWith(firstBase) && !path.endsWith('.json'))!
+  const cases = [
+    [firstManifest, keepFrom(middle.ts)],
+    [join(location, firstFile), keepFrom(middle.ts)],
+    [firstManifest, 86_400_000],
+    [join(location, thirdBase, 'manifest.json'), 1],
+  ] as const
+  for (const [index, [path, keepMs]] of cases.entries()) {
+    const harmed = copy(`repairable${index}`)
+    writeFileSync(harmed.of(path), 'damaged')
+    t.match(await prune(harmed.storage, { keepMs, isDryRun: false }), { files: 0, warnings: [/is damaged/] }, path)
+  }
+  const old = copy('old')
+  writeFileSync(old.of(firstManifest), 'damaged')
+  t.same((await prune(old.storage, { keepMs: 1, isDryRun: false })).backups, [firstBase], 'no kept point needs it')
 })
 
 await t.test('prune removes an ended log once a newer backup has taken its place', async t => {

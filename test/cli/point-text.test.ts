@@ -34,6 +34,7 @@ t.test('a time that is wrong or ambiguous is refused', async t => {
     '': /Expected a time/,
     '14:03:07': /Expected a time/,
     '1799150587': /Expected a time/,
+    '2027-01-05-14:03:07': /Expected a time/,
     'long ago': /Expected a time/,
     '2027-02-30 10:00Z': /no such date/,
     '2027-01-05 24:00Z': /no such date/,

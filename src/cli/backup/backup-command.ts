@@ -324,6 +324,7 @@ const prune: Action = async (storage, options) => {
   printLine(`keeping every restorable point from ${keptFrom} to the newest, ${newest}`)
   for (const name of [...backups.map(one => `backup ${one}`), ...logs]) printLine(`${verb} ${name}`)
   printLine(`${verb} ${files} files${backups.length + logs.length > 0 ? ' in all' : ''}`)
+  for (const warning of pruned.warnings) printLine(`! ${warning}`)
 }
 
 const abandon: Action = async (storage, options) => {

@@ -51,6 +51,8 @@ function parseTime(text: string, localZone: string): TypedPoint {
     ...number[],
   ]
   const [fraction = '', zone = ''] = parts.slice(6)
+  // In 2027-01-05-14:03, what looks like an offset is the time of day.
+  if (parts[3] === undefined && zone.startsWith('-')) throw expected()
   const wall = new Date(
     Date.UTC(year, month! - 1, day, hour, minute, second, Number(fraction.padEnd(3, '0').slice(0, 3))),
   )
