@@ -183,6 +183,9 @@ scale-out [PART...] compares three nodes of one store with three nodes of four. 
 time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
 ${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+pitr [cpu] [age] [replay] measures a continuous backup under txn-2 with 64 in flight, in 9 rounds of 4 s: the servers' CPU time, the
+age of the restorable point, and the rate of its replay. It exits with 1 if a measure misses its required value.
+
 bulk [PART...] measures backup, restore and import. It defaults to 2,048 --mib of rows with 1,000 --value-bytes, and 5,000,000 --rows.
 It exits with 1 if a part is invalid or misses its ratio.
 ${bulkParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
@@ -322,6 +325,7 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['scale-out', scaleOutOf],
   ['bulk', bulkOf],
   ['feed', feedOf],
+  ['pitr', pitrOf],
   ['geo', geoOf],
   ['shape', shapeOf],
   ['sql', sqlOf],
@@ -421,6 +425,17 @@ function sqlOf(names: readonly string[], options: BenchOptions, command: Command
   const rows = names.length === 0 ? statementRows : sqlRows.filter(row => names.includes(row.name))
   checkRecords(rows, options.records, command)
   return { name: 'sql', run: async (...of) => await (await import('./sql/run.js')).runSql(rows, ...of) }
+}
+
+const pitrParts = ['cpu', 'age', 'replay']
+
+function pitrOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const unknown = names.find(name => !pitrParts.includes(name))
+  if (unknown !== undefined) command.error(`error: pitr has no part ${unknown}; use ${pitrParts.join(', ')}`, usage)
+  if (options.pd || options.vs !== undefined || options.rate > 0 || options.client.length > 0)
+    command.error('error: pitr starts its own clusters and clients; remove --pd, --vs, --rate and --client', usage)
+  const parts = names.length > 0 ? names : pitrParts
+  return { name: 'pitr', run: async (...of) => await (await import('./pitr/run.js')).runPitr(parts, ...of) }
 }
 
 function checkRecords(rows: readonly TikvRow[], records: number, command: Command): void {
