@@ -1,11 +1,13 @@
 /** The commands that read a log of 100,000 files, each in a process with a small heap. */
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
 import { startCluster } from '../../src/server/cluster.js'
-import { folder, karst, karstProcess } from '../cli/kit.js'
+import { folder, karst, program } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { LogMaker } from './log-kit.js'
 
@@ -35,17 +37,16 @@ await t.test(`${files} log files are restored within ${heapMib} MiB of heap`, as
   }
   log.checkpoint((firstTs + BigInt(files)) as Ts)
 
-  const run = (...args: string[]): ReturnType<typeof karstProcess> =>
-    karstProcess(['backup', ...args, '--json'], {
-      env: { ...process.env, NODE_OPTIONS: `--max-old-space-size=${heapMib}` },
-    })
-  const restored = await run('restore', location, '--to', 'latest', '--pd', target.pdAddresses.join())
-  t.equal(restored.code, 0, restored.err)
-  t.match(JSON.parse(restored.out), { logFiles: files, changes: files, keys })
+  /** It rejects if the command fails, and has no time limit of its own. */
+  const run = async (...args: string[]): Promise<string> =>
+    (await promisify(execFile)(process.execPath, [`--max-old-space-size=${heapMib}`, program, 'backup', ...args]))
+      .stdout
+  const restored = await run('restore', location, '--to', 'latest', '--json', '--pd', target.pdAddresses.join())
+  t.match(JSON.parse(restored), { logFiles: files, changes: files, keys })
   let stale = 0
   for await (const { value } of target.client().snapshot().scan({ prefix: 'k' }))
     if (Number(String(Buffer.from(value))) <= files - keys) stale++
   t.equal(stale, 0)
-  t.match(await run('list', location), { code: 0, out: /restorable/ })
-  t.match(await run('verify', location), { code: 0 })
+  t.match(await run('list', location), /restorable/)
+  t.match(await run('verify', location), `checked ${2 * files} files`)
 })
