@@ -8,6 +8,7 @@ import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/mess
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { onCluster } from './ctl-cluster.js'
 import { laggingReplicas } from './lagging-replicas.js'
+import { problemLines } from './problem-lines.js'
 import { isSecretMismatch } from '../../transport/auth/handshake.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
@@ -68,7 +69,7 @@ export function addStatus(ctl: Command): void {
           warnings: nodeWarnings(nodes),
         }
         if (options.json) printJson(view)
-        else print(view, nodes, new Set(view.storesWithoutAnswer))
+        else print(view, nodes, new Set(view.storesWithoutAnswer), known?.scheduling?.stores ?? [])
         if (!view.isWell) process.exitCode = exitCodes.failed
       })
     })
@@ -260,7 +261,7 @@ function storeRows({ all, hasIds }: Nodes, silent: ReadonlySet<number>): readonl
   return all.map(({ name, stores }) => [`node ${name}`, `stores ${text(stores)}`])
 }
 
-function print(view: View, nodes: Nodes, silent: ReadonlySet<number>): void {
+function print(view: View, nodes: Nodes, silent: ReadonlySet<number>, stores: SchedulingStatus['stores']): void {
   const { members, health, problems, warnings } = view
   const leader = members.find(member => member.isLeader)?.name ?? 'none'
   printTable(
@@ -276,8 +277,8 @@ function print(view: View, nodes: Nodes, silent: ReadonlySet<number>): void {
   if (problems.length + warnings.length === 0) return
   printLine('')
   for (const { text } of warnings) printAdvice(`warning: ${text}`)
-  for (const { text } of problems) printAdvice(`! ${text}`)
-  if (view.problemCount > problems.length) printLine(`! and ${view.problemCount - problems.length} more`)
+  const stopped = new Map(stores.filter(one => silent.has(one.storeId)).map(one => [one.storeId, one.regions]))
+  for (const line of problemLines(view, stopped)) printAdvice(`! ${line}`)
 }
 
 export const stateText = (store: StoreMeta, silent: ReadonlySet<number>): string =>
