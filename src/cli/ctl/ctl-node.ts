@@ -22,7 +22,7 @@ const stuckPollsMax = 120
 const checksMax = { before: 6, after: 40 }
 
 export function addNodes(ctl: Command): void {
-  const nameHelp = "the node's name, id or host label"
+  const nameHelp = "the node's name, id, host label, host name or IP address"
   const node = ctl
     .command('node')
     .description('list the nodes, which are hosts with one or more stores, or show one')

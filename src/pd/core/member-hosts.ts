@@ -1,5 +1,6 @@
 /** Which of PD's members run on the hosts of which nodes, and whether PD keeps its quorum when such a host stops. */
 import { listText } from '../../common/error-text.js'
+import { hostNameOf } from '../../common/cluster/host-name.js'
 import { labelOf } from '../../common/cluster/labels.js'
 import { diskLabel } from '../../common/cluster/nodes.js'
 import type { NodeView } from './nodes.js'
@@ -17,21 +18,6 @@ export interface PdVoter {
 
 /** How every obstacle that concerns PD's quorum begins. */
 export const pdQuorumText = 'PD would lose its quorum'
-
-/** The host of an address or URL, spelled so that equal hosts compare equal. */
-export function hostNameOf(address: string): string {
-  const authority = address.replace(/^\w+:\/\//, '')
-  const isBareIpv6 = !authority.includes('[') && authority.split(':').length > 2
-  const url = `http://${isBareIpv6 ? `[${authority}]` : authority}`
-  if (!URL.canParse(url)) return authority
-  const host = new URL(url).hostname.replace(/\.$/, '')
-  const mapped = /^\[::ffff:(\w{1,4}):(\w{1,4})\]$/
-    .exec(host)
-    ?.slice(1)
-    .map(half => Number.parseInt(half, 16))
-  if (mapped !== undefined) return mapped.flatMap(half => [half >> 8, half & 0xff]).join('.')
-  return host === 'localhost' || host === '[::1]' ? '127.0.0.1' : host
-}
 
 /** The hosts in a node's addresses, and the boot id with which its disk labels begin. */
 const machineNamesOf = ({ stores }: NodeView): readonly (readonly string[])[] => [

@@ -1,8 +1,9 @@
 /** The nodes of a cluster as PD sees them, and the rule that a node holds at most one voter of a region. */
 import { listText } from '../../common/error-text.js'
 import type { StoreId } from '../../common/ids.js'
+import { hostNameOf } from '../../common/cluster/host-name.js'
 import { labelOf } from '../../common/cluster/labels.js'
-import { diskLabel, groupByNode, hasNodeIds, nodeLabel } from '../../common/cluster/nodes.js'
+import { defaultHostLabel, diskLabel, groupByNode, hasNodeIds, nodeLabel } from '../../common/cluster/nodes.js'
 import { keepsVote } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { Operator, StoreMeta } from '../../wire/messages.js'
@@ -10,6 +11,9 @@ import type { StoreSpace } from './store-space.js'
 
 /** With this many nodes, a region can survive the loss of any one. */
 export const safeNodesMin = 3
+
+/** A host name or an IP address. With a port it would name one store, and must not select that store's whole node. */
+const hostPattern = /^([\w.-]{1,253}|\[?[\da-f]{0,4}(:[\da-f.]{0,15}){2,7}\]?)$/i
 
 export interface NodeView {
   readonly name: string
@@ -81,7 +85,7 @@ export class Nodes {
       : { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk }
   }
 
-  /** Finds a node by its name, or by the node id or `host` label of one of its stores if no other node has that. */
+  /** Finds a node by its name, or else by the id, `host` label or host name of one of its stores if no other node has that. */
   named(name: string): NodeView | undefined {
     const matches = this.matching(name)
     return matches.length === 1 ? matches[0] : undefined
@@ -91,7 +95,10 @@ export class Nodes {
     const isNamed = ({ labels }: StoreMeta): boolean =>
       name !== '' && [nodeLabel, 'host'].some(label => labelOf(labels, label) === name)
     const exact = this.all.filter(node => node.name === name)
-    return exact.length > 0 || !this.hasIds ? exact : this.all.filter(node => node.stores.some(isNamed))
+    const labelled = exact.length > 0 || !this.hasIds ? exact : this.all.filter(node => node.stores.some(isNamed))
+    if (labelled.length > 0 || !hostPattern.test(name)) return labelled
+    const host = hostNameOf(name)
+    return this.all.filter(node => node.stores.some(store => hostNamesOf(store).includes(host)))
   }
 
   /** A warning if the cluster has too few nodes to survive the loss of one. */
@@ -101,10 +108,19 @@ export class Nodes {
   }
 }
 
+/** The names of a store's host: that in its address, and that in a default `host` label, each with and without its domain. */
+function hostNamesOf({ address, labels }: StoreMeta): readonly string[] {
+  const [host, suffix] = [labelOf(labels, 'host'), defaultHostLabel('-', labelOf(labels, nodeLabel)).slice(1)]
+  const isDefault = suffix !== '-' && host.endsWith(suffix)
+  const names = [hostNameOf(address), ...(isDefault ? [host.slice(0, -suffix.length).toLowerCase()] : [])]
+  return names.flatMap(name => (/^[\d.]+$/.test(name) ? name : [name, name.split('.')[0]!]))
+}
+
 export function noNodeText(name: string, nodes: Nodes): string {
   const [shown, matches] = [JSON.stringify(name.substring(0, 100)), nodes.matching(name)]
+  const isLabel = matches.some(node => node.stores.some(({ labels }) => labelOf(labels, 'host') === name))
   return matches.length > 1
-    ? `${matches.length} nodes have the host label ${shown}: use one of ${listText(matches.map(node => node.name))}`
+    ? `${matches.length} nodes have the host ${isLabel ? 'label' : 'name'} ${shown}: use one of ${listText(matches.map(node => node.name))}`
     : `there is no node ${shown}; there are ${listText(nodes.all.map(node => node.name))}`
 }
 
