@@ -22,6 +22,8 @@ export class ModelBoard {
       env: model.pd.env,
       pd: model.pd,
       members: () => [],
+      events: () => ({ count: 0, events: [], isDurable: true }),
+      logBackup: () => undefined,
       tsoBuckets: () => [],
       openChannel: this.#open,
       sampleMember: async () => undefined,

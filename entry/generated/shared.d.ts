@@ -355,6 +355,36 @@ type RequestError = {
 /** Every error that a server may return instead of a result. */
 type ServerError = RegionError | UndeterminedError$1 | RequestError;
 
+/** The cluster's event history. schemas/events.fbs describes the fields. */
+
+interface ClusterEvent {
+    readonly id: number;
+    readonly atMs: number;
+    readonly level: string;
+    readonly kind: string;
+    readonly storeId: StoreId | 0;
+    readonly node: string;
+    readonly text: string;
+    readonly by: string;
+}
+interface EventQuery {
+    readonly eventsMax: number;
+    readonly withinMs: number;
+    readonly kind: string;
+    readonly storeIds: readonly StoreId[];
+    readonly node: string;
+}
+interface EventList {
+    readonly count: number;
+    readonly events: readonly ClusterEvent[];
+    readonly isDurable: boolean;
+}
+interface EventReport {
+    readonly events: readonly ClusterEvent[];
+    readonly sentAtMs: number;
+    readonly isBySender: boolean;
+}
+
 /**
  * A count and a digest of the regions that a store leads, to check that PD has the store's latest report of each. The digest does not
  * depend on order: adding a region a second time removes it.
@@ -520,7 +550,9 @@ interface MemberRequests {
         readonly name: string;
         readonly peerUrls: readonly string[];
     };
-    ForwardHttp: Readonly<Record<'method' | 'path' | 'search' | 'body' | 'trust' | 'cursor', string>>;
+    ForwardHttp: Readonly<Record<'method' | 'path' | 'search' | 'body' | 'trust' | 'cursor', string>> & {
+        readonly sender?: string | undefined;
+    };
     AddMember: {
         readonly name: string;
     };
@@ -1210,6 +1242,15 @@ interface BulkRequests extends IngestRequests {
         /** The rows are ascending, and no client uses their range, so the store takes no latches if it is empty. */
         readonly isRangeUnused?: boolean;
     };
+    /** Writes versions from a log (common/files/replayed-rows.ts) at their own timestamps. It needs the GC pause. */
+    KvReplay: {
+        readonly context: RequestContext;
+        readonly rows: PackedRows;
+        /** No transaction has used the keys since their range was destroyed, so the store reads nothing. */
+        readonly isRangeUnused: boolean;
+        /** The caller may resume under a later pause without sending these rows again (common/files/replayed-deletes.ts). */
+        readonly isResumable: boolean;
+    };
     /** Writes rows as RawExport returns them. */
     RawIngest: {
         readonly context: RequestContext;
@@ -1248,6 +1289,9 @@ interface BulkResponses extends IngestResponses {
     KvIngest: {
         readonly errors: readonly KeyError[];
     };
+    KvReplay: {
+        readonly kind?: undefined;
+    };
     RawIngest: {
         readonly kind?: undefined;
     };
@@ -1279,6 +1323,85 @@ interface BulkResponses extends IngestResponses {
     };
     PdIngest: {
         readonly kind?: undefined;
+    };
+}
+
+/** [start, end). An empty end is unbounded. */
+interface KeySpan {
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+}
+/** The log holds every change of these engine keys up to `ts`. */
+interface CheckpointSpan extends KeySpan {
+    readonly ts: Ts;
+}
+/** What PD knows of the cluster's log backup task. */
+interface LogTask {
+    /** The etcd revision of the task's definition. */
+    readonly revision: bigint;
+    readonly name: string;
+    /** `brpb.StreamBackupTaskInfo`. Like `ranges`, it is empty for a store that has this revision. */
+    readonly info: Uint8Array;
+    /** In the keys of TiDB. */
+    readonly ranges: readonly KeySpan[];
+    readonly isPaused: boolean;
+    /** The log holds every change up to here; 0 before the first checkpoint. */
+    readonly checkpointTs: Ts;
+    /** From here on the log also holds every range destruction; 0 before the first checkpoint. */
+    readonly fromTs: Ts;
+    /** The checkpoint that a store has last written to the storage, as far as this PD leader knows. */
+    readonly storedTs: Ts;
+    /** For `karst backup`: the last `.meta` file of each store, as of the checkpoint. */
+    readonly heads: readonly string[];
+}
+interface LogBackupRequests {
+    /** A store reports its progress, and gets the task. */
+    SyncLogBackup: {
+        readonly incarnation: number;
+        /** The revision of the task that the store runs, or 0. PD ignores the other fields unless it is the current one. */
+        readonly revision: bigint;
+        readonly startTs: Ts;
+        /** Counts the store's flushes. 0: the request has no `spans` and no `head`. */
+        readonly flush: number;
+        readonly spans: readonly CheckpointSpan[];
+        readonly head: string;
+        readonly storedTs: Ts;
+        /** Asks all stores to flush as soon as they have reached this timestamp. */
+        readonly wantedTs: Ts;
+        /** Why the store makes no progress now, or empty. */
+        readonly problem: string;
+        /** `brpb.StreamBackupError`, if the store has given up. PD then pauses the task. */
+        readonly failure: Uint8Array;
+    };
+    /** Shows or changes the task. */
+    ControlLogBackup: {
+        /** `status`, `start`, `resume` or `stop`. `resume` also replaces the task's `info`. */
+        readonly action: string;
+        /** For `resume` and `stop`: the task's revision. */
+        readonly revision: bigint;
+        readonly info: Uint8Array;
+        readonly startTs: Ts;
+        readonly wantedTs: Ts;
+    };
+}
+interface LogBackupResponses {
+    SyncLogBackup: {
+        readonly task: LogTask | undefined;
+        /** The last flush that PD has a report of, and the `.meta` file after which the store continues. */
+        readonly flush: number;
+        readonly head: string;
+        readonly wantedTs: Ts;
+        /** This store copies the checkpoint to the storage. */
+        readonly writesCheckpoint: boolean;
+        /** `karst backup` is reading a snapshot. */
+        readonly isBackingUp: boolean;
+    };
+    ControlLogBackup: {
+        readonly task: LogTask | undefined;
+        /** Each store's current problem. */
+        readonly problems: readonly string[];
+        /** The `brpb.StreamBackupError` of each store that has paused the task. */
+        readonly failures: readonly Uint8Array[];
     };
 }
 
@@ -1860,6 +1983,11 @@ interface StoreVitals {
     readonly slow: readonly SlowRequest[];
     readonly process?: ProcessLoad | undefined;
     readonly coprocessor?: CoprocessorLoad | undefined;
+    /** The subscriptions of change feeds, and the longest delay among them. Absent if there are none. */
+    readonly feeds?: {
+        readonly subscriptions: number;
+        readonly delayMs: number;
+    } | undefined;
 }
 
 /**
@@ -2128,7 +2256,7 @@ interface StoreSurvey {
     readonly features: bigint;
 }
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-interface Requests extends TxnRequests, BulkRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
+interface Requests extends TxnRequests, BulkRequests, LogBackupRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
     RawGet: {
         readonly context: RequestContext;
         readonly key: Uint8Array;
@@ -2183,6 +2311,8 @@ interface Requests extends TxnRequests, BulkRequests, MemberRequests, Maintenanc
     ListSubscriptions: {
         readonly subscriptionsMax: number;
     };
+    GetEvents: EventQuery;
+    ReportEvents: EventReport;
     StoreVitals: {
         readonly slowMax: number;
         readonly slowWithinMs: number;
@@ -2292,7 +2422,7 @@ interface RouteAnswer {
     readonly heardStoreId: StoreId | 0;
     readonly heardMsAgo: number;
 }
-interface Responses extends TxnResponses, BulkResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
+interface Responses extends TxnResponses, BulkResponses, LogBackupResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
     RawGet: Explainable & {
         readonly value: Uint8Array | undefined;
     };
@@ -2330,6 +2460,8 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Mainte
         readonly peers: readonly PeerInfo[];
     };
     ListSubscriptions: SubscriptionList;
+    GetEvents: EventList;
+    ReportEvents: Responses['ReportSplit'];
     StoreVitals: StoreVitals;
     /** `generation` increases each time PD is rebuilt from the stores. */
     GetMembers: {
@@ -2370,6 +2502,10 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Mainte
         readonly barredStoreIds?: readonly StoreId[] | undefined;
         /** The labels above `host` by which PD groups stores into nodes. */
         readonly hostParents?: readonly string[] | undefined;
+        /** The cluster has a log backup task, which the store gets with SyncLogBackup. */
+        readonly hasLogTask?: boolean | undefined;
+        /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
+        readonly historySinceMs?: number | undefined;
         readonly position?: PdPosition | undefined;
         /** Some store has reported transactional data in the V1 key view. */
         readonly hasV1Transactions?: boolean;
@@ -2525,6 +2661,10 @@ interface PdClient {
     storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition): Promise<Responses['StoreHeartbeat']>;
     /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
     regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>;
+    /** Reports the calling store's progress with the log backup task, and gets that task. */
+    syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']>;
+    /** Shows or changes the log backup task. */
+    controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']>;
     /** Fetches the operators for the regions that the calling store leads. */
     pollOperators(): Promise<Responses['PollOperators']>;
     askSplit(region: Region, count: number): Promise<readonly SplitIds[]>;
@@ -2552,6 +2692,10 @@ interface PdClient {
     getHotRegions(): Promise<readonly HotRegion[]>;
     /** The cluster's current problems, as the PD leader sees them. */
     getHealth(): Promise<ClusterHealth>;
+    /** Reads the cluster's event history. */
+    getEvents(query: EventQuery): Promise<EventList>;
+    /** Adds events to the history. It needs the rights of an administrator. */
+    reportEvents(report: EventReport): Promise<void>;
     /** Removes a lost PD member and reserves its name for a replacement. @returns the new member's id */
     replaceMember(name: string, peerUrls: readonly string[]): Promise<number>;
     /** Registers a new PD member, which becomes a voter once it has started and caught up. @returns its id */
@@ -2577,6 +2721,8 @@ interface PdClient {
     raiseSafePoint(safePoint: Ts): Promise<GcStatus>;
     /** Forgets `requestedAgeMs`, so that automatic GC follows `gc.life-time` alone. */
     resetGcAge(): Promise<GcStatus>;
+    /** Makes the leader move its timestamps above `afterTs`, by at most 24 hours. A new leader may not know of that. */
+    advanceTso(afterTs: Ts): Promise<void>;
     /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
     configure(changes: string): Promise<Responses['Configure']>;
     /** @returns all placement rule groups, in PD's JSON format */

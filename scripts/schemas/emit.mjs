@@ -27,6 +27,7 @@ const ownTypes = {
   LogTask: "NonNullable<Responses['SyncLogBackup']['task']>", KeySpan: "NonNullable<Responses['SyncLogBackup']['task']>['ranges'][number]",
   CheckpointSpan: "Requests['SyncLogBackup']['spans'][number]",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
+  ClusterEvent: "Responses['GetEvents']['events'][number]", FeedLoad: "NonNullable<Responses['StoreVitals']['feeds']>",
   CheckOutcome: "NonNullable<Requests['GetDigest']['outcome']>", InconsistentReplica: "NonNullable<StoreStats['inconsistentReplicas']>[number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",
   Traffic: "NonNullable<StoreStats['traffic']>", PeerLink: "NonNullable<StoreStats['links']>[number]",

@@ -360,6 +360,20 @@ class RemotePdClient implements PdClient {
     return (await this.#call('GetHotRegions', {})).regions
   }
 
+  async getEvents(query: Requests['GetEvents']): Promise<Responses['GetEvents']> {
+    return await this.#call('GetEvents', query)
+  }
+  async reportEvents(report: Requests['ReportEvents']): Promise<void> {
+    const { clock } = this.#env
+    const startMs = clock.monotonicMs()
+    await this.#call('ReportEvents', {
+      ...report,
+      // PD dates the events by their age, which grows with each retry.
+      get sentAtMs() {
+        return report.sentAtMs + clock.monotonicMs() - startMs
+      },
+    })
+  }
   async getHealth(): Promise<ClusterHealth> {
     return await this.#call('GetHealth', {})
   }

@@ -25,7 +25,7 @@ const table: Readonly<Record<Role, Routes>> = {
     binary: `Ping RawGet RawBatchGet RawScan RawGetTtl RawExport KvGet KvScan KvBufferGet KvInspect KvWatch Query GetSafeTs ListLockWaits
       KvScanLock SurveyLocks KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KvPessimisticRollback ListPeers StoreVitals
       Tso GetMembers IsBootstrapped GetStores GetRegion GetPreviousRegion GetRegionById ScanRegions GetHealth GetGcStatus SetGcBarrier
-      GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions ListSubscriptions`,
+      GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions ListSubscriptions GetEvents`,
     grpc: {
       // Each command in BatchCommands is checked under the name of its unary method.
       'tikvpb.Tikv': `BatchCommands RawGet RawBatchGet RawScan RawBatchScan RawGetKeyTTL RawChecksum KvGet KvBatchGet KvScan
@@ -66,7 +66,7 @@ const table: Readonly<Record<Role, Routes>> = {
     binary: `StageRows StageBackup IngestFiles KvReplay
       KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
       AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
-      ControlLogBackup
+      ControlLogBackup ReportEvents
       Export ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
       ReportSplit DelegateSnapshot PrepareIngest ReadStagedFile RequestSnapshot SyncLogBackup`,

@@ -2,6 +2,7 @@
 import type { Waterfall } from '../common/metrics/request-trace.js'
 import type { Measure } from '../common/cluster/traffic.js'
 import type { NodeStatus } from '../pd/core/node-status.js'
+import type { EventList } from '../wire/event-messages.js'
 import type { Explanation, HotRegion, OperatorRecord, SchedulerStatus, StoreStatus } from '../wire/schedule-messages.js'
 
 export const apiPrefix = '/dashboard/api/'
@@ -36,6 +37,12 @@ export interface StoreRow extends StoreStatus {
   readonly reportedLeaders: number
   /** Reads and writes per second. Null if the store does not respond or has not been polled twice. */
   readonly served: { readonly ok: number; readonly failed: number } | null
+  /** These four are absent if the PD leader runs an older release. `startedAtMs` is by the store's own clock. */
+  readonly version?: string
+  readonly startedAtMs?: number
+  /** The restarts and crashes that the event history holds. */
+  readonly restarts?: number
+  readonly crashes?: number
 }
 
 export interface MemberRow {
@@ -151,6 +158,14 @@ export interface Overview {
   readonly nodes?: readonly NodeStatus[]
   /** Round-trip times and traffic between zones. Absent if the PD leader runs an older release. */
   readonly zoneLinks?: readonly ZoneLinkRow[]
+  /** The names of the nodes in maintenance. Absent if the PD leader runs an older release. */
+  readonly maintenance?: readonly string[]
+  /** The log backup task, with the age of the newest point that can be restored. Absent if there is none. */
+  readonly logBackup?:
+    | { readonly lagMs: number; readonly isPaused: boolean; readonly hasCheckpoint: boolean }
+    | undefined
+  /** The subscriptions of change feeds on the stores that respond, and their longest delay. Absent if there are none. */
+  readonly feeds?: { readonly subscriptions: number; readonly delayMs: number } | undefined
   readonly latest: Reading
   readonly hottest: readonly (HotRegion & RangeLabel)[]
   readonly schedulers: readonly SchedulerStatus[]
@@ -303,5 +318,6 @@ export interface ApiResponses {
   explain: Explained
   node: NodeView
   locate: Located
+  events: EventList
   playground: PlaygroundState | null
 }

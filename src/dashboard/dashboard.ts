@@ -3,6 +3,7 @@ import { notFound } from '../common/http/api-error.js'
 import type { Timer } from '../common/env.js'
 import { stepMs } from '../pd/core/heat/heat-history.js'
 import type { Overview } from './api.js'
+import { eventQueryOf } from './history.js'
 import { nodeViewOf } from './node-view.js'
 import { overviewOf } from './overview.js'
 import { Readings } from './readings.js'
@@ -70,8 +71,12 @@ export class Dashboard {
         return await this.#shared(cacheKey, () => nodeViewOf(this.#port, leadership, query), liveMs)
       case 'locate':
         return await this.#shared(cacheKey, () => locate(this.#port, leadership, query), liveMs)
+      case 'events':
+        return await this.#shared(cacheKey, () => this.#port.events(leadership, eventQueryOf(query)), liveMs)
       default:
-        throw notFound('unknown path; there are overview, series, heat, regions, explain, node, locate and playground')
+        throw notFound(
+          'unknown path; there are overview, series, heat, regions, explain, node, locate, events and playground',
+        )
     }
   }
 

@@ -138,3 +138,23 @@ export function storesByNode(overview: Overview): (StoreRow & { readonly node: s
   if (overview.nodes === undefined) return overview.stores.map(store => ({ ...store, node: '' }))
   return nodeRows(overview).flatMap(({ name, stores }) => stores.map(store => ({ ...store, node: name })))
 }
+
+/** The stores on one machine. `condition` is that of its node. */
+export type Host = Pick<NodeRow, 'name' | 'stores'> & Partial<Pick<NodeRow, 'condition'>>
+
+/** What the page calls the machine of a store outside `karst node`. */
+export const plainHostOf = ({ labels, address }: StoreRow): string =>
+  labels['host'] === undefined
+    ? address.replace(/:\d+$/, '')
+    : [labels['rack'], labels['host']].filter(Boolean).join('/')
+
+/** The nodes. In a cluster of plain stores, the stores with one host in one zone, as `HOST@ZONE`. */
+export function hostsOf(overview: Overview): readonly Host[] {
+  if (overview.nodes !== undefined) return nodeRows(overview)
+  const hosts = new Map<string, StoreRow[]>()
+  for (const store of overview.stores) {
+    const name = [plainHostOf(store), store.zone ?? store.labels['zone']].filter(Boolean).join('@')
+    if (hosts.get(name)?.push(store) === undefined) hosts.set(name, [store])
+  }
+  return [...hosts].map(([name, stores]) => ({ name, stores }))
+}

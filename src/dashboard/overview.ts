@@ -9,6 +9,7 @@ import type { Overview, StoreRow, TransactionRow } from './api.js'
 import { availabilityOf, isAvailable } from './availability.js'
 import { causesOf } from './causes.js'
 import { rounded } from './format.js'
+import { allEvents, countsByStore } from './history.js'
 import { keyLabel, rangeLabel } from './key-label.js'
 import { ageOf, rowsMax } from './store-probe.js'
 import type { DashboardPort, Survey } from './survey.js'
@@ -27,7 +28,14 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
   const health = leadership.health.asCounted()
   const scheduling = schedulingStatus(leadership)
   const statuses = new Map(scheduling.stores.map(status => [status.storeId, status]))
-  const stores = health.stores.map(one => storeRow(port, survey, one, statuses.get(one.storeId)!))
+  const { events } = port.events(leadership, { ...allEvents, kind: 'store-' })
+  const [restarts, crashes] = [countsByStore(events, 'store-restarted'), countsByStore(events, 'store-crashed')]
+  const stores = health.stores.map(one => ({
+    ...storeRow(port, survey, one, statuses.get(one.storeId)!),
+    restarts: restarts.get(one.storeId) ?? 0,
+    crashes: crashes.get(one.storeId) ?? 0,
+  }))
+  const nodes = nodeStatuses(leadership.nodes.all, scheduling, health.stores)
   const members = port.members()
   const silent = [
     ...members.filter(one => !one.answers).map(one => `PD member ${one.name} does not answer`),
@@ -51,7 +59,10 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
     members,
     stores,
     hottest: hottest(leadership, silentStores),
-    ...(leadership.nodes.hasIds && { nodes: nodeStatuses(leadership.nodes.all, scheduling, health.stores) }),
+    ...(leadership.nodes.hasIds && { nodes }),
+    maintenance: nodes.filter(({ state }) => state === 'maintenance').map(({ name }) => name),
+    logBackup: port.logBackup(),
+    feeds: feedsOf(survey),
     schedulers: scheduling.schedulers,
     operatorsRunning: operators.size,
     operators: operatorsOf(leadership),
@@ -69,8 +80,17 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
   }
 }
 
+function feedsOf({ probes }: Survey): Overview['feeds'] {
+  const all = [...probes.values()].flatMap(({ feeds }) => feeds ?? [])
+  if (all.length === 0) return undefined
+  return {
+    subscriptions: all.reduce((sum, { subscriptions }) => sum + subscriptions, 0),
+    delayMs: Math.round(Math.max(...all.map(({ delayMs }) => delayMs))),
+  }
+}
+
 function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, status: StoreStatus): StoreRow {
-  const { address, labels } = pd.state.stores.get(status.storeId)!
+  const { address, labels, version, startedAtWallMs } = pd.state.stores.get(status.storeId)!
   const zone = zoneNameOf(labels, pd.state.hostParents)
   const { capacityBytes, availableBytes, snapshotsReceiving, snapshotsSending } = health.stats
   const condition = conditionOf(survey, health)
@@ -83,6 +103,8 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
     ...status,
     address,
     labels,
+    version,
+    startedAtMs: startedAtWallMs,
     ...(zone !== (labels['zone'] ?? '') && { zone }),
     condition,
     capacityBytes,

@@ -53,6 +53,8 @@ export class StoreProbe {
   isResponsive = true
   /** The store's request rates between its last two responses. Undefined if unknown, or if the store was idle. */
   rates: Rates | undefined
+  /** The store's change feeds as of its last poll. */
+  feeds: StoreVitals['feeds']
 
   constructor(
     clock: Clock,
@@ -74,6 +76,7 @@ export class StoreProbe {
   async pollLatencies(): Promise<Pair<Outcomes> | undefined> {
     const sample = await this.#call('StoreVitals', { slowMax: rowsMax, slowWithinMs })
     const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
+    this.feeds = sample?.feeds
     this.rates = undefined
     // Restart from this sample. After a gap, the difference would be an average over the gap and not a current rate.
     this.#last = sample && { sample, atMs, idleAtMs: atMs }

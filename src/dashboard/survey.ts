@@ -4,9 +4,10 @@ import type { StoreId } from '../common/ids.js'
 import { zoneNameOf } from '../common/cluster/nodes.js'
 import type { ClusterState } from '../pd/core/cluster-state.js'
 import type { Leadership } from '../pd/leadership.js'
+import type { EventList, EventQuery } from '../wire/event-messages.js'
 import { quantile, sum } from './activity.js'
 import type { MemberSample } from './activity.js'
-import type { LockWaitRow, MemberRow } from './api.js'
+import type { LockWaitRow, MemberRow, Overview } from './api.js'
 import { rounded } from './format.js'
 import type { Readings } from './readings.js'
 import { StoreProbe } from './store-probe.js'
@@ -21,6 +22,8 @@ export interface DashboardPort {
   readonly members: () => readonly MemberRow[]
   /** Latency buckets of all timestamp requests that this member has served. */
   readonly tsoBuckets: () => readonly number[]
+  readonly events: (leadership: Leadership, query: EventQuery) => EventList
+  readonly logBackup: () => Overview['logBackup']
   readonly openChannel: (address: string) => StoreChannel
   /** Fetches a PD member's statistics. Resolves with undefined if the member does not respond, or runs an older version. */
   readonly sampleMember: (name: string) => Promise<MemberSample | undefined>

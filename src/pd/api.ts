@@ -2,6 +2,7 @@ import { errorText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
+import type { EventList, EventQuery, EventReport } from '../wire/event-messages.js'
 import type {
   ClusterHealth,
   GcStatus,
@@ -138,6 +139,10 @@ export interface PdClient {
   getHotRegions(): Promise<readonly HotRegion[]>
   /** The cluster's current problems, as the PD leader sees them. */
   getHealth(): Promise<ClusterHealth>
+  /** Reads the cluster's event history. */
+  getEvents(query: EventQuery): Promise<EventList>
+  /** Adds events to the history. It needs the rights of an administrator. */
+  reportEvents(report: EventReport): Promise<void>
   /** Removes a lost PD member and reserves its name for a replacement. @returns the new member's id */
   replaceMember(name: string, peerUrls: readonly string[]): Promise<number>
   /** Registers a new PD member, which becomes a voter once it has started and caught up. @returns its id */

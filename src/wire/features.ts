@@ -59,6 +59,8 @@ export const features = {
   logReplay: 1n << 34n,
   /** PD hands a log backup task to the stores, which record range destructions for it. */
   logBackup: 1n << 36n,
+  /** PD stores the cluster's event history. */
+  events: 1n << 39n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -55,6 +55,8 @@ export interface StoreVitals {
   readonly slow: readonly SlowRequest[]
   readonly process?: ProcessLoad | undefined
   readonly coprocessor?: CoprocessorLoad | undefined
+  /** The subscriptions of change feeds, and the longest delay among them. Absent if there are none. */
+  readonly feeds?: { readonly subscriptions: number; readonly delayMs: number } | undefined
 }
 
 /** Whether a request is a client's read or write. A watch is excluded, because it waits on purpose. */

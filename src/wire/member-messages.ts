@@ -33,7 +33,9 @@ export interface MemberRequests {
     readonly isJoining: boolean
   }
   ReplaceMember: { readonly name: string; readonly peerUrls: readonly string[] }
-  ForwardHttp: Readonly<Record<'method' | 'path' | 'search' | 'body' | 'trust' | 'cursor', string>>
+  ForwardHttp: Readonly<Record<'method' | 'path' | 'search' | 'body' | 'trust' | 'cursor', string>> & {
+    readonly sender?: string | undefined
+  }
   AddMember: { readonly name: string }
   RemoveMember: { readonly memberId: number }
   TransferPdLeader: { readonly memberId: number }

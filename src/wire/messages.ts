@@ -21,6 +21,7 @@ import type { LogBackupRequests, LogBackupResponses } from './log-backup-message
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { InconsistentReplica, MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
 import type { SubscriptionList } from './feed-messages.js'
+import type { EventList, EventQuery, EventReport } from './event-messages.js'
 import type { StoreVitals } from './latency-messages.js'
 
 export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext, RequestExtras }
@@ -331,6 +332,8 @@ export interface Requests
   ListPeers: { readonly regionId: RegionId }
   /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
   ListSubscriptions: { readonly subscriptionsMax: number }
+  GetEvents: EventQuery
+  ReportEvents: EventReport
   StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
   // Requests to PD.
   GetMembers: Empty
@@ -421,6 +424,8 @@ export interface Responses
   TransferLeader: Empty
   ListPeers: { readonly peers: readonly PeerInfo[] }
   ListSubscriptions: SubscriptionList
+  GetEvents: EventList
+  ReportEvents: Responses['ReportSplit']
   StoreVitals: StoreVitals
   /** `generation` increases each time PD is rebuilt from the stores. */
   GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
@@ -646,6 +651,8 @@ export const FrameKind = {
   KvWatch: 122,
   KvReadIndex: 123,
   ListSubscriptions: 124,
+  GetEvents: 51,
+  ReportEvents: 52,
   Query: 126,
 } as const satisfies Record<RpcName | 'Hello' | 'Raft' | 'ProtocolError' | 'Cancel' | 'Proof', number>
 export const responseBit = 0x80

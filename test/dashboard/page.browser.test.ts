@@ -124,7 +124,8 @@ t.test('each panel shows what ctl says', async t => {
   })
   await agree(t, 'zones and hosts', async () => {
     await ctl('store', 'label', String(second), 'zone=west', 'host=h7')
-    return [await viewer.texts('.zone:last-child :is(h3, h4, .link)'), ['zone west', 'h7', `store ${second}`]]
+    const shown = await viewer.texts('.zone:last-child :is(h3, h4, .store .link)')
+    return [shown, ['zone west', 'h7', `store ${second}`]]
   })
   await agree(t, 'the region map, in the colours of the leaders', async () => {
     const regions = await regionsNow()

@@ -28,6 +28,7 @@ const schemaText = [
   'feed',
   'bulk',
   'log_backup',
+  'events',
   'ingest',
   'query',
 ].map(name => ({
@@ -47,6 +48,7 @@ const kindNames: Readonly<Record<string, string>> = {
   vitals: 'store',
   feed: 'store',
   log_backup: 'PD',
+  events: 'PD',
   common: 'both',
 }
 

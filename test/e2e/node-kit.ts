@@ -33,30 +33,37 @@ export const untilGone = (stores: readonly StoreSummary[]): Promise<true> =>
   waitFor('the end of the stores', readyMsMax, () => !stores.some(({ pid }) => isLive(pid)) || undefined)
 
 export class NodeCluster {
+  #pd: Service | undefined
+
   private constructor(
     readonly t: Owner,
     readonly home: string,
     readonly pdAddress: string,
+    readonly pdStatusAddress: string,
     readonly connection: Connection,
+    readonly pdFlags: readonly string[],
   ) {}
 
   static async start(t: Owner, pdFlags: readonly string[] = []): Promise<NodeCluster> {
     const [client, peer] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
-    const cluster = new NodeCluster(t, folder(t), client, connectTo([client], operationMsMax))
+    const cluster = new NodeCluster(t, folder(t), client, peer, connectTo([client], operationMsMax), pdFlags)
     t.teardown(() => {
       cluster.connection.close()
     })
-    await cluster.serve([
-      'pd',
-      '--client-urls',
-      `http://${client}`,
-      '--peer-urls',
-      `http://${peer}`,
-      '--data-dir',
-      'pd',
-      ...pdFlags,
-    ]).line
+    await cluster.#startPd()
     return cluster
+  }
+
+  async #startPd(): Promise<void> {
+    const urls = ['--client-urls', `http://${this.pdAddress}`, '--peer-urls', `http://${this.pdStatusAddress}`]
+    this.#pd = this.serve(['pd', ...urls, '--data-dir', 'pd', ...this.pdFlags])
+    await this.#pd.line
+  }
+
+  async restartPd(signal: NodeJS.Signals): Promise<void> {
+    this.#pd!.signal(signal)
+    await this.#pd!.ended
+    await this.#startPd()
   }
 
   path(...names: string[]): string {

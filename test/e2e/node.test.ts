@@ -4,6 +4,7 @@ import t from 'tap'
 import { waitFor } from '../../src/verify/waiting.js'
 import { promtool } from '../server/metrics/promtool.js'
 import { listenNotify } from '../server/process/notify-socket.js'
+import { karstUntil } from '../cli/kit.js'
 import { readyMsMax } from './kit.js'
 import { NodeCluster, untilGone } from './node-kit.js'
 
@@ -122,6 +123,10 @@ t.test('a node serves without one disk, takes it back, and reloads only on SIGHU
   renameSync(cluster.path('away'), cluster.path('a'))
   await logged(/node.disk-recovered[^]*node.resized stores=1[^]*node.store-deleted/)
   await node.until('the drain', stores => stores.length === 1)
+  const history = /disk-failed +\S+ +a disk has failed: \S+\/a has no NODE.json[^]*disk-recovered[^]*store-removed/
+  const { out } = await karstUntil(['ctl', 'events', '--pd', cluster.pdAddress], run => history.test(run.out))
+  t.match(out, history)
+  t.match(out, /store-crashed.*did not stop cleanly/, 'the stores report that their node was killed')
   await waitFor('/ready', readyMsMax, async () => (await node.get('/ready')).ok || undefined, 100)
   t.notMatch(
     readFileSync(logFile, 'utf8') + node.text.err,

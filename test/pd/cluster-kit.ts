@@ -51,6 +51,8 @@ export interface Shape {
   readonly hasDiskSpace?: boolean
   /** What the stores support. Default: all features. */
   readonly storeFeatures?: bigint
+  /** The members keep the event history. */
+  readonly hasEvents?: boolean
   readonly pd?: Partial<PdConfig>
   readonly store?: Partial<StoreConfig>
   /** Absent: the stores take no part in log backup. */
@@ -186,7 +188,7 @@ export class Cluster implements SimWorld {
     const { node, disk } = this.machine(name)
     const [env, onFatal] = [node.boot(), this.#onFatal(node)]
     const raftLog = disk.openLog(env, onFatal)
-    const assembly = new PdAssembly({ env, secret })
+    const assembly = new PdAssembly({ env, secret, hasEvents: this.shape.hasEvents === true })
     await assembly.listen(`${name}:${port}`)
     await assembly.listenToPeers(`${name}:${port + 1}`)
     const own = { name, clientUrls: [`http://${name}:${port}`], peerUrls: [`http://${name}:${port + 1}`] }
@@ -219,6 +221,7 @@ export class Cluster implements SimWorld {
       env,
       node: assembly.node!,
       startedAtWallMs: 0,
+      attribute: sender => assembly.events?.attribute(sender),
       setLogLevel: level => {
         this.logged.add(`${name} level ${level}`)
       },

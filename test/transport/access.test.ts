@@ -57,6 +57,7 @@ const adminsOnly: readonly RpcName[] = [
   'PdExport',
   'PdIngest',
   'ControlLogBackup',
+  'ReportEvents',
   'AddOperator',
   'SetPlacement',
   'SetStoreLabels',

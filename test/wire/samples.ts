@@ -236,6 +236,8 @@ const stats = {
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 
+const event = { id: 2 ** 52, atMs: 1.7e12, level: 'warn', kind: 'a', storeId: storeId(7), node: 'h', text: 'é', by: '' }
+
 export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   RawGet: [
     { context, key },
@@ -353,6 +355,8 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
     { regionId: regionId(9), index: logIndex(77), outcome: { isComplete: true, differingStoreIds: [storeId(2)] } },
   ],
   ListSubscriptions: [{ subscriptionsMax: 50 }],
+  GetEvents: [{ eventsMax: 50, withinMs: 1_000, kind: 'store', storeIds: [storeId(7)], node: 'h' }],
+  ReportEvents: [{ events: [event], sentAtMs: 5, isBySender: true }],
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
   Salvage: [
@@ -364,7 +368,9 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
       version: 1_003,
     },
   ],
-  ForwardHttp: [{ method: 'POST', path: '/a', search: '?b=%FF', body: '{}', trust: 'loopback', cursor: 'c' }],
+  ForwardHttp: [
+    { method: 'POST', path: '/a', search: '?b=%FF', body: '{}', trust: 'loopback', cursor: 'c', sender: 'ops' },
+  ],
   GreetMember: [{ peerUrls: ['http://a:1'], searchingStoreIds: [storeId(7)] }],
   ReplaceMember: [
     { name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] },
@@ -597,6 +603,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       storeId: storeId(7),
       uptimeMs: 9_000,
       slowThresholdMs: 100,
+      feeds: { subscriptions: 2, delayMs: 1.5 },
       requests: [{ kind: 'RawPut', buckets: [0, 2, 1], count: 3, sumMs: 0.1, errors: 1 }],
       slow: [
         {
@@ -612,6 +619,8 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
     },
   ],
   Configure: [{ values: '{}', online: 'a,b' }],
+  GetEvents: [{ count: 3, events: [event], isDurable: true }],
+  ReportEvents: [{}],
   CompactRange: [{ pending: 3, failed: 1, diskBytes: 2 ** 40 }],
   GetDigest: [{ state: 'done', reason: '', parts: ['1 ab', '0 cd'] }],
   SurveyReplicas: [

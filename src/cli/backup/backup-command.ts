@@ -1,6 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { abandonRestore, forgetRestore } from '../../backup/abandon.js'
+import type { Abandoned } from '../../backup/abandon.js'
 import { listBackups } from '../../backup/catalog.js'
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import { createContinuous } from '../../backup/continuous.js'
@@ -21,10 +22,10 @@ import { parseBytes, parseDurationMs } from '../../server/config/units.js'
 import { karstVersion } from '../../server/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
 import { CommandError, exitCodes, printJson, printLine, printNote, printTable } from '../output.js'
-import { withLink } from './link.js'
 import type { LinkOptions } from './link.js'
 import { parsePoint } from './point-text.js'
 import type { TypedPoint } from './point-text.js'
+import { withRecordedLink } from './recorded.js'
 import { sizeText, withProgressBar } from './progress-bar.js'
 import type { OnProgress } from './progress-bar.js'
 import { addTaskCommands, timeOf } from './task-commands.js'
@@ -214,7 +215,14 @@ const create: Action = async (storage, options) => {
     usesNodeCredentials: options.nodeCredentials === true,
   }
   const begin = options.continuous ? createContinuous : createBackup
-  const created: Created & { readonly checkpointTs?: string } = await withLink(options, link =>
+  const place = storage.describe('')
+  const job = {
+    what: `a backup to ${place}`,
+    kind: 'backup-created',
+    done: ({ name, base, rows }: Created) =>
+      `created ${base === undefined ? 'full' : 'incremental'} backup ${name} in ${place}: ${rows} rows`,
+  }
+  const created: Created & { readonly checkpointTs?: string } = await withRecordedLink(options, job, link =>
     working('ranges', options, work => begin(link, storage, { ...work, ...settings }), defaults.createRate),
   )
   if (options.json) return printJson(created)
@@ -274,10 +282,17 @@ const verify: Action = async (storage, options, name) => {
 const restore: Action = async (storage, options, name) => {
   const { to } = options
   if (to?.note !== undefined) printNote(to.note)
-  const restoring = <T>(
+  const place = storage.describe('')
+  const job = {
+    what: `a restore from ${place}`,
+    kind: 'backup-restored',
+    done: (restored: Restored & { readonly to?: string }) =>
+      `restored backup ${restored.name} from ${place}${restored.to === undefined ? '' : `, up to ${restored.to}`}`,
+  }
+  const restoring = <T extends Restored>(
     run: (link: ClusterLink, settings: RestoreOptions, onProgress: OnProgress) => Promise<T>,
   ): Promise<T> =>
-    withLink(options, link =>
+    withRecordedLink(options, job, link =>
       working('files', options, work => {
         const onCompareProgress = (progress: Progress): void => work.onProgress(progress, 'files compared')
         return run(
@@ -328,7 +343,12 @@ const prune: Action = async (storage, options) => {
 }
 
 const abandon: Action = async (storage, options) => {
-  const abandoned = await withLink(options, link =>
+  const job = {
+    what: 'abandoning a restore',
+    kind: 'backup-abandoned',
+    done: ({ name }: Abandoned) => `abandoned the restore of backup ${name}`,
+  }
+  const abandoned = await withRecordedLink<Abandoned>(options, job, link =>
     options.keepData
       ? forgetRestore(link)
       : working('files compared', options, work =>

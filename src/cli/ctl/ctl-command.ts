@@ -7,6 +7,7 @@ import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addCompact } from './ctl-compact.js'
 import { addConfig } from './ctl-config.js'
+import { addEvents } from './ctl-events.js'
 import { addGc } from './ctl-gc.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
@@ -29,6 +30,7 @@ import { timeoutHelp } from '../time-limit.js'
 const help = `
 Examples:
   karst ctl status                                  check the cluster's health
+  karst ctl events --since 12h                      list failures, restarts, changes of settings, backups and repairs
   karst ctl node                                    list nodes with their stores, load and disk space
   karst ctl node maintenance db-2                   move all leaders off a node until it is safe to stop; undo it with --end
   karst ctl node remove db-2 --wait                 drain all stores of a node
@@ -83,6 +85,7 @@ Exit codes: 0 success, 1 rejected, not found or unhealthy (status), 2 usage erro
 export function register(program: Command): void {
   const ctl = program.command('ctl').description('inspect and manage a cluster').addHelpText('after', help)
   addStatus(ctl)
+  addEvents(ctl)
   addNodes(ctl)
   addStores(ctl)
   addRegions(ctl)

@@ -75,7 +75,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
   await (await import('../../server/data/space-wait.js')).waitForSpace('store', settings.dataDir)
-  const log = createLog(config.log)
+  const log = createLog(config.log, link === undefined)
   for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
   // It loads the addon, which the other commands do not need.
   const { tuneStoreProcess } = await import('../../server/process/store-tuning.js')
@@ -98,6 +98,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
         failpoints: options.failpoint ?? [],
         config,
         cores: link?.start.cores,
+        isCrashReported: link?.start.isCrashReported === true,
         onFatal,
         faults: options.inPlayground && faultsOfParent(),
         openStorage: (_env, onDiskError) =>

@@ -1,16 +1,17 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Note, Overview } from '../api.js'
-import { printable } from '../format.js'
+import { useApi } from './data.js'
+import { dateText, eventText, toneOfLevel } from './history.js'
 import { clockText, Panel, usePage } from './parts.js'
 
 const notesMax = 60
 /** The most stores that one event line names. */
 const storesMax = 5
 
+/** The changes that are too brief or too frequent for PD's history. */
 function changesOf(before: Overview, now: Overview): string[] {
   const known = new Map(before.stores.map(store => [store.storeId, store]))
-  const [ledBy, leader] = [before, now].map(({ members }) => members.find(one => one.role === 'leader')?.name)
-  const texts = leader === undefined || leader === ledBy ? [] : [`${printable(leader)} is the PD leader`]
+  const texts: string[] = []
   const moves: string[] = []
   for (const { storeId, condition, leaders } of now.stores) {
     const old = known.get(storeId) ?? { condition: 'new', leaders }
@@ -26,7 +27,8 @@ function changesOf(before: Overview, now: Overview): string[] {
 }
 
 export function Events() {
-  const { overview, playground } = usePage()
+  const { overview, playground, route } = usePage()
+  const { value: history } = useApi('events', { limit: notesMax }, overview.atMs)
   const before = useRef(overview)
   const [seen, setSeen] = useState<readonly Note[]>([])
   useEffect(() => {
@@ -34,14 +36,24 @@ export function Events() {
     before.current = overview
     if (changes.length > 0) setSeen(all => [...all, ...changes].slice(-notesMax))
   }, [overview])
-  const done = playground?.notes ?? []
-  const notes = [...done, ...seen].sort((left, right) => left.atMs - right.atMs).reverse()
+  const notes = [
+    ...(playground?.notes ?? []).map(({ atMs, text }) => ({ atMs, line: <b>{text}</b> })),
+    ...seen.map(({ atMs, text }) => ({ atMs, line: <span class="muted">{text}</span> })),
+    ...(history?.events.toReversed() ?? []).map(event => ({
+      atMs: event.atMs,
+      line: <span class={toneOfLevel(event.level)}>{eventText(event)}</span>,
+    })),
+  ]
+    .sort((left, right) => left.atMs - right.atMs)
+    .reverse()
+  const timeText = (ms: number): string => (dateText(ms) === dateText(overview.atMs) ? clockText(ms) : dateText(ms))
   return (
     <Panel
       id="events"
       title="Events"
       width="third"
-      help="Changes since this page was opened. Playground actions are in bold."
+      help="The latest events of PD's history. Smaller changes since this page was opened are in grey, and playground actions in bold."
+      tools={<a href={route.href('history')}>All events</a>}
     >
       {notes.length === 0 ? (
         <p class="empty">No events yet.</p>
@@ -49,8 +61,8 @@ export function Events() {
         <ol class="notes" tabIndex={0} aria-label="Events">
           {notes.map(note => (
             <li>
-              <time>{clockText(note.atMs)}</time>
-              {done.includes(note) ? <b>{note.text}</b> : note.text}
+              <time>{timeText(note.atMs)}</time>
+              {note.line}
             </li>
           ))}
         </ol>

@@ -7,7 +7,10 @@ import { fetchApi, tokenItem, urlOf, useApi, useTicks } from './data.js'
 import { Events } from './events.js'
 import { Explanation } from './explanation.js'
 import { Heat, Hottest } from './heat.js'
+import { HistoryPage } from './history.js'
+import { HostPage } from './host.js'
 import { NodePage } from './node.js'
+import { Notices } from './notices.js'
 import { Choice, clockText, PageContext } from './parts.js'
 import type { Page, Subject } from './parts.js'
 import { Regions } from './regions.js'
@@ -32,6 +35,7 @@ const sections = {
   stores: 'Stores',
   operators: 'Operators',
   locks: 'Locks',
+  history: 'History',
 }
 const periods = [
   [300, '5 min'],
@@ -94,7 +98,7 @@ function Panels({
   const explain = (next: Subject | undefined): void => {
     route.set({ explain: next && `${next.subject}/${next.name}` })
   }
-  const [, role, name = ''] = /^(store|pd)\/(.+)$/.exec(path) ?? []
+  const [, role, name = ''] = /^(store|pd|host)\/(.+)$/s.exec(path) ?? []
   // Scroll to the URL's fragment here, because the panels do not exist yet when the browser looks for it.
   useLayoutEffect(() => {
     ;(document.getElementById(path) ?? document.body).scrollIntoView()
@@ -111,7 +115,11 @@ function Panels({
   }
   return (
     <PageContext.Provider value={{ ...shown, playground: playground ?? null, explain, act }}>
-      {role !== undefined ? (
+      {path === 'history' ? (
+        <HistoryPage />
+      ) : role === 'host' ? (
+        <HostPage key={path} name={name} />
+      ) : role !== undefined ? (
         <NodePage key={path} role={role as 'store' | 'pd'} name={name} />
       ) : (
         <>
@@ -209,6 +217,7 @@ function App() {
           />
           <button onClick={toggleTheme}>{isDark ? 'Light' : 'Dark'}</button>
         </div>
+        {overview && !isStale && <Notices overview={overview} route={route} />}
       </header>
       {failure?.code === unauthorized ? (
         <main>

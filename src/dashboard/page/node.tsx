@@ -1,8 +1,9 @@
 /** The page of one store or PD member. */
 import type { NodeStats, NodeView } from '../api.js'
-import { bytesText, countText, durationText, isSilent, plural, printable, uptimeText } from '../format.js'
+import { bytesText, countText, durationText, hostsOf, isSilent, plural, printable, uptimeText } from '../format.js'
 import { useApi } from './data.js'
-import { Badge, Figure, Link, Panel, Table, usePage } from './parts.js'
+import { History } from './history.js'
+import { Badge, Figure, HostLink, Link, Panel, Table, usePage } from './parts.js'
 import { Slowest } from './tables.js'
 
 const percentText = (share: number): string => `${Math.round(100 * share)} %`
@@ -13,6 +14,7 @@ export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
   const store = role === 'store' ? overview.stores.find(one => String(one.storeId) === name) : undefined
   const member = role === 'pd' ? overview.members.find(one => one.name === name) : undefined
   const condition = store?.condition ?? (member && (member.answers ? member.role : 'no answer'))
+  const host = store && hostsOf(overview).find(one => one.stores.includes(store))
   const figures = failure === undefined ? value?.figures : undefined
   const labels = Object.entries(value?.labels ?? {})
     .filter(([label]) => !label.startsWith('karst'))
@@ -27,6 +29,7 @@ export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
           {condition && <Badge word={condition} />}
           <span class="muted">{printable([value?.address ?? '', ...labels].join(' · '))}</span>
           <div class="tools">
+            {host && <HostLink name={host.name} text="Its host" />}
             {store && <Link subject="store" name={name} text="Scheduling" />}
             <a href={route.href('topology')}>All nodes</a>
           </div>
@@ -42,6 +45,7 @@ export function NodePage({ role, name }: Pick<NodeView, 'role' | 'name'>) {
       </section>
       {figures && <Requests figures={figures} />}
       {store && <Slowest storeId={store.storeId} />}
+      {store && <History storeIds={[store.storeId]} />}
     </>
   )
 }

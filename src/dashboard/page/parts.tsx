@@ -4,7 +4,7 @@ import { createContext } from 'preact'
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { Action, KeyLabel, Overview, PlaygroundState, RangeLabel } from '../api.js'
-import { labelText, rangeText } from '../format.js'
+import { labelText, printable, rangeText } from '../format.js'
 import type { Route } from './route.js'
 
 export interface Subject {
@@ -140,6 +140,12 @@ export function Link({ subject, name, text }: Subject & { readonly text?: string
     </button>
   )
 }
+
+export const HostLink = ({ name, text = name }: { readonly name: string; readonly text?: string }) => (
+  <a class="link" href={usePage().route.href(`host/${name}`, { explain: undefined })}>
+    {printable(text)}
+  </a>
+)
 
 interface FigureProps {
   readonly name: string

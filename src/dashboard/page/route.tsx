@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks'
 export type Changes = Readonly<Record<string, string | number | undefined>>
 
 export interface Route {
-  /** A panel's id, `store/ID` or `pd/NAME`. Empty: the top of the overview. */
+  /** A panel's id, `history`, `host/NAME`, `store/ID` or `pd/NAME`. Empty: the top of the overview. */
   readonly path: string
   readonly query: URLSearchParams
   /** The link to another path, with the same parameters. An undefined value removes its parameter. */

@@ -17,11 +17,11 @@ import {
   troubledFirst,
   uptimeText,
 } from '../format.js'
-import { Badge, Bar, colourAt, Keys, Link, Panel, Table, usePage } from './parts.js'
+import { Badge, Bar, colourAt, HostLink, Keys, Link, Panel, Table, usePage } from './parts.js'
 
 const storesShownMax = 50
 
-const DiskUse = ({ capacityBytes, availableBytes }: Disk) =>
+export const DiskUse = ({ capacityBytes, availableBytes }: Disk) =>
   capacityBytes === 0 ? (
     <>–</>
   ) : (
@@ -57,7 +57,7 @@ export function Nodes() {
           'Disk',
         ]}
         rows={nodeRows(overview).map(one => [
-          printable(one.name),
+          <HostLink name={one.name} />,
           <Badge word={one.condition} />,
           `${one.storesUp} of ${one.stores.length}`,
           one.storesUp === 0 ? '–' : one.leaders,

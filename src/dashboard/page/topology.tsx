@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { Action, Fault, StoreRow } from '../api.js'
-import { isSilent, leadersOf, nodeRows, plural, printable } from '../format.js'
-import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
+import { hostsOf, isSilent, leadersOf, plainHostOf, plural, printable } from '../format.js'
+import { Badge, Bar, colourOf, HostLink, Link, Panel, toneOf, usePage } from './parts.js'
 
 const help =
   'PD members, and stores by zone and node. Each has its own page. "No answer" means that the last probe failed. PD marks ' +
@@ -28,12 +28,8 @@ export function Topology() {
     overview: { members, stores },
     route,
   } = usePage()
-  const nodes = new Map(nodeRows(overview).flatMap(node => node.stores.map(store => [store, node])))
-  const hostOf = (store: StoreRow): string =>
-    nodes.get(store)?.name ??
-    (store.labels.host === undefined
-      ? store.address.replace(/:\d+$/, '')
-      : [store.labels.rack, store.labels.host].filter(Boolean).join('/'))
+  const nodes = new Map(hostsOf(overview).flatMap(host => host.stores.map(store => [store, host])))
+  const hostOf = (store: StoreRow): string => (overview.nodes && nodes.get(store)?.name) ?? plainHostOf(store)
   return (
     <Panel id="topology" title="Topology" help={help} width="wide">
       <ul class="members">
@@ -53,11 +49,11 @@ export function Topology() {
             {grouped(inZone, hostOf).map(([host, onHost]) => (
               <div class="host">
                 <h4>
-                  {printable(host)}
-                  {nodes.has(onHost[0]!) && (
+                  <HostLink name={nodes.get(onHost[0]!)?.name ?? host} text={host} />
+                  {overview.nodes && nodes.has(onHost[0]!) && (
                     <>
                       {' '}
-                      <Badge word={nodes.get(onHost[0]!)!.condition} />
+                      <Badge word={nodes.get(onHost[0]!)!.condition!} />
                     </>
                   )}
                 </h4>

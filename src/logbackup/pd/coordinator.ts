@@ -151,6 +151,15 @@ export class LogCoordinator {
     })
   }
 
+  /** Undefined unless this member leads and the cluster has a task. `lagMs` is the age of the checkpoint in the storage. */
+  get status(): { readonly lagMs: number; readonly isPaused: boolean; readonly hasCheckpoint: boolean } | undefined {
+    const { leadership } = this.#node
+    const advancer = leadership && this.#advancerOf(leadership)
+    if (advancer === undefined) return undefined
+    const { isPaused, progress } = advancer.task
+    return { lagMs: advancer.lagMs, isPaused, hasCheckpoint: progress.checkpointTs !== tsZero }
+  }
+
   /** Only the leader has them. Both are 0 without a task. */
   metrics(): Record<string, number> {
     const { leadership } = this.#node

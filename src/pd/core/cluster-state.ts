@@ -13,6 +13,7 @@ import type { PdPosition, StoreMeta } from '../../wire/messages.js'
 import type { EtcdProposal, PdCommand } from './commands.js'
 import { EpochHistory } from './epoch-history.js'
 import { EtcdState } from './etcd/etcd-state.js'
+import { EventHistory, readEventBatch, writeEventBatch } from './event-history.js'
 import { GcState } from './gc-state.js'
 import { NodeState } from './node-state.js'
 import type { Nodes } from './nodes.js'
@@ -44,6 +45,7 @@ const stateVersions = {
   threeNodes: 12,
   nodeState: 13,
   historySince: 14,
+  events: 15,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -109,6 +111,7 @@ export class ClusterState {
   readonly gc = new GcState()
   readonly epochs = new EpochHistory()
   readonly etcd = new EtcdState()
+  readonly events = new EventHistory()
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
@@ -229,7 +232,7 @@ export class ClusterState {
   }
 
   apply(command: PdCommand | EtcdProposal): CommandResult {
-    if (!['tsoWindow', 'gcSafePoint', 'gcBarrier'].includes(command.kind)) this.#changes++
+    if (!['tsoWindow', 'gcSafePoint', 'gcBarrier', 'recordEvents'].includes(command.kind)) this.#changes++
     switch (command.kind) {
       case 'initCluster':
         if (this.#clusterId === 0n) this.#clusterId = command.clusterId
@@ -294,6 +297,9 @@ export class ClusterState {
         const refusal = this.#nodeState.apply(command.change)
         return refusal === undefined ? ok(0) : invalid(refusal)
       }
+      case 'recordEvents':
+        this.events.apply(command.batch)
+        return ok(0)
       case 'labelStore':
         return this.#applyLabels(command.storeId, command.labels)
       case 'etcd':
@@ -466,6 +472,7 @@ export class ClusterState {
       threeNodes: this.#nodeState.legacyHadThree,
       nodeState: !this.#nodeState.isEmpty,
       historySince: this.#historySinceMs > 0,
+      events: !this.events.isEmpty,
     }
     const names = Object.keys(stateVersions) as (keyof typeof stateVersions)[]
     return Math.max(...names.filter(name => isNeeded[name]).map(name => stateVersions[name]))
@@ -516,6 +523,7 @@ export class ClusterState {
     if (version >= stateVersions.threeNodes) writer.u8(Number(this.#nodeState.legacyHadThree))
     if (version >= stateVersions.nodeState) this.#nodeState.write(writer)
     if (version >= stateVersions.historySince) writer.uint(this.#historySinceMs)
+    if (version >= stateVersions.events) writeEventBatch(writer, this.events)
     return writer.finish()
   }
 
@@ -523,7 +531,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.historySince)
+    const version = reader.version(stateVersions.events)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -567,6 +575,7 @@ export class ClusterState {
     if (version >= stateVersions.threeNodes) state.#nodeState.legacyHadThree = reader.u8() === 1
     if (version >= stateVersions.nodeState) state.#nodeState.read(reader)
     if (version >= stateVersions.historySince) state.#historySinceMs = reader.uint()
+    if (version >= stateVersions.events) state.events.apply(readEventBatch(reader))
     if (hasFeature(state.#features, 'nodeState')) state.#nodeState.enable()
     reader.end()
     return state

@@ -8,6 +8,8 @@ import type { Region } from '../../common/cluster/region.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
+import { readEventBatch, writeEventBatch } from './event-history.js'
+import type { EventBatch } from './event-history.js'
 import type { BarrierUpdate } from './gc-state.js'
 import { readNodeChange, writeNodeChange } from './node-state.js'
 import type { NodeChange } from './node-state.js'
@@ -84,6 +86,8 @@ export type PdCommand =
   | { readonly kind: 'leaderPriority'; readonly memberId: number; readonly priority: number }
   /** Changes what PD records about nodes (core/node-state.ts). Requires the feature `nodeState`. */
   | { readonly kind: 'changeNodes'; readonly change: NodeChange }
+  /** Adds to the event history (core/event-history.ts). Requires the feature `events`. */
+  | { readonly kind: 'recordEvents'; readonly batch: EventBatch }
 
 /**
  * A command of the etcd store, which requires the feature `etcd`. It is not safe to repeat, so it takes effect only in an entry
@@ -121,6 +125,7 @@ const kinds: readonly LoggedCommand['kind'][] = [
   'etcd',
   'leaderPriority',
   'changeNodes',
+  'recordEvents',
 ]
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
@@ -206,6 +211,9 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
     case 'changeNodes':
       writeNodeChange(writer, command.change)
       break
+    case 'recordEvents':
+      writeEventBatch(writer, command.batch)
+      break
     case 'labelStore':
       writeLabels(writer.uint(command.storeId), command.labels)
       break
@@ -284,6 +292,8 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
       return { kind, change: readSchedulingChange(reader) }
     case 'changeNodes':
       return { kind, change: readNodeChange(reader) }
+    case 'recordEvents':
+      return { kind, batch: readEventBatch(reader) }
     case 'labelStore':
       return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
     case 'etcd':

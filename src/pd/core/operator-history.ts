@@ -47,8 +47,20 @@ export function recordOf({ startedAtMs, ...rest }: OperatorNote, nowMs: number, 
 /** The most recently finished operators of this leadership. */
 export class OperatorHistory {
   readonly #ended: { readonly note: OperatorNote; readonly atMs: number }[] = []
+  #count = 0
+
+  /** The number of all finished operators, including those that are no longer kept. */
+  get count(): number {
+    return this.#count
+  }
+
+  /** The operators that have finished since `count` had the given value, as far as they are kept. */
+  after(count: number): readonly OperatorNote[] {
+    return this.#ended.slice(Math.max(0, this.#ended.length - (this.#count - count))).map(({ note }) => note)
+  }
 
   add(note: OperatorNote, atMs: number): void {
+    this.#count++
     if (this.#ended.push({ note, atMs }) > historyMax) this.#ended.shift()
   }
 

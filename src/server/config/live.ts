@@ -3,6 +3,7 @@ import type { Value } from './fields.js'
 import type { ConfigValues } from './load.js'
 import { mustFit, OnlineSettings, parseChanges } from './online.js'
 import type { OnlineFile } from './online.js'
+import { describeChanges } from './setting-changes.js'
 
 /** The result of reading the file and the flags again, by key. */
 export interface ConfigChanges {
@@ -21,6 +22,8 @@ export class LiveConfig {
   #values: ConfigValues
   readonly #read: () => Promise<ConfigValues>
   #file: OnlineFile | undefined
+  /** Receives a description of each setting that was set online, or changed by a reload. */
+  onEdit: (changes: readonly string[], by: string) => void = () => {}
   /** Applies new log settings. Absent: another program owns the logger. */
   onLogChange: ((log: LogOptions) => void) | undefined
   /** Applies changed settings other than those of the log. */
@@ -74,9 +77,10 @@ export class LiveConfig {
    * Changes all of the keys or none.
    * @param changes  as in a file; null removes an online value
    * @param isSaved  false: until the next reload or restart
+   * @param by  who makes the change
    * @throws ApiError
    */
-  set(changes: Readonly<Record<string, unknown>>, isSaved = true): void {
+  set(changes: Readonly<Record<string, unknown>>, isSaved = true, by = ''): void {
     const parsed = parseChanges(changes, this.#base.schema, this.onLogChange !== undefined)
     const online = isSaved ? this.#online.with(parsed, this.#base) : this.#online
     const temporary = Object.fromEntries(
@@ -86,7 +90,9 @@ export class LiveConfig {
     )
     mustFit(this.#base.withAll(online.values))
     mustFit(this.#base.withAll({ ...online.values, ...temporary }))
+    const before = this.#values
     this.#adopt(this.#base, online, temporary)
+    this.onEdit(describeChanges(before, this.#values), by)
   }
 
   /**
@@ -118,6 +124,7 @@ export class LiveConfig {
       if (isNewLog) take?.(this.log)
       throw error
     }
+    if (base !== this.#base) this.onEdit(describeChanges(this.#base, base), 'a reload of its configuration')
     this.#base = base
     this.#online = online
     this.#temporary = temporary
@@ -126,7 +133,22 @@ export class LiveConfig {
   }
 }
 
+const tikvLogMib = 300
+
+function rotationOf(values: ConfigValues): Pick<LogOptions, 'rotation'> {
+  const [daysMax, copiesMax] = [values.number('log.file.max-days'), values.number('log.file.max-backups')]
+  // A file from TiKV that limits only the copies relies on TiKV's default size.
+  const isImplied = daysMax + copiesMax > 0 && !values.isGiven('log.file.max-size')
+  const rotation = {
+    bytesMax: (isImplied ? tikvLogMib : values.number('log.file.max-size')) * 2 ** 20,
+    daysMax,
+    copiesMax,
+  }
+  return Object.values(rotation).some(Boolean) ? { rotation } : {}
+}
+
 const logOptions = (values: ConfigValues): LogOptions => ({
+  ...rotationOf(values),
   level: values.text('log.level') as LogOptions['level'],
   format: values.text('log.format') as LogOptions['format'],
   file: values.text('log.file.filename'),

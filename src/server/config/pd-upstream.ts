@@ -27,7 +27,6 @@ export const pdUpstream: Upstream = {
       enable-prevote initial-cluster-token max-concurrent-tso-proxy-streamings max-request-bytes quota-backend-bytes
       tso-proxy-recv-from-client-timeout tso-update-physical-interval`,
     log: 'development disable-caller disable-error-verbose disable-stacktrace disable-timestamp error-output-path',
-    'log.file': 'max-backups max-days max-size',
     metric: 'address interval job',
     labels: '*',
     'label-property': '*',

@@ -117,7 +117,6 @@ export const unusedTikvKeys: Readonly<Record<string, string>> = {
   'in-memory-engine': `capacity cross-check-interval enable evict-threshold gc-run-interval load-evict-interval
     mvcc-amplification-threshold stop-load-threshold`,
   log: `enable-timestamp`,
-  'log.file': `max-backups max-days max-size`,
   'coprocessor-v2': `coprocessor-plugin-directory`,
   'raft-engine': `batch-compression-threshold bytes-per-sync compression-level enable enable-log-recycle format-version memory-limit
     prefill-for-recycle prefill-limit purge-rewrite-garbage-ratio purge-rewrite-threshold purge-threshold recovery-read-block-size

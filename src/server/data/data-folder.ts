@@ -14,8 +14,11 @@ export const folderNames = {
 } as const
 export type FolderKind = keyof typeof folderNames
 
+/** The file that exists while a store or PD member runs (events/run-marker.ts). */
+export const runMarkerName = 'RUNNING'
+
 /** Files that do not make a folder foreign, such as those that an interrupted first start leaves. */
-const anybodys = /^(LOCK|NODE\.lock|space_placeholder_file|lost\+found|.*\.(log|new))$/
+const anybodys = /^(LOCK|RUNNING|NODE\.lock|space_placeholder_file|lost\+found|.*\.(log|new))$/
 
 /**
  * Creates the folder if needed, and locks it. Refuses a folder of another program or of the other kind of node.

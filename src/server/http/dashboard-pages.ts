@@ -45,7 +45,7 @@ const headers = {
 /** The path at which each PD member serves its own counters. The leader requests it for that member's dashboard page. */
 const samplePath = `${apiPrefix}member-sample`
 
-export interface DashboardHost {
+export interface DashboardHost extends Pick<DashboardPort, 'events' | 'logBackup'> {
   /** The data folder; undefined for an in-memory member. */
   readonly folder: string | undefined
   readonly channelTo: (memberId: number) => RpcChannel | undefined
@@ -83,6 +83,8 @@ export function openDashboard(node: PdNode, timings: RequestTimings, host: Dashb
     {
       env,
       pd: node,
+      events: host.events,
+      logBackup: host.logBackup,
       openChannel: address => openChannel({ env, address, hello }),
       tsoBuckets: () => timings.read().find(({ kind }) => kind === 'Tso')?.buckets ?? [],
       members: () =>

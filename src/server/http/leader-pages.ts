@@ -65,6 +65,7 @@ export class LeaderPages {
     search,
     body,
     trust,
+    sender,
     cursor = '',
   }: StatusRequest): Promise<StatusPage> {
     const path =
@@ -80,7 +81,7 @@ export class LeaderPages {
     }
     let timer = env.setTimer(retryMs, watch)
     const options = { timeoutMs: responseMsMax, signal: deposed.signal }
-    const response = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor }, options)
+    const response = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor, sender }, options)
     timer.cancel()
     if (!response.answered) {
       return method === 'GET' || !response.failure.sent

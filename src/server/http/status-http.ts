@@ -6,6 +6,7 @@ import { quotaOf } from '../../common/flow/quota.js'
 import { identityOf } from '../../common/roles.js'
 import type { Port } from '../../gateway/keys/key-view.js'
 import type { TlsAcceptor } from '../../transport/tls/acceptor.js'
+import { senderText } from '../events/sender.js'
 import { hostList } from '../network/host-list.js'
 import { isLoopback, portOf } from '../network/advertise.js'
 import { isCode } from '../data/files.js'
@@ -54,6 +55,8 @@ export interface StatusRequest {
   /** The request body: at most `bodyBytesMax`; empty with GET, except for the one route that needs it. */
   readonly body: string
   readonly trust: Trust
+  /** Who sent a request other than GET, for the event history. */
+  readonly sender?: string | undefined
   /** The port that the request came to, which decides the key view. Default: extra. */
   readonly port?: Port
   /** Requests the next piece of a long response. It is set by the server, never by the client. */
@@ -266,7 +269,8 @@ export class StatusServer {
     const body = await readBody(request)
     if (body === undefined)
       return sendJson(response, 413, { error: `the request body exceeds the limit of ${bodyBytesMax} bytes` })
-    return this.#route({ ...parsed, method, body }, response)
+    const sender = senderText({ remote: request.socket.remoteAddress ?? '', identity })
+    return this.#route({ ...parsed, method, body, sender }, response)
   }
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {

@@ -106,7 +106,7 @@ const isClusterConfigQuery = (headers: StatusRequest['headers']): boolean => 'pd
 /** A store has no status token, so only admins get here, and TiDB's hosts, which may only pause and resume GC. */
 async function setConfig(
   { env, config }: StorePageSource,
-  { body, query, trust }: StatusRequest,
+  { body, query, trust, sender = '' }: StatusRequest,
   gcPause: BrGcPause | undefined,
 ): Promise<StatusPage | undefined> {
   const gcRatio = gcPause && gcRatioIn(body)
@@ -119,7 +119,7 @@ async function setConfig(
     const isSaved = new Input('persist', query.get('persist') ?? 'true').pick({ true: true, false: false })
     if (gcRatio !== undefined) await setGcRatio(gcPause!, gcRatio)
     else if (config === undefined) return undefined
-    else changeSettings(env, config, body, isSaved)
+    else changeSettings(env, config, body, sender, isSaved)
     return { kind: 'json', body: 'The configuration is updated.' }
   } catch (error) {
     if (!(error instanceof ApiError)) throw error

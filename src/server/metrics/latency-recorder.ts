@@ -35,8 +35,8 @@ export class LatencyRecorder implements DiskTimes {
   #queued = { count: 0, sumMs: 0 }
   /** `server.time-requests`. A change does not affect requests in progress. */
   isOn = true
-  /** Returns the load of the process and the coprocessor. The node that owns them sets it. */
-  load: () => Pick<StoreVitals, 'process' | 'coprocessor'> = () => ({})
+  /** Returns the load of the process, the coprocessor and the change feeds. The node that owns them sets it. */
+  load: () => Pick<StoreVitals, 'process' | 'coprocessor' | 'feeds'> = () => ({})
 
   constructor(env: Env, storeId: () => StoreId, settings: SlowLogSettings) {
     this.#clock = env.clock

@@ -75,6 +75,7 @@ export const memberRequests = [
   'SyncRegions',
   'SyncHeat',
   'ForwardHttp',
+  'ReportEvents',
 ] as const satisfies readonly RpcName[]
 export const pdRequests = [
   'PollOperators',
@@ -101,6 +102,7 @@ export const pdRequests = [
   'Tso',
   'AddOperator',
   'GetHealth',
+  'GetEvents',
   'JoinMember',
   'ReplaceMember',
   'GetGcStatus',

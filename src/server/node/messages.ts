@@ -16,6 +16,8 @@ export interface StartMessage {
   /** The store's share of the machine. */
   readonly cores: number
   readonly failpoints: readonly string[]
+  /** The node has reported the end of the store's previous process to PD. */
+  readonly isCrashReported?: boolean
 }
 
 export interface Pages {

@@ -6,6 +6,7 @@ import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import type { LiveConfig } from '../config/live.js'
 import { storesKey } from '../config/node-schema.js'
 import { tlsSettings } from '../config/security-fields.js'
+import { nodeEvents } from '../events/process-events.js'
 import { StatusServer } from '../http/status-http.js'
 import type { NodeState } from '../http/status-http.js'
 import { NodeTls } from '../network/node-tls.js'
@@ -61,6 +62,8 @@ export class Supervisor implements NodeFace {
   readonly #processes = new Map<number, StoreProcess>()
   /** Processes that are no longer meant to run, until they have exited. */
   readonly #leaving = new Set<StoreProcess>()
+  /** The numbers of the stores whose process has exited by itself. */
+  readonly #exited = new Set<number>()
   readonly #drainer: Drainer
   /** The problem that was last logged for each data directory. */
   #loggedDisks = new Map<string, string>()
@@ -81,8 +84,10 @@ export class Supervisor implements NodeFace {
       secret,
       failpoints,
     } = (this.#options = options)
+    const report = nodeEvents(this, run => this.#pd.use(run))
     this.#log = (level, event, fields) => {
       log(this.name, level, event, fields)
+      report(event, fields)
     }
     const tls = tlsSettings(values)
     // Check no host names here, because each store checks the certificate against its own addresses.
@@ -342,6 +347,7 @@ export class Supervisor implements NodeFace {
               storeId: current.storeId,
               cores: shareOf(this.#resources, this.#sharers).cores,
               failpoints: this.#options.failpoints,
+              isCrashReported: this.#exited.has(number),
             }
           },
           onServing: ({ storeId, clusterId }) => {
@@ -350,6 +356,7 @@ export class Supervisor implements NodeFace {
           },
           diagnose: failure => this.#diagnose(store, failure),
           onFailure: ({ code }) => {
+            this.#exited.add(number)
             if (code === 'storeTombstone') void this.#onTombstone(number)
             this.#onChange()
           },

@@ -18,6 +18,7 @@ import { ownFeatures, spoken } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import { Closers } from '../process/closers.js'
 import { withoutScheme } from '../config/fields.js'
+import { EventService } from '../events/event-service.js'
 import { BarrierQuota } from './barrier-quota.js'
 import { GcRequests } from './gc-requests.js'
 import { RequestTimings } from '../metrics/request-timings.js'
@@ -34,6 +35,8 @@ export interface PdPlace {
   readonly clientNetwork?: Pick<Network, 'listen'>
   /** Lets the simulator add faults to the Raft links. */
   readonly worsen?: (links: RaftLinks) => RaftLinks
+  /** Keeps the event history. The simulator's seeds run without it, because its timer and proposals would change them. */
+  readonly hasEvents?: boolean
   /** Called when another process is using this member's id. */
   readonly onSuperseded?: () => void
 }
@@ -49,6 +52,8 @@ export class PdAssembly {
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   readonly timings: RequestTimings
+  /** Set by `serve`, if the member keeps the event history. */
+  events: EventService | undefined
   /** This member's id; 0 until it has one. */
   memberId = 0
   /** Set once it is certain that no other process is running as this member. */
@@ -65,6 +70,9 @@ export class PdAssembly {
 
   get clusterId(): bigint {
     return this.node?.clusterId ?? 0n
+  }
+  get logBackup(): LogCoordinator['status'] {
+    return this.#logBackup?.status
   }
   /** The handlers of the client ports. */
   get handlers(): RpcHandlers {
@@ -180,8 +188,12 @@ export class PdAssembly {
     }
     this.#logBackup = new LogCoordinator(this.node!)
     const logBackup = this.#logBackup.handlers(handlers.StoreHeartbeat!)
-    for (const one of [this.#clients, this.#members])
-      one.open({ ...handlers, ...logBackup, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
+    const all = { ...handlers, ...logBackup, RaiseSafePoint: gc.raise, SetGcBarrier, ...more }
+    if (this.#place.hasEvents === true) this.events = new EventService(this.node!, () => this.logBackup)
+    this.#closers.add(() => {
+      this.events?.close()
+    })
+    for (const one of [this.#clients, this.#members]) one.open(this.events?.extend(all) ?? all)
   }
 
   /** A client of this cluster that resolves locks. The caller closes it. */

@@ -27,6 +27,7 @@ import { RecentLog } from '../diagnostics/recent-log.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
 import { PdPorts } from '../network/pd-ports.js'
+import { ProcessEvents, sendAsMember } from '../events/process-events.js'
 import { GcWorker } from './gc-worker.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
@@ -79,6 +80,7 @@ export class PdProcess implements PdPageSource {
   readonly env: Env
   readonly #assembly: PdAssembly
   readonly #ports: PdPorts
+  readonly #events: ProcessEvents
   readonly #recentLog: RecentLog
   readonly startedAtWallMs: number
   /** The start time, on the monotonic clock, because the wall clock may step back. */
@@ -108,6 +110,7 @@ export class PdProcess implements PdPageSource {
       secret: options.secret,
       budgets: options.settings.budgets,
       clientNetwork: this.#ports,
+      hasEvents: true,
       onSuperseded: () => {
         options.onFatal(
           new StartupError(
@@ -118,6 +121,12 @@ export class PdProcess implements PdPageSource {
         )
       },
     })
+    this.#events = new ProcessEvents(
+      env,
+      'pd',
+      options.config,
+      async report => this.#state === 'serving' && (await sendAsMember(this.node, this.#assembly.events!, report)),
+    )
     this.startedAtWallMs = env.clock.wallMs()
     this.startedAtMs = env.clock.monotonicMs()
   }
@@ -172,6 +181,12 @@ export class PdProcess implements PdPageSource {
   }
   get #tuning(): Parameters<typeof runtimeValues>[0] {
     return this.#node?.state.scheduling.tuning.settings ?? {}
+  }
+  attribute(sender: string): (() => void) | undefined {
+    return this.#assembly.events?.attribute(sender)
+  }
+  noteFailure(reason: string): void {
+    this.#events.onFailure(reason)
   }
   get grpcUrls(): PdPageSource['grpcUrls'] {
     return this.#ports.extraUrls?.all
@@ -322,6 +337,7 @@ export class PdProcess implements PdPageSource {
     this.#collectVersions(node)
     this.#followClusterLogLevel()
     this.#state = 'serving'
+    this.#events.onStarted(storage.folder)
     env.log('info', 'pd.ready', {
       member: this.name,
       clients: this.clientAddresses.join(','),
@@ -394,7 +410,12 @@ export class PdProcess implements PdPageSource {
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketMetrics)
-    const dashboard = openDashboard(this.node, this.timings, { folder, channelTo: id => this.node.channelTo(id) })
+    const dashboard = openDashboard(this.node, this.timings, {
+      folder,
+      channelTo: id => this.node.channelTo(id),
+      events: (leadership, query) => this.#assembly.events!.list(leadership, query),
+      logBackup: () => this.#assembly.logBackup,
+    })
     this.#closers.add(() => {
       dashboard.close()
     })
@@ -442,6 +463,7 @@ export class PdProcess implements PdPageSource {
       })
     this.env.log('info', 'pd.stopping', { member: this.name })
     if (isUp) await this.#stopNode(handOverMs)
+    this.#events.onStopped()
     this.env.log('info', 'pd.stopped', { member: this.name })
     await this.#closers.run()
   }

@@ -79,6 +79,10 @@ export class LogOutput {
     this.#fd = fd
   }
 
+  get inode(): number {
+    return fstatSync(this.#fd).ino
+  }
+
   write(line: string): void {
     if (this.#backlogBytes >= backlogBytesMax) this.flush()
     if (this.#backlogBytes >= backlogBytesMax) return this.#drop()

@@ -1,12 +1,16 @@
 import { createRequire } from 'node:module'
 import type * as pinoLibrary from 'pino'
 import type { LogFields, LogLevel } from '../../common/env.js'
+import { keepRotating } from './log-rotation.js'
+import type { RotationLimits } from './log-rotation.js'
 import { openLogOutput } from './log-output.js'
 import type { LogOutput } from './log-output.js'
 
 export interface LogOptions {
   readonly level: LogLevel
   readonly format: 'text' | 'json'
+  /** Absent: karst neither rotates the file nor deletes its copies. */
+  readonly rotation?: RotationLimits
   /** The file to append to; empty for standard error. */
   readonly file: string
 }
@@ -23,21 +27,43 @@ export interface NodeLog extends LogSink {
 
 export type LogSink = (node: string, level: LogLevel, event: string, fields?: LogFields) => void
 
-/** Writes one line per event, without buffering, so that the line that explains an exit is not lost. */
-export function createLog(options: LogOptions): NodeLog {
+/**
+ * Writes one line per event, without buffering, so that the line that explains an exit is not lost.
+ * @param isOwner  false if another process rotates the file
+ */
+export function createLog(first: LogOptions, isOwner = true): NodeLog {
+  let options = first
   let { lines, sink } = openSink(options)
+  let lastNode = ''
   const log: LogSink = (node, level, event, fields) => {
-    sink(node, level, event, fields)
+    sink((lastNode = node), level, event, fields)
   }
-  return Object.assign(log, {
-    isFile: () => lines.isFile,
-    reopen: (next: LogOptions) => {
-      const old = lines
-      ;({ lines, sink } = openSink(next))
-      old.close()
-    },
-  })
+  const reopen = (next = options): void => {
+    const old = lines
+    ;({ lines, sink } = openSink(next))
+    old.close()
+    options = next
+    rotate()
+  }
+  let isRotating = false
+  const rotate = (): void => {
+    if (isRotating || limitsOf(options) === undefined) return
+    isRotating = true
+    keepRotating(
+      () => {
+        const limits = limitsOf(options)
+        return limits && { file: options.file, limits, inode: lines.inode, isOwner, reopen }
+      },
+      reason => {
+        log(lastNode, 'error', 'log.not-rotated', { reason })
+      },
+    )
+  }
+  rotate()
+  return Object.assign(log, { isFile: () => lines.isFile, reopen })
 }
+
+const limitsOf = ({ file, rotation }: LogOptions): RotationLimits | undefined => (file === '' ? undefined : rotation)
 
 /** @throws StartupError when the file cannot be opened */
 function openSink({ level, format, file }: LogOptions): { readonly lines: LogOutput; readonly sink: LogSink } {

@@ -11,6 +11,8 @@ export interface Runnable extends Reported {
   start(): Promise<void>
   /** @param handOverMs  the time limit for transferring leaders; absent: as configured */
   stop(handOverMs?: number): Promise<void>
+  /** Records why the process is about to exit, so that the next one can report it. */
+  noteFailure?(reason: string): void
 }
 
 /** What the signals do, for a parent process that sends messages instead. */
@@ -62,6 +64,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     manager?.failed(reasonOf(error))
     // Use SIGKILL, because a normal exit would wait for the hung thread.
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
+    node.noteFailure?.(reasonOf(error))
     process.exit(isWanted ? 1 : fatalExitCode)
   }
   options.config.onLogChange = next => {

@@ -8,6 +8,7 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { LiveConfig } from '../config/live.js'
 import type { OnlineFile } from '../config/online.js'
 import { readFileIfThere, writeFileDurably } from '../data/files.js'
+import { senderText } from '../events/sender.js'
 
 const loggedLengthMax = 1_024
 
@@ -22,13 +23,13 @@ export function onlineFileIn(folder: string): OnlineFile {
 }
 
 /** @param json  an object of keys and values @throws ApiError; nothing has changed then */
-export function changeSettings(env: Env, config: LiveConfig, json: string, isSaved = true): void {
+export function changeSettings(env: Env, config: LiveConfig, json: string, by: string, isSaved = true): void {
   const parsed = parseJson(json)
   if (!parsed.ok || !isObject(parsed.value))
     throw invalid('the changes must be a JSON object such as {"split.qps-threshold": 3000}')
   if (Object.keys(parsed.value).length === 0) return
   try {
-    config.set(parsed.value, isSaved)
+    config.set(parsed.value, isSaved, by)
   } catch (error) {
     throw error instanceof ApiError
       ? error
@@ -39,9 +40,9 @@ export function changeSettings(env: Env, config: LiveConfig, json: string, isSav
 
 export const configureHandler =
   (env: Env, config: LiveConfig): RpcHandler<'Configure'> =>
-  ({ changes }, respond) => {
+  ({ changes }, respond, context) => {
     try {
-      changeSettings(env, config, changes)
+      changeSettings(env, config, changes, senderText(context))
     } catch (error) {
       return respond(err({ kind: 'InvalidArgument', reason: (error as Error).message }))
     }

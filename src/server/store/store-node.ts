@@ -22,6 +22,7 @@ import type { LiveConfig } from '../config/live.js'
 import { updateStoreSettings } from '../config/store-schema.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
+import { ProcessEvents, sendAsStore } from '../events/process-events.js'
 import { exportHandler } from '../export/export-handler.js'
 import { Exporter } from '../export/exporter.js'
 import { stageBackupHandler } from '../export/stage-backup.js'
@@ -49,6 +50,7 @@ import { StoreAssembly } from './store-assembly.js'
 import { configureHandler, onlineFileIn } from './store-config.js'
 import type { StoreFaults } from './store-faults.js'
 import { supersededError, tombstoneError } from './store-join.js'
+import { feedLoad } from './subscription-list.js'
 import { surveyHandler } from './store-survey.js'
 import type { SurveyedStore } from './store-survey.js'
 import { storePages } from '../http/store-pages.js'
@@ -69,6 +71,8 @@ export interface StoreNodeOptions {
   readonly failpoints?: readonly string[]
   /** The store's share of its node's cores. Default: all that the process may use. */
   readonly cores?: number | undefined
+  /** `karst node` has reported the end of the store's previous process to PD. */
+  readonly isCrashReported?: boolean
   /** The fault injector, which only a playground sets. */
   readonly faults?: StoreFaults | undefined
   /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
@@ -95,6 +99,8 @@ export class StoreNode implements StorePageSource {
   readonly #socketMetrics: () => Record<string, number>
   readonly #tls: NodeTls | undefined
   readonly #recentLog: RecentLog
+  /** Undefined only while the constructor runs, which already logs. */
+  readonly #events: ProcessEvents | undefined
   readonly env: Env
   readonly startedAtWallMs: number
   /** When the store started, on the monotonic clock, because the wall clock may step back. */
@@ -127,9 +133,16 @@ export class StoreNode implements StorePageSource {
       connections: connectionLimits(options.settings.connections, openFilesMax()),
       log: (_node, level, event, fields) => {
         sink(this.name, level, event, fields)
+        this.#events?.onLog(event, fields)
       },
     })
     this.env = env
+    this.#events = new ProcessEvents(
+      env,
+      'store',
+      options.config,
+      async report => this.isServing && (await sendAsStore(this.#assembly!.pd!, this.storeId, report)),
+    )
     this.#tls = tls
     this.#closeEnv = close
     this.#socketMetrics = metrics
@@ -208,6 +221,10 @@ export class StoreNode implements StorePageSource {
     return `store ${this.storeId} serves at ${this.address}: ${regionCount} regions, leads ${leaderCount}${disk}`
   }
 
+  noteFailure(reason: string): void {
+    this.#events?.onFailure(reason)
+  }
+
   /** @throws StartupError, after closing everything again */
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
@@ -247,6 +264,7 @@ export class StoreNode implements StorePageSource {
       { once: true },
     )
     await assembly.join()
+    this.#events?.onStarted(storage.folder, this.#options.isCrashReported)
     env.log('info', 'store.ready', {
       store: this.storeId,
       cluster: this.clusterId,
@@ -336,16 +354,18 @@ export class StoreNode implements StorePageSource {
 
   async #listen(assembly: StoreAssembly): Promise<void> {
     const { settings } = this
-    const { address, statusAddress, grpcAddress, standardGrpc } = settings
-    if (!this.#tls)
-      warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
+    if (!this.#tls) this.#warnIfExposed()
     const coprocessor = new CoprocessorService({
       env: this.env,
       settings: settings.coprocessor,
       reads: () => assembly.txns,
     })
     this.#closers.add(() => coprocessor.close())
-    assembly.latencies.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
+    assembly.latencies.load = () => ({
+      process: processLoad(),
+      coprocessor: coprocessorLoad(coprocessor.metrics()),
+      feeds: feedLoad(assembly.changes),
+    })
     const folder = this.#storage?.folder
     const exports = new Exporter({
       settings: settings.backup,
@@ -389,9 +409,7 @@ export class StoreNode implements StorePageSource {
         )
       })
     const server = this.#server
-    this.#closers.add(() => {
-      server.close()
-    })
+    this.#closers.add(() => server.close())
     const consumers = new FeedConsumers()
     const grpc = (this.#grpc = new StoreGrpc(
       {
@@ -442,6 +460,11 @@ export class StoreNode implements StorePageSource {
   #restorePorts(external: ReturnType<typeof storeStorages>): Parameters<typeof storePages>[3] {
     const gcPause = new BrGcPause(this.env, () => this.#assembly?.store && this.#assembly.pd)
     return { gcPause, isTidbHost: address => external.isTidbHost(address) }
+  }
+
+  #warnIfExposed(): void {
+    const { address, statusAddress, grpcAddress, standardGrpc } = this.settings
+    warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
   }
 
   async #listenStatus(pages: ReturnType<typeof storePages>): Promise<void> {
@@ -527,6 +550,7 @@ export class StoreNode implements StorePageSource {
         store.stop(handOverMs, resolve)
       })
     }
+    this.#events?.onStopped()
     this.env.log('info', 'store.stopped', {})
     await this.#closers.run()
   }

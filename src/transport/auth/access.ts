@@ -131,6 +131,8 @@ const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
   Tso: anyRole,
   AddOperator: admins,
   GetHealth: anyRole,
+  GetEvents: anyRole,
+  ReportEvents: admins,
   Ping: anyRole,
   GetGcStatus: anyRole,
   SetGcBarrier: anyRole,

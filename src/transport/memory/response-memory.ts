@@ -32,6 +32,7 @@ export function reservedBytes(name: RpcName, request: Requests[RpcName]): number
     case 'KvBufferGet':
     case 'ListLockWaits':
     case 'ListSubscriptions':
+    case 'GetEvents':
       return pageBytes
     case 'KvGet':
       return (request as Requests['KvGet']).keys.length > smallGetKeysMax ? pageBytes : 0

@@ -794,6 +794,95 @@ export function readConfigureResponse(r: BodyReader, t: number): Responses['Conf
   }
 }
 
+export function writeClusterEvent(w: FrameWriter, v: Responses['GetEvents']['events'][number]): number {
+  const t = w.table(layouts.clusterEventLayout)
+  w.setU64(t + 4, v.id)
+  w.setF64(t + 12, v.atMs)
+  w.string(t + 28, v.level)
+  w.string(t + 32, v.kind)
+  w.setU64(t + 20, v.storeId)
+  w.string(t + 36, v.node)
+  w.string(t + 40, v.text)
+  w.string(t + 44, v.by)
+  return t
+}
+
+export function readClusterEvent(r: BodyReader, t: number): Responses['GetEvents']['events'][number] {
+  const vt = r.vtable(t)
+  return {
+    id: r.fieldU64(t, vt, 4) as never,
+    atMs: r.fieldF64(t, vt, 6),
+    level: r.string(t, vt, 8),
+    kind: r.string(t, vt, 10),
+    storeId: r.fieldU64(t, vt, 12) as never,
+    node: r.string(t, vt, 14),
+    text: r.string(t, vt, 16),
+    by: r.string(t, vt, 18),
+  }
+}
+
+export function writeGetEventsRequest(w: FrameWriter, v: Requests['GetEvents']): number {
+  const t = w.table(layouts.getEventsRequestLayout)
+  w.setU32(t + 12, v.eventsMax)
+  w.setF64(t + 4, v.withinMs)
+  w.string(t + 16, v.kind)
+  w.u64s(t + 20, v.storeIds)
+  w.string(t + 24, v.node)
+  return t
+}
+
+export function readGetEventsRequest(r: BodyReader, t: number): Requests['GetEvents'] {
+  const vt = r.vtable(t)
+  return {
+    eventsMax: r.fieldU32(t, vt, 4),
+    withinMs: r.fieldF64(t, vt, 6),
+    kind: r.string(t, vt, 8),
+    storeIds: r.u64s(t, vt, 10) as never,
+    node: r.string(t, vt, 12),
+  }
+}
+
+export function writeGetEventsResponse(w: FrameWriter, v: Responses['GetEvents']): number {
+  const t = w.table(layouts.getEventsResponseLayout)
+  w.absent(t, 4)
+  w.setU32(t + 8, v.count)
+  {
+    const list = w.offsetVector(t + 12, v.events.length)
+    for (let i = 0; i < v.events.length; i++) w.link(list + i * 4, writeClusterEvent(w, v.events[i]!))
+  }
+  w.setU8(t + 16, v.isDurable ? 1 : 0)
+  return t
+}
+
+export function readGetEventsResponse(r: BodyReader, t: number): Responses['GetEvents'] {
+  const vt = r.vtable(t)
+  return {
+    count: r.fieldU32(t, vt, 6),
+    events: r.tables(t, vt, 8, readClusterEvent),
+    isDurable: r.fieldU8(t, vt, 10) !== 0,
+  }
+}
+
+export function writeReportEventsRequest(w: FrameWriter, v: Requests['ReportEvents']): number {
+  const t = w.table(layouts.reportEventsRequestLayout)
+  {
+    const list = w.offsetVector(t + 12, v.events.length)
+    for (let i = 0; i < v.events.length; i++) w.link(list + i * 4, writeClusterEvent(w, v.events[i]!))
+  }
+  w.setF64(t + 4, v.sentAtMs)
+  w.setU8(t + 16, v.isBySender ? 1 : 0)
+  return t
+}
+
+export function readReportEventsRequest(r: BodyReader, t: number): Requests['ReportEvents'] {
+  const vt = r.vtable(t)
+  return {
+    events: r.tables(t, vt, 4, readClusterEvent),
+    sentAtMs: r.fieldF64(t, vt, 6),
+    isBySender: r.fieldU8(t, vt, 8) !== 0,
+  }
+}
+
 export function writeListSubscriptionsRequest(w: FrameWriter, v: Requests['ListSubscriptions']): number {
   const t = w.table(layouts.listSubscriptionsRequestLayout)
   w.setU32(t + 4, v.subscriptionsMax)
@@ -2887,6 +2976,8 @@ export function writeForwardHttpRequest(w: FrameWriter, v: Requests['ForwardHttp
   w.string(t + 16, v.body)
   w.string(t + 20, v.trust)
   w.string(t + 24, v.cursor)
+  if (v.sender === undefined) w.absent(t, 16)
+  else w.string(t + 28, v.sender)
   return t
 }
 
@@ -2899,6 +2990,7 @@ export function readForwardHttpRequest(r: BodyReader, t: number): Requests['Forw
     body: r.string(t, vt, 10),
     trust: r.string(t, vt, 12),
     cursor: r.string(t, vt, 14),
+    sender: r.stringOrNone(t, vt, 16),
   }
 }
 
@@ -5229,6 +5321,21 @@ export function readSlowRequest(r: BodyReader, t: number): Responses['StoreVital
   }
 }
 
+export function writeFeedLoad(w: FrameWriter, v: NonNullable<Responses['StoreVitals']['feeds']>): number {
+  const t = w.table(layouts.feedLoadLayout)
+  w.setU32(t + 12, v.subscriptions)
+  w.setF64(t + 4, v.delayMs)
+  return t
+}
+
+export function readFeedLoad(r: BodyReader, t: number): NonNullable<Responses['StoreVitals']['feeds']> {
+  const vt = r.vtable(t)
+  return {
+    subscriptions: r.fieldU32(t, vt, 4),
+    delayMs: r.fieldF64(t, vt, 6),
+  }
+}
+
 export function writeStoreVitalsResponse(w: FrameWriter, v: Responses['StoreVitals']): number {
   const t = w.table(layouts.storeVitalsResponseLayout)
   w.absent(t, 4)
@@ -5247,6 +5354,8 @@ export function writeStoreVitalsResponse(w: FrameWriter, v: Responses['StoreVita
   else w.link(t + 40, writeProcessLoad(w, v.process))
   if (v.coprocessor === undefined) w.absent(t, 18)
   else w.link(t + 44, writeCoprocessorLoad(w, v.coprocessor))
+  if (v.feeds === undefined) w.absent(t, 20)
+  else w.link(t + 48, writeFeedLoad(w, v.feeds))
   return t
 }
 
@@ -5260,6 +5369,7 @@ export function readStoreVitalsResponse(r: BodyReader, t: number): Responses['St
     slow: r.tables(t, vt, 14, readSlowRequest),
     process: r.tableOrNone(t, vt, 16, readProcessLoad),
     coprocessor: r.tableOrNone(t, vt, 18, readCoprocessorLoad),
+    feeds: r.tableOrNone(t, vt, 20, readFeedLoad),
   }
 }
 
@@ -5484,6 +5594,18 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     name: 'KvReplay', kind: 50,
     requestLayout: layouts.kvReplayRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeKvReplayRequest, readRequest: readKvReplayRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  GetEvents: {
+    name: 'GetEvents', kind: 51,
+    requestLayout: layouts.getEventsRequestLayout, responseLayout: layouts.getEventsResponseLayout,
+    writeRequest: writeGetEventsRequest, readRequest: readGetEventsRequest,
+    writeResponse: writeGetEventsResponse, readResponse: readGetEventsResponse,
+  },
+  ReportEvents: {
+    name: 'ReportEvents', kind: 52,
+    requestLayout: layouts.reportEventsRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeReportEventsRequest, readRequest: readReportEventsRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
   SyncLogBackup: {

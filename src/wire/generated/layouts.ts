@@ -587,6 +587,50 @@ export const configureResponseLayout: Layout = {
   ],
 }
 
+export const clusterEventLayout: Layout = {
+  name: 'ClusterEvent', isResponse: false, tableBytes: 48, vtable: [20, 48, 4, 12, 28, 32, 20, 36, 40, 44],
+  fields: [
+    { path: 'id', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'atMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'level', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'kind', slot: 10, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'storeId', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'node', slot: 14, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'text', slot: 16, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'by', slot: 18, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getEventsRequestLayout: Layout = {
+  name: 'GetEventsRequest', isResponse: false, tableBytes: 28, vtable: [14, 28, 12, 4, 16, 20, 24],
+  fields: [
+    { path: 'eventsMax', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'withinMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'kind', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'storeIds', slot: 10, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'node', slot: 12, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getEventsResponseLayout: Layout = {
+  name: 'GetEventsResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'count', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'events', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => clusterEventLayout },
+    { path: 'isDurable', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const reportEventsRequestLayout: Layout = {
+  name: 'ReportEventsRequest', isResponse: false, tableBytes: 20, vtable: [10, 20, 12, 4, 16],
+  fields: [
+    { path: 'events', slot: 4, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => clusterEventLayout },
+    { path: 'sentAtMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isBySender', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const listSubscriptionsRequestLayout: Layout = {
   name: 'ListSubscriptionsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
   fields: [
@@ -1626,7 +1670,7 @@ export const syncHeatResponseLayout: Layout = {
 }
 
 export const forwardHttpRequestLayout: Layout = {
-  name: 'ForwardHttpRequest', isResponse: false, tableBytes: 28, vtable: [16, 28, 4, 8, 12, 16, 20, 24],
+  name: 'ForwardHttpRequest', isResponse: false, tableBytes: 32, vtable: [18, 32, 4, 8, 12, 16, 20, 24, 28],
   fields: [
     { path: 'method', slot: 4, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'path', slot: 6, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1634,6 +1678,7 @@ export const forwardHttpRequestLayout: Layout = {
     { path: 'body', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'trust', slot: 12, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'cursor', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'sender', slot: 16, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2770,8 +2815,16 @@ export const slowRequestLayout: Layout = {
   ],
 }
 
+export const feedLoadLayout: Layout = {
+  name: 'FeedLoad', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
+  fields: [
+    { path: 'subscriptions', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'delayMs', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeVitalsResponseLayout: Layout = {
-  name: 'StoreVitalsResponse', isResponse: true, tableBytes: 48, vtable: [20, 48, 28, 4, 12, 20, 32, 36, 40, 44],
+  name: 'StoreVitalsResponse', isResponse: true, tableBytes: 52, vtable: [22, 52, 28, 4, 12, 20, 32, 36, 40, 44, 48],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'storeId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2781,5 +2834,6 @@ export const storeVitalsResponseLayout: Layout = {
     { path: 'slow', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => slowRequestLayout },
     { path: 'process', slot: 16, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => processLoadLayout },
     { path: 'coprocessor', slot: 18, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => coprocessorLoadLayout },
+    { path: 'feeds', slot: 20, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => feedLoadLayout },
   ],
 }

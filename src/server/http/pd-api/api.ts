@@ -45,13 +45,15 @@ export class PdApi {
   }
 
   async handle(request: StatusRequest): Promise<StatusPage> {
-    const { method, path, search, body } = request
+    const { method, path, search, body, sender } = request
+    let endAttribution: (() => void) | undefined
     try {
       const { route, params } = routeFor(request)
       refuseFlashback(request, route)
       if (route.role === 'admin') checkChange(request, route)
       await this.#turn()
       if (route.isLocal !== true && !(await this.#isLeader())) return forwardToLeader
+      if (route.role === 'admin' && sender) endAttribution = this.#host.attribute?.(sender)
       const response = await route.handler(new Call(this.#host, request, params, this.#turn))
       if (route.role === 'admin') {
         this.#host.env.log('info', 'pd.http-change', {
@@ -67,6 +69,8 @@ export class PdApi {
       return error.code === 'NotLeader'
         ? forwardToLeader
         : { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
+    } finally {
+      endAttribution?.()
     }
   }
 }

@@ -29,6 +29,8 @@ export interface ApiHost {
   /** URLs of the members' gRPC listeners for TiKV's clients, by name. Clients can forge them: they are shown and never dialled. */
   readonly grpcUrls?: (() => Promise<ReadonlyMap<string, string>>) | undefined
   readonly setLogLevel?: ((level: LogLevel) => void) | undefined
+  /** Names the sender in the events of the changes from now until the returned function is called. */
+  attribute?(sender: string): (() => void) | undefined
 }
 
 /** @returns the response's JSON value or a Piece, or a promise of either @throws ApiError */

@@ -1,0 +1,97 @@
+/** `karst ctl events`: prints the cluster's event history. */
+import { Option } from 'commander'
+import type { Command } from 'commander'
+import { storeId } from '../../common/ids.js'
+import { printable } from '../../dashboard/format.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { PdClient } from '../../pd/api.js'
+import { eventsMax } from '../../pd/core/event-history.js'
+import { Nodes, noNodeText } from '../../pd/core/nodes.js'
+import type { ClusterEvent, EventList } from '../../wire/event-messages.js'
+import { parseDurationMs } from '../../server/config/units.js'
+import { integerOption } from '../arguments.js'
+import { CommandError, printJson, printLine, printTable, usageError } from '../output.js'
+import { idOption, mustStore, onCluster } from './ctl-cluster.js'
+
+interface EventOptions {
+  readonly limit: number
+  readonly since?: string
+  readonly kind?: string
+  readonly store?: number
+  readonly node?: string
+}
+
+const help = `
+Examples:
+  karst ctl events --since 12h              what happened overnight
+  karst ctl events --node db-2              restarts, crashes and disks of one host
+  karst ctl events --kind config            changes of settings, and who made them
+
+Kinds start with store, node, pd, disk, regions, repair, config or backup.`
+
+export function addEvents(ctl: Command): void {
+  ctl
+    .command('events')
+    .description('list failures, restarts, changes of settings, backups and repairs, newest last')
+    .option('--limit <events>', 'maximum number of events', integerOption(1, eventsMax), 50)
+    .option('--since <duration>', 'only events of this age or less')
+    .option('--kind <prefix>', 'only kinds that start with this')
+    .option('--store <id>', 'only those of this store', idOption)
+    .addOption(new Option('--node <name>', 'only those of this node and its stores').conflicts('store'))
+    .addHelpText('after', help)
+    .action(async (given: EventOptions, command: Command) => {
+      const withinMs = given.since === undefined ? 0 : parseDurationMs(given.since)
+      if (withinMs === undefined || (withinMs <= 0 && given.since !== undefined))
+        throw usageError(`--since is "${given.since}": expected a duration such as 10m or 48h`)
+      await onCluster(command, async ({ pd }, options) => {
+        const { count, events, isDurable } = await fetchEvents(pd, given, withinMs).catch(explainOldPd)
+        const shown = events.toReversed()
+        if (options.json) return printJson({ count, events: shown.map(jsonOf), isDurable })
+        if (count > shown.length) printLine(`${count - shown.length} earlier events are not shown; raise --limit`)
+        if (count === 0) printLine('no events')
+        else printTable(['time', 'level', 'kind', 'node', 'event'], shown.map(rowOf))
+        if (!isDurable) printLine("! until every node is upgraded, a change of PD's leader clears the history")
+      })
+    })
+}
+
+async function fetchEvents(pd: PdClient, given: EventOptions, withinMs: number): Promise<EventList> {
+  const { limit, kind = '', store, node: name } = given
+  const query = { eventsMax: limit, withinMs, kind, storeIds: [], node: '' }
+  if (store !== undefined) {
+    mustStore(await pd.getStores(), store)
+    return await pd.getEvents({ ...query, storeIds: [storeId(store)] })
+  }
+  if (name === undefined) return await pd.getEvents(query)
+  const [stores, { hostParents }] = await Promise.all([pd.getStores(), pd.getScheduling()])
+  const nodes = new Nodes(stores, { hostParents })
+  const node = nodes.named(name)
+  if (node !== undefined)
+    return await pd.getEvents({ ...query, node: node.name, storeIds: node.stores.map(one => one.storeId) })
+  // A node that has been removed is only in the history.
+  const isInHistory = name !== '' && (await pd.getEvents({ ...query, withinMs: 0, kind: '', node: name })).count > 0
+  if (!isInHistory) throw new CommandError('NotFound', noNodeText(name, nodes))
+  return await pd.getEvents({ ...query, node: name })
+}
+
+function explainOldPd(error: unknown): never {
+  if (!(error instanceof PdRefusedError && error.error.kind === 'Unimplemented')) throw error
+  throw new CommandError('Unimplemented', "PD's leader runs a release that keeps no event history: upgrade PD")
+}
+
+const jsonOf = ({ id, atMs, level, kind, storeId: store, node, text, by }: ClusterEvent): object => ({
+  id,
+  time: new Date(atMs).toISOString(),
+  level,
+  kind,
+  storeId: store || null,
+  node: node || null,
+  text,
+  by: by || null,
+})
+
+/** Control characters are escaped in a pipe too, so that an event cannot pass for two. */
+const rowOf = ({ atMs, level, kind, node, text, by }: ClusterEvent): string[] =>
+  [`${new Date(atMs).toISOString().slice(0, 19)}Z`, level, kind, node, by === '' ? text : `${text}, by ${by}`].map(
+    printable,
+  )

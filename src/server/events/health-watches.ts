@@ -1,0 +1,193 @@
+/** What happens to a cluster by itself: failures, restarts, elections and backups. */
+import type { StoreId } from '../../common/ids.js'
+import { bytesText, plural } from '../../dashboard/format.js'
+import type { StoreHealth } from '../../wire/messages.js'
+import { error, info, warn } from './draft.js'
+import type { Draft } from './draft.js'
+import type { ClusterView, Watch } from './watch.js'
+
+/** Elections and splits cause brief trouble all the time. */
+const briefMs = 5_000
+
+export const ofStore = (subject: string, draft: Draft | undefined): Draft | undefined =>
+  draft && { ...draft, storeId: Number(subject), text: `store ${subject} ${draft.text}` }
+
+const isSilent = (liveness: string | undefined): boolean => liveness === 'disconnected' || liveness === 'down'
+
+/** A new leader calls a store `unheard` until it counts as down, however long ago it stopped. */
+function livenessOf({ isSettled }: ClusterView, { liveness, stats }: StoreHealth): string | undefined {
+  if (liveness === 'unheard') return isSettled ? 'disconnected' : undefined
+  return liveness === 'up' && stats.load?.isStopping === true ? 'stopping' : liveness
+}
+
+const pdLeader: Watch = {
+  name: 'leader',
+  read: ({ node, leadership }) => [['', `${leadership.term} ${node.directory.describe(node.memberId).name}`]],
+  describe({ before, after }) {
+    const [previous, name] = [before, after].map(value => value.slice(value.indexOf(' ') + 1))
+    const succession = previous === '' ? '' : previous === name ? ' again' : `, after ${previous}`
+    return info('pd-leader', `${name} is the PD leader${succession}`)
+  },
+}
+
+const memberLiveness: Watch = {
+  name: 'member-liveness',
+  holdMs: briefMs,
+  read: ({ node }) =>
+    node
+      .members()
+      .filter(({ role }) => role === 'voter')
+      .map(({ memberId }) => [String(memberId), node.group.isAlive(memberId) ? 'up' : 'down']),
+  describe({ subject, before, after }, { node }) {
+    if (after === '') return undefined
+    const { name } = node.directory.describe(Number(subject))
+    if (after === 'down') return error('pd-down', `PD member ${name} does not respond`)
+    return before === 'down' ? info('pd-up', `PD member ${name} responds again`) : undefined
+  },
+}
+
+const storeLiveness: Watch = {
+  name: 'store-liveness',
+  read: (view, recorded) =>
+    view.leadership.health.stores().map(store => {
+      const [subject, liveness] = [String(store.storeId), livenessOf(view, store)]
+      return [subject, liveness === 'disconnected' && recorded(subject) === 'down' ? 'down' : liveness]
+    }),
+  describe({ subject, before, after }, { leadership }) {
+    const id = Number(subject) as StoreId
+    const { storeDisconnectMs, maxStoreDownMs } = leadership.config
+    const replicas = plural(leadership.tree.countsOf(id).regions, 'replica')
+    const drafts: Partial<Record<string, Draft | undefined>> = {
+      stopping: info('store-stopping', 'is stopping'),
+      disconnected: warn('store-disconnected', `is disconnected: no heartbeat for ${storeDisconnectMs / 1_000} s`),
+      down: error('store-down', `is down: no heartbeat for ${maxStoreDownMs / 1_000} s. ${replicas} must be rebuilt`),
+      up: isSilent(before) ? info('store-up', 'is up again') : undefined,
+    }
+    return ofStore(subject, drafts[after])
+  },
+}
+
+const nodeLiveness: Watch = {
+  name: 'node-liveness',
+  read(view) {
+    const { nodes, health } = view.leadership
+    if (!nodes.hasIds) return []
+    const stores = new Map(health.stores().map(store => [store.storeId, livenessOf(view, store)]))
+    return nodes.all.map(node => {
+      const all = node.stores.map(({ storeId }) => stores.get(storeId))
+      const isUp = all.some(liveness => liveness !== undefined && !isSilent(liveness))
+      return [node.name, isUp ? 'up' : all.every(isSilent) ? 'down' : undefined]
+    })
+  },
+  describe({ subject: node, before, after }) {
+    if (after === 'down') return { ...error('node-down', `node ${node} is down: none of its stores responds`), node }
+    return after === 'up' && before === 'down' ? { ...info('node-up', `node ${node} is up again`), node } : undefined
+  },
+}
+
+function diskWatch(
+  name: string,
+  valueOf: (view: ClusterView, store: StoreHealth) => string,
+  drafts: (free: string) => Partial<Record<string, Draft>>,
+): Watch {
+  return {
+    name,
+    read: view =>
+      view.leadership.health.stores().map(store => {
+        const value = store.liveness === 'up' ? valueOf(view, store) : undefined
+        return [String(store.storeId), value === 'ok' && !view.isSettled ? undefined : value]
+      }),
+    describe({ subject, before, after }, { leadership }) {
+      if (before === '' && after === 'ok') return undefined
+      const { availableBytes = 0, capacityBytes = 0 } = leadership.liveness.statsOf(Number(subject) as StoreId) ?? {}
+      return ofStore(subject, drafts(`${bytesText(availableBytes)} of ${bytesText(capacityBytes)} are free`)[after])
+    },
+  }
+}
+
+const diskSpace = diskWatch(
+  'disk-space',
+  (_view, { stats, isLowSpace }) => (stats.isDiskFull ? 'full' : isLowSpace ? 'low' : 'ok'),
+  free => ({
+    full: error('disk-full', `has a full disk: ${free}`),
+    low: warn('disk-low', `is short of space: ${free}`),
+    ok: info('disk-recovered', `has space again: ${free}`),
+  }),
+)
+
+const diskSpeed = diskWatch(
+  'disk-speed',
+  ({ leadership }, store) => (leadership.health.isSlow(store) ? 'slow' : 'ok'),
+  () => ({ slow: warn('disk-slow', 'has a slow disk'), ok: info('disk-recovered', 'no longer has a slow disk') }),
+)
+
+const availability: Watch = {
+  name: 'availability',
+  holdMs: briefMs,
+  read({ leadership, isSettled }) {
+    const { withoutLeader, holes } = leadership.health.counts
+    return [['', isSettled ? (withoutLeader + holes > 0 ? 'lacking' : '') : undefined]]
+  },
+  describe({ after }, { leadership }) {
+    if (after === '') return info('regions-available', 'every region has a leader again')
+    const { withoutLeader } = leadership.health.counts
+    const what = withoutLeader > 0 ? plural(withoutLeader, 'region') : 'a range of keys'
+    return error('regions-unavailable', `PD knows no leader for ${what}`)
+  },
+}
+
+const replication: Watch = {
+  name: 'replication',
+  holdMs: briefMs,
+  read({ leadership, isSettled }) {
+    const { withMissingReplicas, withDownReplicas, holes } = leadership.health.counts
+    const isLacking = withMissingReplicas + withDownReplicas > 0
+    return [['', !isSettled ? undefined : isLacking ? 'lacking' : holes > 0 ? undefined : '']]
+  },
+  describe({ after }, { leadership }) {
+    if (after === '') return info('regions-replicated', 'every region has all its replicas again')
+    const { withMissingReplicas, withDownReplicas } = leadership.health.counts
+    const count = Math.max(withMissingReplicas, withDownReplicas)
+    return warn('regions-under-replicated', `a replica is missing or down in ${plural(count, 'region')}`)
+  },
+}
+
+/** Any client may set a GC barrier, so only names of BR's form count, and only a few. */
+const brOwner = /^br-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
+const brJobsMax = 16
+
+/** BR holds GC while it backs up or restores. It tells PD neither which of the two it does, nor the result. */
+const brJobs: Watch = {
+  name: 'br',
+  read: ({ leadership }) =>
+    leadership.gc.owners
+      .filter(owner => brOwner.test(owner))
+      .slice(0, brJobsMax)
+      .map(owner => [owner, 'runs']),
+  describe: ({ subject, after }) => info('backup-br', `the BR job ${subject} has ${after === '' ? 'ended' : 'begun'}`),
+}
+
+const logBackup: Watch = {
+  name: 'log-backup',
+  read({ logBackup: status }) {
+    const task = status()
+    return [['', task === undefined ? '' : task.isPaused ? 'paused' : 'running']]
+  },
+  describe({ before, after }) {
+    if (after === 'paused') return warn('backup-log', 'the log backup is paused or has failed: see karst backup status')
+    return info('backup-log', `the log backup has ${after === '' ? 'stopped' : before === '' ? 'started' : 'resumed'}`)
+  },
+}
+
+export const healthWatches: readonly Watch[] = [
+  pdLeader,
+  memberLiveness,
+  storeLiveness,
+  nodeLiveness,
+  diskSpace,
+  diskSpeed,
+  availability,
+  replication,
+  brJobs,
+  logBackup,
+]
