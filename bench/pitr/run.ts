@@ -23,8 +23,11 @@ import { spreadLeaders } from '../tikv/leaders.js'
 import { GoSide } from '../tikv/sides.js'
 import { findWorkload } from '../workloads/workloads.js'
 
-/** A round is a multiple of the flush interval, so that it has its share of the flushes. */
-const defaults = { rounds: 9, seconds: 4, warmUp: 10, regions: 16, records: 50_000, inFlight: [64] }
+/**
+ * A round is a multiple of the flush interval, so that it has its share of the flushes. The CPU time of a transaction
+ * halves while V8 compiles, in the first 30 s of load.
+ */
+const defaults = { rounds: 9, seconds: 4, warmUp: 30, regions: 16, records: 50_000, inFlight: [64] }
 const work = findWorkload('txn-2')!
 const commandSecondsMax = 300
 const sampleMs = 50

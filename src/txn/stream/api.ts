@@ -24,7 +24,7 @@ export interface CommittedChange {
 /**
  * How a consumer relates to writes that bypass transactions.
  * - `feed`: an ingest into its range is refused, or ends the subscription. It is not told about range destruction.
- * - `backup`: it refuses nothing, and gets `onBulkWrite` for both. It advances at `resolvedIntervalMs`, also after a
+ * - `backup`: it refuses nothing, and gets `onBulkWrite` for both. It advances at an interval, also after a
  *   commit.
  */
 export type ConsumerKind = 'feed' | 'backup'

@@ -44,6 +44,8 @@ const subscriptionsMax = 200_000
  */
 const intervalMsPerSubscription = 0.05
 const intervalMsMax = 1_000
+/** A log backup flushes every few seconds, so without a feed the regions advance at most this often. */
+const backupIntervalMs = 300
 /**
  * A region that is this far behind PD's time has its transactions checked and its leadership confirmed, at the interval
  * `checkMs`.
@@ -290,7 +292,8 @@ export class Subscriptions implements ChangeStream, RegionObserver {
 
   get #intervalMs(): number {
     const leastMs = Math.min(intervalMsMax, this.#count * intervalMsPerSubscription)
-    return Math.max(this.#settings.resolvedIntervalMs, leastMs)
+    const hasFeed = [...this.#sessions].some(({ kind }) => kind === 'feed')
+    return Math.max(this.#settings.resolvedIntervalMs, leastMs, hasFeed ? 0 : backupIntervalMs)
   }
 
   #tickSoon(): void {
