@@ -7,6 +7,7 @@
 #include "common/env_state.h"
 #include "common/errors.h"
 #include "common/modules.h"
+#include "encryption/encryption_binding.h"
 
 namespace karst {
 
@@ -78,6 +79,7 @@ static Napi::Object Init(Napi::Env env, Napi::Object exports) {
   karst::InitIngest(env, exports);
   karst::InitExport(env, exports);
   karst::InitRaftLog(env, exports);
+  karst::InitEncryption(env, exports);
   karst::InitHttp2(env, exports);
   karst::InitZstd(env, exports);
   return exports;

@@ -5,6 +5,7 @@
  *
  *   KARST_SHIM_PATH=text           only files whose real path contains it
  *   KARST_SHIM_SYNC_FAIL_NTH=n     the n-th fsync/fdatasync answers EIO (without syncing); the others work
+ *   KARST_SHIM_SYNC_KILL_NTH=n     the process gets SIGKILL instead of its n-th fsync/fdatasync
  *   KARST_SHIM_SYNC_DELAY_MS=ms    each fsync/fdatasync takes that much longer
  *   KARST_SHIM_WRITE_FAIL_NTH=n    the n-th write answers ENOSPC, or KARST_SHIM_WRITE_ERRNO (a number)
  *   KARST_SHIM_TRACE=file          one line per matching sync and per failed write: "sync n path result" / "write n path errno"
@@ -23,6 +24,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -171,6 +173,7 @@ static int faulty_sync(int fd, const char *name) {
   int (*next)(int) = (int (*)(int))dlsym(RTLD_NEXT, name);
   if (!matches(fd, path, sizeof path)) return next(fd);
   long count = atomic_fetch_add(&syncs, 1) + 1;
+  if (count == number("KARST_SHIM_SYNC_KILL_NTH")) raise(SIGKILL);
   long delay = number("KARST_SHIM_SYNC_DELAY_MS") + control("syncDelayMs");
   if (delay > 0) {
     struct timespec pause = {delay / 1000, (delay % 1000) * 1000000};

@@ -150,16 +150,15 @@ inline void AppendRecord(std::string* log, const std::string& record) {
 }
 
 /** Atomically replaces the MANIFEST of a cleanly closed database with one that ends in `edits`, as `ldb unsafe_remove_sst_file` would. */
-inline Status ApplyEdits(const std::string& folder, const std::vector<std::string>& edits) {
-  rocksdb::Env* env = rocksdb::Env::Default();
+inline Status ApplyEdits(rocksdb::Env* env, const std::string& folder, const std::vector<std::string>& edits) {
   std::string name;
   if (Status status = rocksdb::ReadFileToString(env, folder + "/CURRENT", &name); !status.ok()) return status;
   const std::string path = folder + "/" + name.substr(0, name.find('\n'));
   std::string log;
   if (Status status = rocksdb::ReadFileToString(env, path, &log); !status.ok()) return status;
   for (const std::string& edit : edits) AppendRecord(&log, edit);
-  // RocksDB deletes a leftover of this name.
-  const std::string temporary = folder + "/000000.dbtmp";
+  // A file of this name is encrypted like a MANIFEST, and the engine deletes a leftover.
+  const std::string temporary = folder + "/staged-0";
   if (Status status = rocksdb::WriteStringToFile(env, log, temporary, true); !status.ok()) return status;
   if (Status status = env->RenameFile(temporary, path); !status.ok()) return status;
   std::unique_ptr<rocksdb::Directory> directory;

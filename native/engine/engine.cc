@@ -25,6 +25,7 @@
 #include "stager.h"
 #include "table_files.h"
 #include "../common/thread_priority.h"
+#include "../encryption/encrypted_files.h"
 #include "../mvcc/empty_ranges.h"
 #include "../mvcc/recent_versions.h"
 #include "../mvcc/version_notes.h"
@@ -162,6 +163,32 @@ bool HasLostCurrent(const std::string& path) {
   return std::any_of(names.begin(), names.end(), [](const std::string& name) { return name.size() > 4 && name.rfind(".sst") == name.size() - 4; });
 }
 
+/** Without its keys, RocksDB would take an encrypted database for a damaged one. */
+Failure CheckManifestKey(const EngineOptions& options) {
+  rocksdb::FileSystem& system = *rocksdb::FileSystem::Default();
+  std::string name;
+  if (options.encrypted != nullptr || !rocksdb::ReadFileToString(&system, options.path + "/CURRENT", &name).ok()) return {};
+  const std::string path = options.path + "/" + name.substr(0, name.find('\n'));
+  CipherHeader header;
+  const bool isEncrypted = CipherHeader::Read(system, path, &header).ok() && header.state == CipherHeader::kIntact;
+  return isEncrypted ? Failure::Of(Code::io, MissingKeyText(header.keyId, path)) : Failure{};
+}
+
+/** Some of RocksDB's warnings quote keys, so an engine with data keys keeps no info log. */
+class NoInfoLog : public rocksdb::Logger {
+ public:
+  using Logger::Logv;
+  void Logv(const char* /*format*/, va_list /*arguments*/) override {}
+};
+
+void DeleteInfoLogs(const std::string& path) {
+  std::vector<std::string> names;
+  if (!rocksdb::Env::Default()->GetChildren(path, &names).ok()) return;
+  for (const std::string& name : names) {
+    if (name == "LOG" || rocksdb::Slice(name).starts_with("LOG.old.")) unlink((path + "/" + name).c_str());
+  }
+}
+
 }  // namespace
 
 Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* result) {
@@ -169,13 +196,15 @@ Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* resu
   const std::vector<std::string> edits = discard::PendingEdits(**result);
   if (edits.empty()) return {};
   result->reset();
+  const auto files = options.encrypted == nullptr ? rocksdb::FileSystem::Default() : options.encrypted;
   // After a failure the files are still there, and are reported as damaged again.
-  discard::ApplyEdits(options.path, edits).PermitUncheckedError();
+  discard::ApplyEdits(rocksdb::NewCompositeEnv(files).get(), options.path, edits).PermitUncheckedError();
   return OpenOnce(options, result);
 }
 
 Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* result) {
   if (HasLostCurrent(options.path)) return Failure::Of(Code::corruption, options.path + " holds data, and its file CURRENT is gone");
+  if (Failure failure = CheckManifestKey(options); !failure.ok()) return failure;
   const uint64_t rowBytes = options.blockCacheBytes / kRowsPart;
   const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes, 4);
   std::unique_ptr<Engine> engine(new Engine());
@@ -191,6 +220,12 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->newestVersions_ = std::make_unique<RowCache>(rowBytes / kNewestVersionsPart);
   rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
+  if (options.encrypted != nullptr) {
+    engine->encrypted_ = options.encrypted;
+    engine->encryptedEnv_ = rocksdb::NewCompositeEnv(std::make_shared<TableFiles>(options.encrypted));
+    dbOptions.env = engine->encryptedEnv_.get();
+    dbOptions.info_log = std::make_shared<NoInfoLog>();
+  }
   dbOptions.listeners = {engine->damage_, engine->counters_, engine->files_, std::make_shared<CompactionsGiveWay>()};
   engine->healer_ = std::make_unique<Healer>(options);
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
@@ -207,6 +242,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->files_->Attach(db, engine->families_);
   engine->readsFromCache_ = !isDamaged;
   SweepStaged(options.path);
+  if (options.encrypted != nullptr) DeleteInfoLogs(options.path);
   engine->healer_->Start(db, &engine->families_, engine->damage_.get());
   if (engine->damage_->owesFlush()) engine->healer_->Wake();
   if (isDamaged) engine->damage_->LookThroughAll(db);

@@ -42,6 +42,8 @@ constexpr uint64_t kBaseFileBytes = 16 << 20;
 /** The input that one compaction should not exceed. */
 constexpr uint64_t kCompactionBytesMax = 25 * kBaseFileBytes;
 
+class EncryptedFiles;
+
 struct EngineOptions {
   std::string path;
   uint64_t memtableBytes = 32u << 20;
@@ -49,6 +51,8 @@ struct EngineOptions {
   int backgroundJobs = 2;
   /** Divides the sizes of files and levels, so that a test reaches the shape of a large store with little data. */
   uint64_t scale = 1;
+  /** Null if the folder has no data keys. */
+  std::shared_ptr<EncryptedFiles> encrypted;
 };
 
 /** Released when the last holder lets go, whichever thread that is; never after the DB (see Engine::Close). */
@@ -102,6 +106,9 @@ class Engine {
   ~Engine();
 
   rocksdb::DB* db() const { return db_.get(); }
+  /** Every file that holds rows must be written, read and linked through it, because it may be encrypted. */
+  rocksdb::Env* env() const { return db_->GetEnv(); }
+  const std::shared_ptr<EncryptedFiles>& encrypted() const { return encrypted_; }
   /** nullptr when out of range. */
   rocksdb::ColumnFamilyHandle* Family(int32_t cf) const {
     return cf >= 0 && cf < static_cast<int32_t>(kFamilies) ? families_[static_cast<size_t>(cf)] : nullptr;
@@ -163,6 +170,8 @@ class Engine {
  private:
   Engine() = default;
   static Failure OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* engine);
+  std::shared_ptr<EncryptedFiles> encrypted_;
+  std::unique_ptr<rocksdb::Env> encryptedEnv_;
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
   const std::shared_ptr<TableCounters> counters_ = std::make_shared<TableCounters>();
   const std::shared_ptr<FileTrees> files_ = std::make_shared<FileTrees>();

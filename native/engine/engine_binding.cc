@@ -12,6 +12,7 @@
 #include "engine.h"
 #include "../common/env_state.h"
 #include "../common/modules.h"
+#include "../encryption/encryption_binding.h"
 #include "../mvcc/empty_ranges.h"
 #include "read_pool.h"
 #include "reader.h"
@@ -63,7 +64,7 @@ Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
 
 /** engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged, scale): handle. Disk. */
 napi_value EngineOpen(napi_env env, napi_callback_info info) {
-  Args<8> args(env, info);
+  Args<9> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   EngineOptions options;
@@ -73,6 +74,7 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   options.blockCacheBytes = args.U64(2);
   options.backgroundJobs = std::max(1, args.Int(3));
   options.scale = std::max<uint64_t>(1, args.U64(7));
+  options.encrypted = EncryptedFilesOf(env, args.Raw(8));
   std::shared_ptr<EngineSession> session;
   if (Failure failure = EngineSession::Open(env, options, args.Raw(4), &session); !failure.ok()) return Throw(env, failure);
   session->compactor = std::make_unique<Compactor>(session->engine());

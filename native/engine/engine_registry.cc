@@ -40,6 +40,8 @@ Failure EngineRegistry::Attach(const EngineOptions& options, Engine** engine, st
       slots_.erase(*path);
       return failure;
     }
+  } else if (options.encrypted != nullptr && options.encrypted != slot.engine->encrypted()) {
+    return Failure::Of(Code::io, "lock hold by current process, with other data keys: " + *path);
   }
   slot.references++;
   *engine = slot.engine.get();

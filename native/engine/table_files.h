@@ -9,26 +9,24 @@
 #include <sys/resource.h>
 
 #include <atomic>
-#include <cerrno>
-#include <chrono>
 #include <memory>
 #include <string>
-#include <thread>
 
 #include "info_log_file.h"
 #include "table_check.h"
+#include "with_descriptor.h"
 
 namespace karst {
 
 class TableFiles final : public rocksdb::FileSystemWrapper {
  public:
-  /** One for the process, as the open-file limit is. Never destroyed: RocksDB's threads may outlive static destructors. */
+  /** For all engines without data keys. Never destroyed: RocksDB's threads may outlive static destructors. */
   static rocksdb::Env* Env() {
-    static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<TableFiles>()).release();
+    static rocksdb::Env* const env = rocksdb::NewCompositeEnv(std::make_shared<TableFiles>(rocksdb::FileSystem::Default())).release();
     return env;
   }
 
-  TableFiles() : FileSystemWrapper(rocksdb::FileSystem::Default()), heldMax_(OpenFilesMax() / kLimitShare) {}
+  explicit TableFiles(const std::shared_ptr<rocksdb::FileSystem>& below) : FileSystemWrapper(below), heldMax_(OpenFilesMax() / kLimitShare) {}
   const char* Name() const override { return "karst.TableFiles"; }
 
   rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
@@ -75,8 +73,6 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
  private:
   /** Table files hold at most a quarter of the open-file limit. src/server/open-files.ts keeps connections out of that share. */
   static constexpr uint64_t kLimitShare = 4;
-  static constexpr int kOpenTries = 1000;
-  static constexpr std::chrono::milliseconds kOpenPause{10};
 
   class HeldFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
    public:
@@ -112,24 +108,14 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
     return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
   }
 
-  /** A burst of connections can take the last descriptor for a moment. That is no disk failure, so wait up to 10 s for one. */
-  template <typename Open>
-  static rocksdb::IOStatus WithDescriptor(Open open) {
-    for (int tries = 1;; tries++) {
-      errno = 0;
-      rocksdb::IOStatus status = open();
-      if (status.ok() || (errno != EMFILE && errno != ENFILE) || tries == kOpenTries) return status;
-      std::this_thread::sleep_for(kOpenPause);
-    }
-  }
-
   rocksdb::IOStatus OpenToRead(const std::string& path, const rocksdb::FileOptions& options,
                                std::unique_ptr<rocksdb::FSRandomAccessFile>* file) {
     return WithDescriptor([&] { return target()->NewRandomAccessFile(path, options, file, nullptr); });
   }
 
   const uint64_t heldMax_;
-  std::atomic<uint64_t> held_{0};
+  /** One count for the process, as the open-file limit is. */
+  static inline std::atomic<uint64_t> held_{0};
 };
 
 }  // namespace karst

@@ -20,7 +20,8 @@ Slice EngineKeyOf(const Slice& key) {
 class BackupReader {
  public:
   BackupReader(const BackupFile& file, const RowRules& rules, RowFileWriter* writer)
-      : file_(file), rules_(rules), writer_(writer), versions_(writer, rules, file.commitTs) {}
+      : file_(file), rules_(rules), writer_(writer), versions_(writer, rules, file.commitTs), keys_(writer->engine()),
+        values_(writer->engine()) {}
 
   Status Run(const std::atomic<bool>& isStopping, ConversionStep* step, std::string* resume) {
     // The download has checked the SHA-256 of both files, and some builds of RocksDB compute their CRC-32C slowly.

@@ -131,7 +131,7 @@ class FileThreads {
   Status Run(Worker& worker, const Job& job, Fields* result) {
     if (job.kind == Job::kRead) {
       result->resize(2);
-      return ReadPart(job.PartAt(0), job.fields.at(1), job.NumberAt(2, 0), &result->front(), &result->back());
+      return ReadPart(engine_, job.PartAt(0), job.fields.at(1), job.NumberAt(2, 0), &result->front(), &result->back());
     }
     if (job.kind == Job::kCheck) return CheckPart(engine_, job.PartAt(0), job.NumberAt(1, 0));
     if (job.kind == Job::kIngest) {

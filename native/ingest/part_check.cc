@@ -15,9 +15,9 @@ using rocksdb::Status;
 Status Lost(const std::string& reason) { return Status::InvalidArgument("a staged file is missing or damaged", reason); }
 
 /** @param firstKey  set to the part's first key */
-Status Verify(const Part& part, std::string* firstKey) {
+Status Verify(const Engine* engine, const Part& part, std::string* firstKey) {
   if (access(part.path.c_str(), F_OK) != 0 && errno == ENOENT) return Lost(part.path + " does not exist");
-  SstRows rows(SstRows::kOwn);
+  SstRows rows(engine, SstRows::kOwn);
   Status status = rows.Open(part.path);
   if (status.ok()) status = rows.VerifyChecksum();
   if (status.ok()) {
@@ -31,7 +31,7 @@ Status Verify(const Part& part, std::string* firstKey) {
 /** Fails if the staging folder is on another file system than the DB, or on one without hard links. */
 Status TryLink(Engine* engine, const Part& part) {
   const std::string path = engine->db()->GetName() + "/staged-" + std::to_string(engine->NextStagedFile());
-  const Status status = rocksdb::Env::Default()->LinkFile(part.path, path);
+  const Status status = engine->env()->LinkFile(part.path, path);
   if (!status.ok()) return Status::IOError("cannot hard-link " + part.path + " into the engine's folder", status.ToString());
   unlink(path.c_str());
   return Status::OK();
@@ -53,7 +53,7 @@ Status TrySeek(Engine* engine, const Part& part, const std::string& firstKey) {
 
 Status CheckPart(Engine* engine, const Part& part, uint64_t bytes) {
   std::string firstKey;
-  if (Status status = Verify(part, &firstKey); !status.ok() || bytes <= kSmallIngestBytes) return status;
+  if (Status status = Verify(engine, part, &firstKey); !status.ok() || bytes <= kSmallIngestBytes) return status;
   if (Status status = TryLink(engine, part); !status.ok()) return status;
   return TrySeek(engine, part, firstKey);
 }

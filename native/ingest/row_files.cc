@@ -15,6 +15,7 @@
 
 #include "../common/bytes.h"
 #include "../common/crc32c.h"
+#include "../encryption/encrypted_files.h"
 #include "../engine/table_check.h"
 #include "../engine/write_batch.h"
 
@@ -58,10 +59,11 @@ class BoundedBlocks : public rocksdb::MemoryAllocator {
   void Deallocate(void* block) override { delete[] static_cast<char*>(block); }
 };
 
-rocksdb::Options ReaderOptions(SstRows::Origin origin) {
+rocksdb::Options ReaderOptions(rocksdb::Env* env, SstRows::Origin origin) {
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = rocksdb::NewLRUCache(0, 0, false, 0.0, origin == SstRows::kOwn ? nullptr : std::make_shared<BoundedBlocks>());
   rocksdb::Options options;
+  options.env = env;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return options;
 }
@@ -99,7 +101,7 @@ Status IngestAsBatch(Engine* engine, const std::vector<Part>& parts) {
   std::string batch;
   std::string next;
   for (const Part& part : parts) {
-    if (Status status = ReadPart(part, {}, SIZE_MAX, &batch, &next); !status.ok()) return status;
+    if (Status status = ReadPart(engine, part, {}, SIZE_MAX, &batch, &next); !status.ok()) return status;
   }
   return engine->Write(reinterpret_cast<const uint8_t*>(batch.data()), batch.size(), true);
 }
@@ -185,10 +187,13 @@ Status RowFileWriter::Seal(Fields* summary) {
   return Status::OK();
 }
 
-SstRows::SstRows(Origin origin) : reader_(ReaderOptions(origin)) {}
+SstRows::SstRows(const Engine* engine, Origin origin)
+    : files_(engine->encrypted() == nullptr ? rocksdb::FileSystem::Default() : engine->encrypted()),
+      env_(rocksdb::NewCompositeEnv(files_)),
+      reader_(ReaderOptions(env_.get(), origin)) {}
 
 Status SstRows::Open(const std::string& path, bool verifiesBlocks) {
-  if (Status status = CheckTableProperties(*rocksdb::FileSystem::Default(), path); !status.ok()) return status;
+  if (Status status = CheckTableProperties(*files_, path); !status.ok()) return status;
   if (Status status = reader_.Open(path); !status.ok()) return status;
   rocksdb::ReadOptions options;
   options.fill_cache = false;
@@ -198,8 +203,8 @@ Status SstRows::Open(const std::string& path, bool verifiesBlocks) {
   return Status::OK();
 }
 
-Status ReadPart(const Part& part, const Slice& start, size_t bytesMax, std::string* batch, std::string* next) {
-  SstRows rows(SstRows::kOwn);
+Status ReadPart(const Engine* engine, const Part& part, const Slice& start, size_t bytesMax, std::string* batch, std::string* next) {
+  SstRows rows(engine, SstRows::kOwn);
   if (Status status = rows.Open(part.path); !status.ok()) return OfPart(part, status);
   next->clear();
   for (rows->Seek(start); rows->Valid(); rows->Next()) {
@@ -220,13 +225,13 @@ Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t byte
   MovedFiles moved(engine);
   std::map<int, rocksdb::IngestExternalFileArg> families;
   for (const Part& part : parts) {
-    SstRows rows(SstRows::kOwn);
+    SstRows rows(engine, SstRows::kOwn);
     Status status = rows.Open(part.path);
     if (status.ok()) status = rows.VerifyChecksum();
     if (!status.ok()) return OfPart(part, status);
     const std::string path = moved.Next();
     if (part.kind == kDeletes) status = WriteTombstones(engine, rows, path);
-    else status = rocksdb::Env::Default()->LinkFile(part.path, path);
+    else status = engine->env()->LinkFile(part.path, path);
     if (!status.ok()) return status;
     families[FamilyOf(part.kind)].external_files.push_back(path);
   }

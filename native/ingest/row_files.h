@@ -40,6 +40,7 @@ class RowFileWriter {
   rocksdb::Status Seal(Fields* summary);
   /** The size of the rows as packed records. */
   uint64_t bytes() const { return bytes_; }
+  const Engine* engine() const { return engine_; }
   const std::string& lastKey(RowKind kind) const { return parts_[kind].lastKey; }
 
  private:
@@ -62,18 +63,20 @@ class RowFileWriter {
   bool isSealed_ = false;
 };
 
-/** An iterator over any SST file. */
+/** An iterator over any SST file in the engine's folder. */
 class SstRows {
  public:
   /** With kExternal, any call may throw std::length_error for a block that is too large. */
   enum Origin : uint8_t { kExternal, kOwn };
-  explicit SstRows(Origin origin = kExternal);
+  explicit SstRows(const Engine* engine, Origin origin = kExternal);
   /** @param verifiesBlocks  false if the caller has checked a hash of the whole file */
   rocksdb::Status Open(const std::string& path, bool verifiesBlocks = true);
   rocksdb::Iterator* operator->() const { return rows_.get(); }
   rocksdb::Status VerifyChecksum() { return reader_.VerifyChecksum(); }
 
  private:
+  const std::shared_ptr<rocksdb::FileSystem> files_;
+  const std::unique_ptr<rocksdb::Env> env_;
   rocksdb::SstFileReader reader_;
   std::unique_ptr<rocksdb::Iterator> rows_;
 };
@@ -84,7 +87,8 @@ struct Part {
 };
 
 /** Appends a part's rows from `start` on to a packed batch, up to `bytesMax` but at least one. @param next  empty at the end of the part */
-rocksdb::Status ReadPart(const Part& part, const rocksdb::Slice& start, size_t bytesMax, std::string* batch, std::string* next);
+rocksdb::Status ReadPart(const Engine* engine, const Part& part, const rocksdb::Slice& start, size_t bytesMax, std::string* batch,
+                         std::string* next);
 
 /**
  * Adds the rows of the parts to the DB atomically, and leaves the parts in place. Later parts win over earlier ones.

@@ -34,7 +34,7 @@ class Converter {
         previous_(std::max(writer->lastKey(kValues), writer->lastKey(kDeletes))) {}
 
   Status Run(const std::atomic<bool>& isStopping, Fields* range) {
-    SstRows rows;
+    SstRows rows(writer_->engine());
     if (Status status = rows.Open(file_.path); !status.ok()) return status;
     *range = {"", ""};
     if (!file_.resumeKey.empty()) rows->Seek(file_.resumeKey);

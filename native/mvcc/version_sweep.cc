@@ -40,8 +40,8 @@ class VersionProbe {
 
 /** Calls `visit` with each distinct key of the file from `from` on, without its timestamp, while it returns true. */
 template <typename Visit>
-rocksdb::Status ForEachEngineKey(const TableFile& file, const std::string& from, Visit visit) {
-  ingest::SstRows rows(ingest::SstRows::kOwn);
+rocksdb::Status ForEachEngineKey(const Engine* engine, const TableFile& file, const std::string& from, Visit visit) {
+  ingest::SstRows rows(engine, ingest::SstRows::kOwn);
   if (rocksdb::Status status = rows.Open(file.path); !status.ok()) return status;
   std::string engineKey;
   for (rows->Seek(from); rows->Valid(); rows->Next()) {
@@ -61,7 +61,7 @@ rocksdb::Status SampleObsoleteKeys(Engine* engine, const TableFile& file, uint64
   const uint64_t stride = std::max<uint64_t>(1, file.properties->num_entries / kSampledKeys);
   VersionProbe probe(engine);
   *keys = 0;
-  return ForEachEngineKey(file, {}, [&](const std::string& engineKey) {
+  return ForEachEngineKey(engine, file, {}, [&](const std::string& engineKey) {
     // By hash, because every n-th key could follow a pattern of the workload.
     if (std::hash<std::string>()(engineKey) % stride != 0) return true;
     if (probe.MayHaveObsolete(engineKey)) *keys += stride;
@@ -79,7 +79,7 @@ rocksdb::Status SweepObsoleteKeys(Engine* engine, const TableFile& file, SweepPr
     found.clear();
     return true;
   };
-  rocksdb::Status status = ForEachEngineKey(file, progress->from, [&](const std::string& engineKey) {
+  rocksdb::Status status = ForEachEngineKey(engine, file, progress->from, [&](const std::string& engineKey) {
     if (*budget == 0 || found.size() >= kSweepReportBytes) {
       if (!report()) return false;
       progress->from = engineKey;

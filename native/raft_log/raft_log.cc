@@ -40,7 +40,8 @@ Failure RaftLog::Append(const uint8_t* records, uint64_t bytes, bool sync, uint6
     at += record.bytes();
   }
   if (!gapFits) return Failure::Of(Code::invalid, "raft log batch has a gap that is not the payload of an entry");
-  if (bytes > kBodyBytesMax) return Failure::Of(Code::invalid, "raft log batch is larger than a segment can be");
+  const uint64_t markBytes = options_.keys == nullptr ? 0 : kGroupHeaderBytes + CipherMark::kBytes;
+  if (bytes + markBytes > kBodyBytesMax) return Failure::Of(Code::invalid, "raft log batch is larger than a segment can be");
   if (writer_.IsExhausted()) return Failure::Of(Code::invalid, "raft log has no sequence or segment numbers left");
   Position position = writer_.Append(records, bytes, count, 0, sync, sequence, gap);
   index_.Reached(position.segment);
@@ -71,6 +72,7 @@ Failure RaftLog::ReadEntries(const RegionState& region, size_t from, size_t to, 
     auto* out = reinterpret_cast<uint8_t*>(records->data()) + used;
     if (Failure failure = writer_.Read(start, out, bytes); !failure.ok()) return failure;
     const Seal seal = secret_.Of(start.segment);
+    const Keystream stream = options_.keys == nullptr ? Keystream{} : writer_.KeystreamAt(start);
     for (uint64_t offset = 0; offset < bytes;) {
       const Record record{out + offset};
       if (!record.Fits(bytes - offset) || !record.Intact(seal)) {
@@ -79,6 +81,7 @@ Failure RaftLog::ReadEntries(const RegionState& region, size_t from, size_t to, 
         failure.offset = start.offset + offset;
         return failure;
       }
+      if (!ApplyToPayload(stream, out + offset, start.offset + offset)) return Failure::Of(Code::io, "OpenSSL failed to run AES");
       offset += record.bytes();
     }
     at = end;

@@ -35,7 +35,7 @@ class RaftLog {
 
   /** Packed records (LAYOUT.md). Durable in the order of calls. @returns the group's sequence */
   Failure Append(const uint8_t* records, uint64_t bytes, bool sync, uint64_t* sequence, const Gap& gap = {});
-  /** [low, high), at least one, then while the payloads fit into bytesMax: the records as they are on disk, checked. */
+  /** [low, high), at least one, then while the payloads fit into bytesMax: the records as they are on disk, checked and decrypted. */
   Failure Read(uint64_t region, uint64_t low, uint64_t high, uint64_t bytesMax, std::string* records);
   /** Everything about all regions, packed (LAYOUT.md "Log dump"). */
   std::string Dump() const;
@@ -43,6 +43,14 @@ class RaftLog {
   std::vector<uint64_t> OldestRegions(size_t limit);
   /** Frees segments that nothing needs, rewrites stragglers. Cheap when there is nothing to do. */
   void Collect();
+
+  struct RewriteProgress {
+    uint64_t bytes = 0;
+    bool isDone = false;
+  };
+  /** One step towards freeing the segments that have plaintext or another key than the current one. Repeat it until it is done. */
+  Failure RewriteOutdated(RewriteProgress* progress);
+  std::map<uint64_t, uint64_t> BytesByKey() { return writer_.BytesByKey(); }
 
   Failure FatalFailure() { return writer_.FatalFailure(); }
   uint64_t DurableSequence() { return writer_.DurableSequence(); }
@@ -60,7 +68,10 @@ class RaftLog {
   Failure RefuseKeyed(const std::vector<uint32_t>& segments);
   Failure CheckSegmentFile(int fd, const std::string& path, uint64_t* bytes);
   Failure Damage(const Scan& scan, uint32_t segment, uint64_t from, uint64_t to);
-  bool RewriteRegions(uint32_t oldest);
+  Failure BeginRun(const uint8_t* body, Position at);
+  Failure RecordEncryption(uint32_t nextSegment);
+  Failure ApplyScanned(const Record& record, Position position, const Keystream& stream);
+  bool RewriteRegions(uint32_t oldest, uint64_t regionBytesMax);
   Failure RewriteRegion(uint64_t id, const RegionState& region, uint32_t oldest, std::string* records);
   Failure ReadEntries(const RegionState& region, size_t from, size_t to, std::string* records);
 

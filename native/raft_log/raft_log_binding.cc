@@ -4,6 +4,8 @@
 #include "../common/args.h"
 #include "../common/env_state.h"
 #include "../common/modules.h"
+#include "../encryption/encrypted_files.h"
+#include "../encryption/encryption_binding.h"
 #include "raft_log.h"
 
 namespace karst {
@@ -58,9 +60,9 @@ Failure LogOf(napi_env env, int32_t handle, LogSession** session) {
   return *session == nullptr ? Failure::Of(Code::closed, "raft log is closed") : Failure{};
 }
 
-/** logOpen(dir, segmentBytes, idleMarkMs, onDurable(sequence, error?), reportsFailure): handle. Reads the whole log. */
+/** logOpen(dir, segmentBytes, idleMarkMs, onDurable(sequence, error?), reportsFailure, keyRing?): handle. Reads the whole log. */
 napi_value LogOpen(napi_env env, napi_callback_info info) {
-  const Args<5> args(env, info);
+  const Args<6> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   LogOptions options;
@@ -68,6 +70,7 @@ napi_value LogOpen(napi_env env, napi_callback_info info) {
   options.segmentBytes = AlignUp(args.U64(1), kAlign);
   options.idleMarkMs = static_cast<uint32_t>(args.Int(2));
   options.reportsFailure = args.Int(4) != 0;
+  if (const auto files = EncryptedFilesOf(env, args.Raw(5)); files != nullptr) options.keys = files->keys();
   if (options.dir.empty() || options.segmentBytes < 4096 || options.segmentBytes > kSegmentBytesMax) {
     return Throw(env, Failure::Of(Code::invalid, "raft log needs a folder and segments of 4 KiB to 1 GiB"));
   }
@@ -157,6 +160,24 @@ napi_value LogStatsOf(napi_env env, napi_callback_info info) {
   return result;
 }
 
+/** logBytesByKey(handle): pairs of u64, a key id and its bytes. */
+napi_value LogBytesByKey(napi_env env, napi_callback_info info) {
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, Args<1>(env, info).Int(0), &session); !failure.ok()) return Throw(env, failure);
+  std::vector<uint64_t> pairs;
+  for (const auto& [keyId, bytes] : session->log()->BytesByKey()) pairs.insert(pairs.end(), {keyId, bytes});
+  return Bytes(env, pairs.data(), pairs.size() * sizeof(uint64_t));
+}
+
+/** logRewrite(handle): the bytes that one step has moved, or -1 if no segment is outdated. Page cache or disk. */
+napi_value LogRewrite(napi_env env, napi_callback_info info) {
+  LogSession* session = nullptr;
+  if (Failure failure = LogOf(env, Args<1>(env, info).Int(0), &session); !failure.ok()) return Throw(env, failure);
+  RaftLog::RewriteProgress progress;
+  if (Failure failure = session->log()->RewriteOutdated(&progress); !failure.ok()) return Throw(env, failure);
+  return Number(env, progress.isDone ? -1 : static_cast<double>(progress.bytes));
+}
+
 /** logWaitsMs(): the longest that a log of this environment has been waiting for its disk. */
 napi_value LogWaitsMs(napi_env env, napi_callback_info) {
   const EnvState* state = EnvState::Of(env);
@@ -184,6 +205,8 @@ void InitRaftLog(napi_env env, napi_value exports) {
   Export<LogDump>(env, exports, "logDump");
   Export<LogOldest>(env, exports, "logOldest");
   Export<LogStatsOf>(env, exports, "logStats");
+  Export<LogBytesByKey>(env, exports, "logBytesByKey");
+  Export<LogRewrite>(env, exports, "logRewrite");
   Export<LogWaitsMs>(env, exports, "logWaitsMs");
   Export<CrcOf>(env, exports, "crc32c");
 }

@@ -37,6 +37,28 @@ uint32_t SegmentOf(const std::string& name) {
 
 }  // namespace
 
+Failure ReadFully(int fd, uint8_t* to, uint64_t bytes, uint64_t offset) {
+  while (bytes > 0) {
+    const ssize_t count = pread(fd, to, bytes, static_cast<off_t>(offset));
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) return Failure::OfErrno(errno, "raft log read");
+    if (count == 0) return Failure::Of(Code::corruption, "raft log segment ends too early");
+    to += count;
+    offset += static_cast<uint64_t>(count);
+    bytes -= static_cast<uint64_t>(count);
+  }
+  return {};
+}
+
+Failure SyncFolder(const std::string& dir) {
+  const int fd = open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (fd < 0) return Failure::OfErrno(errno, "open " + dir);
+  const int result = fsync(fd);
+  const int error = errno;
+  close(fd);
+  return result == 0 ? Failure{} : Failure::OfErrno(error, "fsync " + dir);
+}
+
 Failure RaftLog::LockFolder() {
   for (size_t at = 1; at <= options_.dir.size(); at++) {
     if (at != options_.dir.size() && options_.dir[at] != '/') continue;

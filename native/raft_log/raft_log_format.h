@@ -25,7 +25,7 @@ constexpr uint64_t kSegmentBytesMax = 1u << 30;
 constexpr uint64_t kBodyBytesMax = kSegmentBytesMax - kGroupHeaderBytes;
 
 enum RecordKind : uint8_t { kEntry = 1, kHardState = 2, kState = 3, kCompact = 4, kReset = 5, kRemove = 6 };
-enum GroupFlag : uint32_t { kOpenMark = 1, kIdleMark = 2, kCloseMark = 4, kRewrite = 8 };
+enum GroupFlag : uint32_t { kOpenMark = 1, kIdleMark = 2, kCloseMark = 4, kRewrite = 8, kCipherMark = 16 };
 
 /** An entry's payload that is missing from packed records: `size` bytes that belong at offset `at`. */
 struct Gap {

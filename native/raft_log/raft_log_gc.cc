@@ -33,8 +33,8 @@ bool HasEntriesIn(const RegionState& region, uint32_t oldest) {
   return !region.entries.empty() && region.entries.front().position.segment <= oldest;
 }
 
-bool Pins(const RegionState& region, uint32_t oldest) {
-  return HasEntriesIn(region, oldest) && region.entryBytes > kRegionBytesMax;
+bool Pins(const RegionState& region, uint32_t oldest, uint64_t bytesMax = kRegionBytesMax) {
+  return HasEntriesIn(region, oldest) && region.entryBytes > bytesMax;
 }
 
 }  // namespace
@@ -57,15 +57,15 @@ void RaftLog::Collect() {
   if (const RegionState* region = index_.Find(pinningRegion_); region != nullptr && Pins(*region, oldest->first)) return;
   pinningRegion_ = 0;
   // Not looked at again before something was compacted or freed.
-  collectLater_ = RewriteRegions(oldest->first);
+  collectLater_ = RewriteRegions(oldest->first, kRegionBytesMax);
 }
 
 /** @returns true when there is more to do after what was written is durable */
-bool RaftLog::RewriteRegions(uint32_t oldest) {
+bool RaftLog::RewriteRegions(uint32_t oldest, uint64_t regionBytesMax) {
   std::vector<uint64_t> ids;
   for (const auto& [id, region] : index_.regions()) {
     const bool entries = HasEntriesIn(region, oldest);
-    if (Pins(region, oldest)) {
+    if (Pins(region, oldest, regionBytesMax)) {
       pinningRegion_ = id;
       return false;
     }

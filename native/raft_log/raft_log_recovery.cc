@@ -55,13 +55,26 @@ Failure RaftLog::Recover(const std::vector<uint32_t>& segments) {
   if (Failure failure = writer_.Rewrite(scan.tailFrom, scan.tail); !failure.ok()) return failure;
   // Reading ahead made large folios of the segment that goes on; see WriteZeros.
   writer_.ForgetCached(scan.end.segment);
+  const uint32_t unused = scan.end.segment + (scan.sequence > 0 ? 1 : 0);
   if (!isKeyed) {
     // A log of format 1 goes on in a segment of its own. A leftover file of that number has nothing to say.
-    const uint32_t firstKeyed = scan.end.segment + (scan.sequence > 0 ? 1 : 0);
-    if (Failure failure = secret_.Create(options_.dir, firstKeyed); !failure.ok()) return failure;
+    if (Failure failure = secret_.Create(options_.dir, unused); !failure.ok()) return failure;
   }
-  const bool isPlainEnd = scan.end.segment < secret_.firstKeyed();
-  writer_.Start(isPlainEnd ? Position{secret_.firstKeyed(), 0} : scan.end, scan.sequence, scan.incarnationMax + 1, secret_);
+  if (Failure failure = RecordEncryption(std::max(unused, secret_.firstKeyed())); !failure.ok()) return failure;
+  const uint32_t first = secret_.firstEncrypted() == LogSecret::kNoSegment ? secret_.firstKeyed() : secret_.firstEncrypted();
+  writer_.Start(scan.end, scan.end.segment < first ? Position{first, 0} : scan.end, scan.sequence, scan.incarnationMax + 1, secret_);
+  return {};
+}
+
+/** The index keeps the payloads of state records. They are decrypted in a copy, because recovery may write the segment's bytes again. */
+Failure RaftLog::ApplyScanned(const Record& record, Position position, const Keystream& stream) {
+  if (stream.key == nullptr || record.kind() != kState) {
+    index_.Apply(record, position, 0);
+    return {};
+  }
+  std::vector<uint8_t> copy(record.at, record.at + record.bytes());
+  if (!ApplyToPayload(stream, copy.data(), position.offset)) return Failure::Of(Code::io, "OpenSSL failed to run AES");
+  index_.Apply(Record{copy.data()}, position, 0);
   return {};
 }
 
@@ -101,6 +114,7 @@ uint64_t NextGroup(const std::vector<uint8_t>& bytes, const Seal& seal, uint64_t
 bool BodyIntact(const std::vector<uint8_t>& bytes, uint64_t from, const GroupHeader& header, const Seal& seal) {
   if (header.bodyBytes > bytes.size() - from) return false;
   const uint8_t* body = bytes.data() + from;
+  if (seal.keyed && (header.flags & kCipherMark) != 0) return CipherMark::IsIntact(body, header.bodyBytes, seal);
   uint64_t at = 0;
   uint32_t records = 0;
   for (; at < header.bodyBytes; records++) {
@@ -136,6 +150,7 @@ Failure RaftLog::ScanSegment(uint32_t segment, size_t later, Scan* scan) {
 
   uint64_t at = 0;
   GroupHeader header;
+  Keystream stream;
   while (at + kGroupHeaderBytes <= bytes.size() && GroupHeader::Read(bytes.data() + at, seal, &header)) {
     const bool inOrder = scan->sequence == 0 || header.sequence == scan->sequence + 1;
     Position position{segment, static_cast<uint32_t>(at)};
@@ -143,11 +158,18 @@ Failure RaftLog::ScanSegment(uint32_t segment, size_t later, Scan* scan) {
         !BodyIntact(bytes, at + kGroupHeaderBytes, header, seal)) {
       break;
     }
-    position.offset += kGroupHeaderBytes;
-    for (uint64_t offset = 0; offset < header.bodyBytes;) {
+    const bool isCipherMark = seal.keyed && (header.flags & kCipherMark) != 0;
+    if (isCipherMark) {
+      if (Failure failure = BeginRun(bytes.data() + at + kGroupHeaderBytes, position); !failure.ok()) return failure;
+      stream = writer_.KeystreamAt(position);
+    } else if (stream.key != nullptr && (header.flags & kOpenMark) != 0) {
+      writer_.BeginRun(position, stream = {});
+    }
+    position.offset += kGroupHeaderBytes + (isCipherMark ? header.bodyBytes : 0);
+    for (uint64_t offset = 0; !isCipherMark && offset < header.bodyBytes;) {
       const Record record{bytes.data() + position.offset};
       scan->seen.insert(record.region());
-      index_.Apply(record, position, 0);
+      if (Failure failure = ApplyScanned(record, position, stream); !failure.ok()) return failure;
       offset += record.bytes();
       position.offset += static_cast<uint32_t>(record.bytes());
     }
@@ -213,7 +235,8 @@ Failure RaftLog::Damage(const Scan& scan, uint32_t segment, uint64_t from, uint6
   while (at + kGroupHeaderBytes <= to && GroupHeader::Read(bytes.data() + at, seal, &header)) {
     uint64_t offset = at + kGroupHeaderBytes;
     const uint64_t end = offset + header.bodyBytes;
-    if (end > to) break;
+    // Without its cipher mark, no record of the run can be read.
+    if (end > to || (header.flags & kCipherMark) != 0) break;
     while (offset < end && Record{bytes.data() + offset}.Fits(end - offset)) {
       const Record record{bytes.data() + offset};
       const bool known = scan.seen.count(record.region()) > 0 || record.Intact(seal);

@@ -87,28 +87,6 @@ std::string SegmentName(uint32_t segment) {
 
 std::string SpareName(uint64_t number) { return "spare-" + std::to_string(number) + ".tmp"; }
 
-Failure ReadFully(int fd, uint8_t* to, uint64_t bytes, uint64_t offset) {
-  while (bytes > 0) {
-    const ssize_t count = pread(fd, to, bytes, static_cast<off_t>(offset));
-    if (count < 0 && errno == EINTR) continue;
-    if (count < 0) return Failure::OfErrno(errno, "raft log read");
-    if (count == 0) return Failure::Of(Code::corruption, "raft log segment ends too early");
-    to += count;
-    offset += static_cast<uint64_t>(count);
-    bytes -= static_cast<uint64_t>(count);
-  }
-  return {};
-}
-
-Failure SyncFolder(const std::string& dir) {
-  const int fd = open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return Failure::OfErrno(errno, "open " + dir);
-  const int result = fsync(fd);
-  const int error = errno;
-  close(fd);
-  return result == 0 ? Failure{} : Failure::OfErrno(error, "fsync " + dir);
-}
-
 /** Only the newest segments keep their descriptors, so that a long log cannot reach the open-file limit. */
 void LogWriter::Adopt(uint32_t segment, std::shared_ptr<SegmentFile> file) {
   constexpr uint32_t kOpenSegmentsMax = 4;
@@ -146,10 +124,14 @@ void LogWriter::AdoptSpare(uint64_t number, uint64_t bytes) {
   spares_.push_back({SpareName(number), bytes});
 }
 
-void LogWriter::Start(Position end, uint64_t sequence, uint32_t incarnation, const LogSecret& secret) {
+void LogWriter::Start(Position end, Position next, uint64_t sequence, uint32_t incarnation, const LogSecret& secret) {
   secret_ = secret;
-  seal_ = secret.Of(end.segment);
-  next_ = writtenEnd_ = durableEnd_ = end;
+  seal_ = secret.Of(next.segment);
+  next_ = next;
+  writtenEnd_ = durableEnd_ = end;
+  encrypts_ = secret.firstEncrypted() != LogSecret::kNoSegment;
+  if (encrypts_) firstRecycled_ = secret.firstEncrypted();
+  ciphers_.Begin(next, {});
   sequence_ = writtenSequence_ = durableSequence_ = sequence;
   incarnation_ = incarnation;
   markedDurable_ = end.Packed();
@@ -174,11 +156,24 @@ Position LogWriter::Append(const uint8_t* records, uint64_t bytes, uint32_t coun
 
 /** Under mutex_ (or before the threads). */
 Position LogWriter::Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap) {
-  const uint64_t total = kGroupHeaderBytes + bytes;
-  if (next_.offset > 0 && next_.offset + total > options_.segmentBytes) {
+  const auto needsMark = [&] { return encrypts_ && count > 0 && stream_.keyId() != options_.keys->currentId(); };
+  const uint64_t total = kGroupHeaderBytes + bytes + (needsMark() ? kGroupHeaderBytes + CipherMark::kBytes : 0);
+  if (next_.offset > 0 && (next_.offset + total > options_.segmentBytes || next_.segment == endedSegment_)) {
     next_ = {next_.segment + 1, 0};
     seal_ = secret_.Of(next_.segment);
+    stream_ = {};
   }
+  if (needsMark()) {
+    if (!options_.keys->NewKeystream(&stream_)) Die("RAND_bytes", EIO);
+    ciphers_.Begin(next_, stream_);
+    Place(CipherMark::Of(stream_, seal_).data(), CipherMark::kBytes, 0, kCipherMark, false);
+  }
+  return Place(records, bytes, count, flags, sync, gap);
+}
+
+/** Under mutex_: queues a group at `next_`. */
+Position LogWriter::Place(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap) {
+  const uint64_t total = kGroupHeaderBytes + bytes;
   const bool extends = !queue_.empty() && queue_.back().start.segment == next_.segment;
   if (!extends) {
     Chunk chunk;
@@ -202,7 +197,10 @@ Position LogWriter::Queue(const uint8_t* records, uint64_t bytes, uint32_t count
   } else if (bytes > 0) {
     std::memcpy(body, records, bytes);
   }
-  for (uint64_t at = 0; at < bytes; at += Record{body + at}.bytes()) Record::Close(body + at, seal_);
+  for (uint64_t at = 0; count > 0 && at < bytes; at += Record{body + at}.bytes()) {
+    if (encrypts_ && !ApplyToPayload(stream_, body + at, next_.offset + kGroupHeaderBytes + at)) Die("AES", EIO);
+    Record::Close(body + at, seal_);
+  }
   GroupHeader header;
   header.epoch = next_.segment;
   header.bodyBytes = static_cast<uint32_t>(bytes);
@@ -405,7 +403,8 @@ void LogWriter::FreeSegment(std::unique_lock<std::mutex>& lock, uint32_t segment
   if (found == files_.end()) return;
   const uint64_t bytes = found->second->bytes;
   files_.erase(found);
-  const bool recycle = spares_.size() < 2 && bytes == options_.segmentBytes;
+  freeing_ = {segment, bytes};
+  const bool recycle = spares_.size() < 2 && bytes == options_.segmentBytes && segment >= firstRecycled_;
   const std::string name = SpareName(++spareNumber_);
   lock.unlock();
   const std::string path = options_.dir + "/" + SegmentName(segment);
@@ -414,6 +413,8 @@ void LogWriter::FreeSegment(std::unique_lock<std::mutex>& lock, uint32_t segment
   if (!renamed) unlink(path.c_str());
   if (const Failure failure = SyncFolder(options_.dir); !failure.ok()) Die(failure.text, errno);
   lock.lock();
+  freeing_ = {};
+  ciphers_.Forget(segment);
   if (renamed) spares_.push_back({name, bytes});
 }
 

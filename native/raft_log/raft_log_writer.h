@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "../common/errors.h"
+#include "raft_log_ciphers.h"
 #include "raft_log_secret.h"
 
 namespace karst {
@@ -25,6 +26,8 @@ struct LogOptions {
   uint32_t idleMarkMs = 50;
   /** A failed write or sync is passed to the JS thread before the process exits. */
   bool reportsFailure = false;
+  /** Null if the folder has no data keys. The log is encrypted if the ring has a current key when the log opens. */
+  std::shared_ptr<KeyRing> keys;
 };
 
 class SegmentFile {
@@ -69,8 +72,11 @@ class LogWriter {
   void ForgetCached(uint32_t segment);
   /** @param number of spare-N.tmp */
   void AdoptSpare(uint64_t number, uint64_t bytes);
-  /** @param end where the next group goes; everything before it is durable */
-  void Start(Position end, uint64_t sequence, uint32_t incarnation, const LogSecret& secret);
+  /** Truncates a segment that has no accepted group, if its file exists. */
+  Failure EmptySegment(uint32_t segment);
+  void BeginRun(Position at, Keystream stream);
+  /** @param end of the durable groups @param next where the next group goes: `end`, or the start of the next segment */
+  void Start(Position end, Position next, uint64_t sequence, uint32_t incarnation, const LogSecret& secret);
 
   // JS thread.
   /** Seals `records` (crc and epoch), puts a group header before them, gives it a place and queues it. @returns where
@@ -85,6 +91,14 @@ class LogWriter {
   /** Are there numbers for another group? */
   bool IsExhausted();
   WriterStats Stats();
+  Keystream KeystreamAt(Position at);
+  /** The bytes in all segment files, by key id. Spares have no plaintext while encryption is on, and need no key. */
+  std::map<uint64_t, uint64_t> BytesByKey();
+  /** Keeps segments that are not wholly under the current key from being recycled. @returns the newest of them, or 0 */
+  uint32_t RetireOutdated();
+  Failure DeleteSpares();
+  /** The next group begins a new segment. */
+  void EndSegment();
   /** For how long what is queued has not moved on; 0: nothing is. A disk that hangs shows here. */
   uint64_t WaitsMs();
   /** Writes and syncs what is queued, with a closing mark; joins both threads. Idempotent. */
@@ -103,6 +117,8 @@ class LogWriter {
     std::vector<uint8_t> bytes;
   };
   Position Queue(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap = {});
+  Position Place(const uint8_t* records, uint64_t bytes, uint32_t count, uint32_t flags, bool sync, const Gap& gap = {});
+  std::map<uint32_t, uint64_t> SegmentSizes() const;
   void WriteLoop();
   void WriteChunks(std::vector<Chunk>& chunks, bool sync);
   void OpenSegment(uint32_t segment);
@@ -132,6 +148,14 @@ class LogWriter {
   uint32_t incarnation_ = 0;
   LogSecret secret_;
   Seal seal_;  // of next_'s segment
+  bool encrypts_ = false;
+  LogCiphers ciphers_;
+  /** Of the run at `next_`. It has no key until this opening has written a cipher mark in that segment. */
+  Keystream stream_;
+  uint32_t endedSegment_ = 0;
+  uint32_t firstRecycled_ = 0;
+  /** The segment that is being freed, and its size. */
+  std::pair<uint32_t, uint64_t> freeing_;
   bool syncWanted_ = false;
   Position writtenEnd_;
   Position durableEnd_;

@@ -18,6 +18,7 @@ export type BackupErrorCode =
   | 'TaskExists'
   | 'TaskFailed'
   | 'NoTask'
+  | 'WrongKey'
 
 export class BackupError extends Error {
   override readonly name = 'BackupError'

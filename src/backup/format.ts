@@ -13,6 +13,7 @@ import { spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import { readSstFiles } from './sst-rows.js'
 import type { BackupStorage } from './storage/api.js'
+import { isEncryptedFile } from './storage/encrypted.js'
 
 /** Version 2 adds SST files. A document that names none is written as version 1, which release 0.3.0 reads too. */
 export const formatVersion = 2
@@ -114,6 +115,8 @@ export async function readDocument<Content extends Document>(
 ): Promise<Content | undefined> {
   const bytes = await storage.read(path)
   if (bytes === undefined) return undefined
+  if (isEncryptedFile(bytes))
+    throw new BackupError('WrongKey', `${storage.describe(path)} is encrypted: give its key with --key-file`)
   const parsed = parseJson(String(bytes))
   const {
     version,

@@ -421,6 +421,8 @@ export interface LogSpace {
   readonly pinnedBytes: number
   /** Bytes appended since the log was opened, as counted by `LogBatch.bytes`. */
   readonly appendedBytes: number
+  /** Old segments are to be freed, because they are not under the current encryption key. */
+  readonly isRewriting?: boolean
 }
 
 /**

@@ -4,6 +4,7 @@ import { logIndex } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry } from '../raft/types.js'
 import type { LogBatch, LogSpace, LogStateKind, RaftLog, RegionLog } from './api.js'
+import type { KeyRing } from './key-ring.js'
 import { OpBatch } from './log-batch.js'
 import { RecordWriter, decodeDump, decodeEntries } from './log-records.js'
 import { addon, storageError } from './native.js'
@@ -25,6 +26,8 @@ export interface NativeRaftLogOptions {
   readonly idleMarkMs?: number
   /** Called when a write or sync has failed. It should report the error and exit; two seconds later the addon exits by itself. */
   readonly onError?: ((error: Error) => void) | undefined
+  /** The folder's data keys. The log is encrypted if the ring has a current key when the log opens. */
+  readonly keys?: KeyRing | undefined
 }
 
 /**
@@ -70,6 +73,7 @@ export class NativeRaftLog implements RaftLog {
   #waiting: { readonly sequence: number; readonly onDurable: () => void }[] = []
   #closing: Promise<void> | undefined
   #appendedBytes = 0
+  #isRewriting = false
   #statsAtEnd: NativeLogStats | undefined
 
   constructor(options: NativeRaftLogOptions) {
@@ -84,6 +88,7 @@ export class NativeRaftLog implements RaftLog {
           else options.onError?.(storageError(error) as Error)
         },
         Number(options.onError !== undefined),
+        options.keys?.handle,
       )
       this.#index.load(decodeDump(addon.logDump(this.#handle)))
     } catch (error) {
@@ -93,7 +98,40 @@ export class NativeRaftLog implements RaftLog {
 
   get space(): LogSpace {
     const { diskBytes, liveBytes, pinnedBytes } = this.#statsAtEnd ?? this.#nativeStats()
-    return { diskBytes, liveBytes, pinnedBytes, appendedBytes: this.#appendedBytes }
+    return {
+      diskBytes,
+      liveBytes,
+      pinnedBytes,
+      appendedBytes: this.#appendedBytes,
+      ...(this.#isRewriting && { isRewriting: true }),
+    }
+  }
+
+  /** The bytes of the log's files by key id. 0 counts every file that may have plaintext. */
+  bytesByKey(): Map<number, number> {
+    this.#assertOpen()
+    const pairs = Array.from(new BigUint64Array(addon.logBytesByKey(this.#handle).buffer), Number)
+    return new Map(pairs.flatMap((keyId, at) => (at % 2 === 0 ? [[keyId, pairs[at + 1]!] as const] : [])))
+  }
+
+  /**
+   * Takes one step towards freeing the segments that are not wholly under the current key. It moves short logs itself. A region's log
+   * of more than 32 MiB must be truncated, which `space.isRewriting` requests.
+   * @returns the bytes that it moved; undefined if no such segment is left
+   */
+  rewriteOutdated(): number | undefined {
+    this.#assertOpen()
+    try {
+      const bytes = addon.logRewrite(this.#handle)
+      this.#isRewriting = bytes >= 0
+      return bytes < 0 ? undefined : bytes
+    } catch (error) {
+      throw storageError(error)
+    }
+  }
+
+  stopRewriting(): void {
+    this.#isRewriting = false
   }
 
   /** The sizes of all long-lived state. After `close`, their final values. */

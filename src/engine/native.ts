@@ -28,6 +28,7 @@ export interface Addon {
     onRead: (fields: readonly ReadField[]) => void,
     onStaged: (errors: readonly (Error | undefined)[]) => void,
     scale: number,
+    keyRing?: object,
   ): number
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void
@@ -163,6 +164,7 @@ export interface Addon {
     idleMarkMs: number,
     onDurable: (sequence: number, error?: Error) => void,
     reportsFailure?: number,
+    keyRing?: object,
   ): number
   logClose(log: number): void
   logAppend(log: number, records: Uint8Array, length: number, sync: number, gap?: Uint8Array, gapAt?: number): number
@@ -170,6 +172,8 @@ export interface Addon {
   logDump(log: number): Uint8Array
   logOldest(log: number, limit: number): number[]
   logStats(log: number): number[]
+  logBytesByKey(log: number): Uint8Array
+  logRewrite(log: number): number
   logWaitsMs(): number
   crc32c(bytes: Uint8Array, seed?: number): number
 

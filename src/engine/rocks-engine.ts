@@ -23,6 +23,7 @@ import type {
   StageDone,
   ValuesPage,
 } from './api.js'
+import type { KeyRing } from './key-ring.js'
 import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
@@ -38,6 +39,8 @@ export interface RocksEngineOptions {
   readonly scale?: number
   /** Called when a background write or flush fails. No later submit is acknowledged. Default: the error is thrown asynchronously. */
   readonly onError?: (error: StorageError) => void
+  /** The folder's data keys, which the first opener must pass. */
+  readonly keys?: KeyRing | undefined
 }
 
 const now = 0
@@ -95,12 +98,13 @@ export class RocksEngine implements Engine {
         fields => this.reads.onRead(fields),
         errors => this.#staging.onDone(errors),
         options.scale ?? 1,
+        options.keys?.handle,
       )
     } catch (error) {
       throw storageError(error)
     }
     this.reads = new RocksReads(this.#handle)
-    this.ingestFiles = new RocksIngestFiles(options.path)
+    this.ingestFiles = new RocksIngestFiles(options.path, options.keys)
     this.#staging = new RocksStaging(this.#handle)
     this.records = this.reads.recordsAt(now)
   }

@@ -12,6 +12,7 @@ import { err, ok } from '../common/result.js'
 import type { StagedRowRules } from '../common/files/staged-rows.js'
 import { tikvFormats } from '../common/files/tikv-file.js'
 import type { ConversionStep, FileDone, IngestFailure, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
+import type { KeyRing } from './key-ring.js'
 import { addon as wholeAddon, storageError } from './native.js'
 
 /** The functions of native/ingest/ingest_binding.cc. */
@@ -72,13 +73,15 @@ const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array =>
 export class RocksIngestFiles implements IngestFiles {
   readonly #enginePath: string
   readonly #folder: string
+  readonly #keys: KeyRing | undefined
   readonly #waiting = new Map<number, FileDone<Uint8Array[]>>()
   #handle: object | undefined
   #lastJob = 0
   #lastFile = 0
   #isClosed = false
 
-  constructor(enginePath: string) {
+  constructor(enginePath: string, keys?: KeyRing) {
+    this.#keys = keys
     this.#enginePath = enginePath
     this.#folder = join(enginePath, 'ingest')
   }
@@ -90,14 +93,17 @@ export class RocksIngestFiles implements IngestFiles {
     for (const name of names) {
       const number = parseInt(name)
       this.#lastFile = Math.max(this.#lastFile, number)
-      const description = name.endsWith('.json')
-        ? parseDescription(readFileSync(join(this.#folder, name), 'utf8'))
-        : undefined
+      const description = name.endsWith('.json') ? this.#readDescription(join(this.#folder, name)) : undefined
       if (description !== undefined) files.set(number, fileOf(join(this.#folder, String(number)), description))
     }
     for (const name of names)
       if (!files.has(parseInt(name)) || name.endsWith('.download')) rmSync(join(this.#folder, name))
     return [...files].sort(([left], [right]) => left - right).map(([, file]) => file)
+  }
+
+  #readDescription(path: string): Description | undefined {
+    const bytes = readFileSync(path)
+    return parseDescription((this.#keys?.decryptFile(bytes, path) ?? bytes).toString())
   }
 
   create(priority: 0 | 1 | 2 = 0): StagedFileWriter {
@@ -207,15 +213,17 @@ export class RocksIngestFiles implements IngestFiles {
 
   #describe(stem: string, description: Description, done: FileDone<StagedFile>): void {
     const file = fileOf(stem, description)
+    const cipher = this.#keys?.newFile()
     const finish: FileDone<StagedFile> = result => {
+      cipher?.close()
       if (!result.ok) this.remove(file)
       // Call `done` outside the promise chain, so that an exception in it is not swallowed.
       setImmediate(() => {
         if (!this.#isClosed) done(result)
       })
     }
-    const text = JSON.stringify({ description, sha256: hashOf(description) })
-    writeDurably(`${stem}.json`, text).then(
+    const text = utf8(JSON.stringify({ description, sha256: hashOf(description) }))
+    writeDurably(`${stem}.json`, cipher?.encrypt(text) ?? text).then(
       () => {
         finish(ok(file))
       },
@@ -359,11 +367,11 @@ function fileOf(
 }
 
 /** Writes a file durably. It also syncs the folder, which holds the names of the parts, and the folder's own name. */
-async function writeDurably(path: string, text: string): Promise<void> {
+async function writeDurably(path: string, bytes: Uint8Array): Promise<void> {
   for (const target of [path, dirname(path), dirname(dirname(path))]) {
     const file = await open(target, target === path ? 'wx' : 'r')
     try {
-      if (target === path) await file.writeFile(text)
+      if (target === path) await file.writeFile(bytes)
       await file.sync()
     } finally {
       await file.close()

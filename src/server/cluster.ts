@@ -12,7 +12,7 @@ import { tlsSettings } from './config/security-fields.js'
 import { storeSchema, storeSettings } from './config/store-schema.js'
 import { clientTls, openConnection } from './connection.js'
 import type { Connection } from './connection.js'
-import { noLog } from './process/logging.js'
+import { noLog, redacting } from './process/logging.js'
 import type { LogSink } from './process/logging.js'
 import { loopbackPorts } from './network/loopback-ports.js'
 import { PdProcess } from './pd/pd-member.js'
@@ -411,7 +411,7 @@ class StoreSlot implements ClusterStore {
     const node: StoreNode = new StoreNode({
       name: this.name,
       settings,
-      log,
+      log: redacting(log, () => settings.slowLog.isRedacted),
       secret: secretOf(settings, this.secret),
       config: new LiveConfig(values),
       faults: this.faults,
@@ -482,13 +482,15 @@ class PdSlot {
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({
       settings,
-      log,
+      log: redacting(log, () => values.boolean('security.redact-info-log')),
       secret: secretOf(settings, this.secret),
       config: new LiveConfig(values),
       playground: this.playground,
       tls: tlsSettings(values),
       openStorage: async env =>
-        this.folder === undefined ? this.#disk.open(env) : await openLogOnDisk('pd', settings.dataDir, {}),
+        this.folder === undefined
+          ? this.#disk.open(env)
+          : await openLogOnDisk('pd', settings.dataDir, { encryption: settings.encryption }),
       onFatal: error => {
         if (this.node === node) onFatal(this.name, error)
       },

@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { addonPath } from '#first-use'
 import { programPath } from '#package'
@@ -43,6 +44,8 @@ export interface ProcessClusterOptions {
   /** Extra flags for every store, and for PD. */
   readonly flags?: readonly string[]
   readonly pdFlags?: readonly string[]
+  /** Encrypts the data of all nodes, under a master key in the folder and a new data key every second. */
+  readonly isEncrypted?: boolean
   /** Environment variables for every process. `launch` can add more for one. */
   readonly environment?: Readonly<Record<string, string>>
   /** The `bin/karst.mjs` of another checkout, to run instead of this one. */
@@ -100,6 +103,7 @@ export class ProcessCluster {
   static async prepare(options: ProcessClusterOptions): Promise<ProcessCluster> {
     mkdirSync(options.folder, { recursive: true })
     const { members: memberCount = 1, hasRelays = false } = options
+    const shared = options.isEncrypted === true ? encryptionFlags(options.folder) : []
     const nodeCount = memberCount + options.stores
     const ports = await freePorts(nodeCount * 3 + memberCount)
     const ips = await Promise.all(Array.from({ length: nodeCount }, async () => await options.hosts?.add()))
@@ -114,7 +118,7 @@ export class ProcessCluster {
         dataDir,
         child: undefined,
         isEnding: false,
-        args: [kind, ...args, '--data-dir', dataDir],
+        args: [kind, ...shared, ...args, '--data-dir', dataDir],
       }
     }
     const relays = new Relays()
@@ -269,6 +273,17 @@ export class ProcessCluster {
   tail(node: NodeProcess, lines = 20): string {
     return readFileSync(this.logPath(node), 'utf8').trimEnd().split('\n').slice(-lines).join('\n')
   }
+}
+
+function encryptionFlags(folder: string): string[] {
+  const path = join(folder, 'master.key')
+  if (!existsSync(path)) writeFileSync(path, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600 })
+  return [
+    'data-encryption-method=aes256-ctr',
+    'data-key-rotation-period=1s',
+    'master-key.type=file',
+    `master-key.path=${path}`,
+  ].flatMap(setting => ['--set', `security.encryption.${setting}`])
 }
 
 const zoneOf = ({ kind, index }: NodeProcess, plan: ZonePlan): string =>

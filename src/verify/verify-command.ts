@@ -56,6 +56,7 @@ interface KillFlags extends CommonFlags {
   readonly rounds: number
   readonly targets: readonly FaultKind[]
   readonly writers: number
+  readonly encrypted?: true
 }
 
 const help = `
@@ -174,6 +175,7 @@ export function register(program: Command): void {
       defaultTargets,
     )
     .option('--writers <n>', 'number of concurrent writes', wholeNumber(1, 1_000), 8)
+    .option('--encrypted', 'encrypt the data at rest, with a new data key every second')
     .action(async (flags: KillFlags) => {
       process.exitCode = await killsCommand(flags)
     })
@@ -398,6 +400,7 @@ async function killsCommand(flags: KillFlags): Promise<number> {
           if (done % 10 === 0 || done === flags.rounds) report?.(`${done}/${flags.rounds} ${text}`)
         },
       }).run(),
+    { isEncrypted: flags.encrypted === true },
   )
   const { median, p99, max } = run.recoveryMs
   const { faults, ...rest } = run

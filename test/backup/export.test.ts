@@ -1,5 +1,5 @@
 /** The SST files that stores write. The expected bytes follow TiKV's components/backup, txn_types and api_version. */
-import { createHash } from 'node:crypto'
+import { createDecipheriv, createHash, randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client, credentials, Metadata } from '@grpc/grpc-js'
@@ -352,13 +352,39 @@ await t.test('a backup is a read', async t => {
   })
 })
 
+await t.test('with a cipher, each file has its own IV, and its SHA-256 covers the ciphertext', async t => {
+  const request = {
+    startKey: bytes('cipher'),
+    endKey: bytes('ciphes'),
+    endVersion: (await transact({ cipher: 'v'.repeat(300) })).commitTs,
+  }
+  const { files: plain } = await filesOf(request)
+  const ivs = new Set<string>()
+  for (const cipherType of [2, 3, 4]) {
+    const cipherKey = randomBytes(8 * cipherType)
+    const { files } = await filesOf({ ...request, cipherInfo: { cipherType, cipherKey } })
+    for (const { name, cipherIv, sha256, size } of files) {
+      const stored = readFileSync(join(location, name))
+      t.same([toHex(sha256), size], [createHash('sha256').update(stored).digest('hex'), BigInt(stored.length)])
+      writeFileSync(
+        join(location, name),
+        createDecipheriv(`aes-${64 * cipherType}-ctr`, cipherKey, cipherIv).update(stored),
+      )
+      ivs.add(toHex(cipherIv))
+    }
+    for (const cf of ['default', 'write']) t.same(await rowsOf(files, cf), await rowsOf(plain, cf))
+  }
+  t.equal(ivs.size, 6)
+})
+
 await t.test('refusals make BR give up, and write nothing', async t => {
   const endVersion = await pd.tso(1)
   const written = (): number =>
     readdirSync(root, { recursive: true }).filter(name => /_(write|default)\.sst$/.test(String(name))).length
   const before = written()
   const cases: readonly (readonly [Sent<BackupRequest>, RegExp])[] = [
-    [{ cipherInfo: { cipherType: 2 } }, /does not support encrypted/],
+    [{ cipherInfo: { cipherType: 2 } }, /needs a key of 16 bytes/],
+    [{ cipherInfo: { cipherType: 5 } }, /cipher type 5 is not supported/],
     [{ storageBackend: { gcs: {} } }, /does not support GCS/],
     [
       {

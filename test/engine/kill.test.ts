@@ -1,4 +1,4 @@
-// kill -9 at random during writes, 200 times: what was called durable is there, and what is there is a prefix.
+// kill -9 at random during writes, 300 times: what was called durable is there, and what is there is a prefix.
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,10 +11,11 @@ import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
 import { seededRandom, temporaryFolder, text } from './helpers.js'
-import { dataOf, entriesOf, lastOf, regionCount } from './log-child.js'
+import { dataOf, entriesOf, keysFor, lastOf, regionCount } from './log-child.js'
 
-const kills = rounds(10, 200)
-const lanes = 2
+const kills = rounds(15, 300)
+const kinds = ['plain', 'plain', 'encrypted']
+const lanes = kinds.length
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 
 /** Runs the child until `ms` after it is open and has called `durables` batches durable, kills it. @returns the highest n it called durable and flushed */
@@ -64,24 +65,26 @@ function wrongLog(log: RaftLog): string | undefined {
   return undefined
 }
 
-async function lane(t: Test, seed: number): Promise<void> {
+async function lane(t: Test, seed: number, kind: string): Promise<void> {
   const random = seededRandom(seed)
   const folder = temporaryFolder()
+  const dir = join(folder.path, kind)
+  const keys = keysFor(dir)
   let durable = 0
   let flushed = 0
   for (let round = 0; round < kills / lanes && t.passing(); round++) {
     // Every other life gets somewhere, however slow the disk is.
-    const reported = await killOne(folder.path, random.below(40), (round % 2) * 3)
+    const reported = await killOne(dir, random.below(40), (round % 2) * 3)
     const name = `seed ${seed} round ${round}`
     if (!reported.opened || reported.errors !== '') t.fail(`${name}: ${reported.errors}`)
     durable = Math.max(durable, reported.durable)
     flushed = Math.max(flushed, reported.flushed)
-    const log = openNativeRaftLog({ dir: join(folder.path, 'log'), segmentBytes: 32 << 10, cacheBytesMax: 0 })
+    const log = openNativeRaftLog({ dir: join(dir, 'log'), segmentBytes: 32 << 10, cacheBytesMax: 0, keys })
     if (lastOf(log) < durable) t.fail(`${name}: log ends at ${lastOf(log)}, ${durable} was durable`)
     const wrong = wrongLog(log)
     if (wrong !== undefined) t.fail(`${name}: ${wrong}`)
     await log.close()
-    const engine = openRocksEngine({ path: join(folder.path, 'db') })
+    const engine = openRocksEngine({ path: join(dir, 'db'), keys })
     const counts = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft].map(cf =>
       Number(text(engine.get(cf, Buffer.from('n'))) ?? 0),
     )
@@ -101,5 +104,5 @@ async function lane(t: Test, seed: number): Promise<void> {
 }
 
 void t.test(`${kills} kills lose nothing that was durable`, async t => {
-  await Promise.all(Array.from({ length: lanes }, (_, i) => lane(t, 100 + i)))
+  await Promise.all(kinds.map((kind, i) => lane(t, 100 + i, kind)))
 })

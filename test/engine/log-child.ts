@@ -7,9 +7,11 @@ import { logIndex, regionId, term } from '../../src/common/ids.js'
 import { LogStateKind, Cf } from '../../src/engine/api.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
+import type { KeyRing } from '../../src/engine/key-ring.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { EntryType } from '../../src/raft/types.js'
+import { testRing } from './test-keys.js'
 
 export const regionCount = 5
 const compactEvery = 40
@@ -23,6 +25,9 @@ export function lastOf(log: RaftLog): number {
   const bytes = log.state(regionId(0), LogStateKind.Store)
   return bytes === undefined ? 0 : Number(Buffer.from(bytes).toString())
 }
+
+/** A folder is encrypted if its name says so. Its key changes every ten batches. */
+export const keysFor = (dir: string): KeyRing | undefined => (dir.endsWith('encrypted') ? testRing(3) : undefined)
 
 function appendOne(log: RaftLog, n: number, sync: boolean, onDurable: () => void): void {
   const id = regionId(1 + (n % regionCount))
@@ -53,13 +58,15 @@ function engineBatch(n: number): Uint8Array {
 }
 
 async function main(dir: string, mode: string | undefined, count: number): Promise<void> {
+  const keys = keysFor(dir)
   const log = openNativeRaftLog({
+    keys,
     dir: join(dir, 'log'),
     segmentBytes: 32 << 10,
     cacheBytesMax: 16 << 10,
     idleMarkMs: 3,
   })
-  const engine = openRocksEngine({ path: join(dir, 'db'), memtableBytes: 1 << 20 })
+  const engine = openRocksEngine({ path: join(dir, 'db'), memtableBytes: 1 << 20, keys })
   let n = Math.max(lastOf(log), Number(Buffer.from(engine.get(Cf.Raft, Buffer.from('n')) ?? []).toString()))
   // On a busy machine the engine flushes what the log's thread has not written yet: the log has all numbers, whoever was first.
   for (let missing = lastOf(log) + 1; missing <= n; missing++) appendOne(log, missing, false, () => {})
@@ -71,6 +78,7 @@ async function main(dir: string, mode: string | undefined, count: number): Promi
       count--
       const mine = ++n
       inFlight++
+      keys?.use(1 + (Math.floor(mine / 10) % 3))
       engine.submit(engineBatch(mine), () => {})
       if (mine % 25 === 0)
         engine.flush(() => {

@@ -23,6 +23,7 @@ import {
   text,
 } from './helpers.js'
 import type { Test } from 'tap'
+import { testRing } from './test-keys.js'
 
 interface Subject {
   log(): RaftLog
@@ -30,9 +31,10 @@ interface Subject {
   end(): Promise<void>
 }
 
-function native(segmentBytes: number, cacheBytesMax: number): Subject {
+function native(segmentBytes: number, cacheBytesMax: number, isEncrypted = false): Subject {
   const folder = temporaryFolder()
-  const open = (): RaftLog => openNativeRaftLog({ dir: folder.path, segmentBytes, cacheBytesMax })
+  const open = (): RaftLog =>
+    openNativeRaftLog({ dir: folder.path, segmentBytes, cacheBytesMax, keys: isEncrypted ? testRing(1) : undefined })
   let log = open()
   return {
     log: () => log,
@@ -69,6 +71,7 @@ function memory(segmentBytes: number): Subject {
 const subjects: readonly [string, () => Subject][] = [
   ['NativeRaftLog', () => native(1 << 20, 32 << 20)],
   ['NativeRaftLog with tiny segments and no cache', () => native(4096, 0)],
+  ['NativeRaftLog, encrypted, with tiny segments and no cache', () => native(4096, 0, true)],
   ['MemRaftLog', () => memory(1 << 20)],
   ['MemRaftLog with tiny segments', () => memory(4096)],
 ]

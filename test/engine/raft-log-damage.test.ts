@@ -2,9 +2,11 @@
 import { copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { Test } from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
 import { LogStateKind } from '../../src/engine/api.js'
 import type { RaftLog } from '../../src/engine/api.js'
+import type { KeyRing } from '../../src/engine/key-ring.js'
 import { LogCorruptionError, openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -12,11 +14,25 @@ import { rounds } from '../long.js'
 import { copyLog, groupHeaderBytes, groupsOf, readFields, sealOf, segmentFiles, writeHeader } from './log-files.js'
 import type { Group } from './log-files.js'
 import { describeLog, durable, entries, hard, key, region, temporaryFolder } from './helpers.js'
+import { testRing } from './test-keys.js'
 
 const segmentBytes = 16 << 10
 
+/** The keys of the running test; undefined: it runs in plaintext. */
+let keys: KeyRing | undefined
+
+/** Runs a test in plaintext, and then with encryption. */
+function testBoth(name: string, run: (t: Test) => Promise<void>): void {
+  for (const isEncrypted of [false, true]) {
+    void t.test(isEncrypted ? `${name}, encrypted` : name, t => {
+      keys = isEncrypted ? testRing(1) : undefined
+      return run(t)
+    })
+  }
+}
+
 const open = (dir: string, idleMarkMs = 0): NativeRaftLog =>
-  openNativeRaftLog({ dir, segmentBytes, idleMarkMs, cacheBytesMax: 0 })
+  openNativeRaftLog({ dir, segmentBytes, idleMarkMs, cacheBytesMax: 0, keys })
 
 function change(dir: string, file: string, edit: (bytes: Buffer) => Buffer | undefined): void {
   const path = join(dir, file)
@@ -78,7 +94,7 @@ async function livesOn(dir: string, allowed: readonly string[]): Promise<string 
   return later === now ? undefined : `after reopening ${later} instead of ${now}`
 }
 
-void t.test('a tail cut or garbled at any byte costs at most its batch', async t => {
+testBoth('a tail cut or garbled at any byte costs at most its batch', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -108,7 +124,7 @@ void t.test('a tail cut or garbled at any byte costs at most its batch', async t
   folder.remove()
 })
 
-void t.test('a changed byte before the durable end is an error that names the region', async t => {
+testBoth('a changed byte before the durable end is an error that names the region', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -138,7 +154,7 @@ void t.test('a changed byte before the durable end is an error that names the re
   folder.remove()
 })
 
-void t.test('other kinds of holes are reported', async t => {
+testBoth('other kinds of holes are reported', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -181,7 +197,7 @@ void t.test('other kinds of holes are reported', async t => {
   folder.remove()
 })
 
-void t.test('after a clean close, or a quiet moment, even the last batch is known to have been durable', async t => {
+testBoth('after a clean close, or a quiet moment, even the last batch is known to have been durable', async t => {
   const folder = temporaryFolder()
   for (const how of ['close', 'idle'] as const) {
     const dir = join(folder.path, how)
@@ -201,7 +217,7 @@ void t.test('after a clean close, or a quiet moment, even the last batch is know
   folder.remove()
 })
 
-void t.test('unsynced batches of a crashed process never reappear', async t => {
+testBoth('unsynced batches of a crashed process never reappear', async t => {
   const folder = temporaryFolder()
   const dir = join(folder.path, 'log')
   const copy = join(folder.path, 'copy')
@@ -236,7 +252,7 @@ void t.test('unsynced batches of a crashed process never reappear', async t => {
   folder.remove()
 })
 
-void t.test('a second opener is refused, a closed log can be opened again at once', async t => {
+testBoth('a second opener is refused, a closed log can be opened again at once', async t => {
   const folder = temporaryFolder()
   const log = open(folder.path)
   t.throws(() => open(folder.path), { code: 'io' })
@@ -246,7 +262,7 @@ void t.test('a second opener is refused, a closed log can be opened again at onc
   folder.remove()
 })
 
-void t.test('segments are freed and recycled, stragglers move, a pinned one is named', async t => {
+testBoth('segments are freed and recycled, stragglers move, a pinned one is named', async t => {
   const folder = temporaryFolder()
   const log = open(folder.path)
   // Region 1 is written once and never again; region 2 has a short log; region 3 moves on.
@@ -289,9 +305,9 @@ void t.test('segments are freed and recycled, stragglers move, a pinned one is n
   folder.remove()
 })
 
-void t.test('a new log does little I/O before its first group is durable', async t => {
+testBoth('a new log does little I/O before its first group is durable', async t => {
   const folder = temporaryFolder()
-  const log = openNativeRaftLog({ dir: join(folder.path, 'log'), idleMarkMs: 0 })
+  const log = openNativeRaftLog({ dir: join(folder.path, 'log'), idleMarkMs: 0, keys })
   await durable(log, batch => batch.entries(region(1), entries(1, 1, 1)))
   const { diskBytes, zeroBytes, syncs, files } = log.stats()
   t.ok(diskBytes <= 256 << 10 && zeroBytes <= 256 << 10, `${diskBytes} bytes on disk, ${zeroBytes} of zeros`)

@@ -148,7 +148,7 @@ void t.test('no two logs have one secret; without its secret a log is refused', 
   t.throws(() => open(one), { code: 'corruption', message: /damaged/ })
   writeFileSync(path, secret)
   const newer = Buffer.from(secret)
-  newer.writeUInt32LE(3, 8)
+  newer.writeUInt32LE(4, 8)
   writeFileSync(path, newer)
   t.throws(() => open(one), { code: 'corruption', message: /newer karst/ })
   copyFileSync(join(two, 'SECRET-KEY.seg'), path)

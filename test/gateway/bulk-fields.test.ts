@@ -15,7 +15,7 @@ import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import type { Exports } from '../../src/gateway/backup/api.js'
-import type { ExternalStorage, ExternalStorages } from '../../src/gateway/backup/storage.js'
+import type { DownloadOptions, ExternalStorage, ExternalStorages } from '../../src/gateway/backup/storage.js'
 import { definitions } from '../../src/gateway/generated/definitions.js'
 import { methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Staging } from '../../src/gateway/import/staging.js'
@@ -79,8 +79,8 @@ const storage: ExternalStorage = {
     calls.push(['read', name, bytesMax, offset])
     return Promise.resolve(Buffer.from(name.endsWith('.log') ? logPart.plain : none))
   },
-  download: async (name, _path, { pace }: { readonly pace?: (bytes: number, offset: number) => unknown }) => {
-    calls.push(['download', name])
+  download: async (name, _path, { pace, cipher }: DownloadOptions) => {
+    calls.push(['download', name, cipher])
     await pace?.(100, 0)
     return 100
   },
@@ -130,6 +130,7 @@ const server = storeServices({
   exports: {
     peers: () => [follower, { ...follower, leaderId: 8 }],
     sha256: () => Promise.resolve(none),
+    encrypt: (key: Uint8Array, plain: Uint8Array) => Promise.resolve({ iv: key, bytes: plain }),
     exportFiles: async ({ signal: _, ...request }: Message, save: (set: object) => Promise<unknown>) => {
       calls.push(['export', request])
       return ok({ saved: await save({ files: [file] }) })
@@ -194,6 +195,15 @@ const usual: readonly (readonly [method: string, ...messages: Message[]])[] = [
     { ...usualBackup, isRawKv: true, cf: 'default', subRanges: [range], storageBackend: { local: { path: '/' } } },
   ],
   ['Download', { ...common, sst, name: '1_default.sst', rewriteRule, requestType: 1 }],
+  [
+    'Download',
+    {
+      ...common,
+      cipherInfo: { cipherType: 2, cipherKey: bytes('sixteen byte key') },
+      sst: { ...sst, cipherIv: bytes('sixteen bytes iv') },
+      name: '1_default.sst',
+    },
+  ],
   ['Write', { meta: sst }, { batch: { commitTs: 3, pairs } }],
   ['RawWrite', { meta: sst }, { batch: { pairs } }],
   ['Ingest', { context, sst }],

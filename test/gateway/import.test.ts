@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto'
+import { createCipheriv, randomBytes } from 'node:crypto'
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -376,6 +376,31 @@ for (const [layout, importer] of Object.entries(layouts)) {
     )
   })
 }
+
+await t.test('Download decrypts files with the key of the request and the IV of their meta', async t => {
+  const importer = Object.values(layouts)[0]!
+  await writeBackup('secret', { key: name => importer.key(name) })
+  const cipherInfo = { cipherType: 3, cipherKey: randomBytes(24) }
+  const rewriteRule = { oldKeyPrefix: importer.key('g'), newKeyPrefix: importer.key('secret') }
+  const files = ['write', 'default'].map(cf => {
+    const [name, cipherIv] = [`secret_${cf}.sst`, randomBytes(16)]
+    const path = join(backups, name)
+    writeFileSync(path, createCipheriv('aes-192-ctr', cipherInfo.cipherKey, cipherIv).update(readFileSync(path)))
+    const range = { start: importer.key('secret'), end: importer.key('secret3') }
+    return { name, cipherInfo, rewriteRule, requestType: 1, sst: { cipherIv, range } }
+  })
+  for (const [change, message] of [
+    [{ cipherInfo: { cipherType: 1 } }, /cannot restore .*secret_write\.sst/],
+    [{ cipherInfo: { cipherType: 3, cipherKey: randomBytes(24) } }, /cannot restore .*secret_write\.sst/],
+    [{ sst: {} }, /IV has 0 bytes/],
+  ] as const)
+    t.match(await importer.restore('secret', [{ ...files[0]!, ...change }]), message)
+  t.equal(await importer.restore('secret', files), undefined)
+  t.same(await importer.scan('secret'), [
+    ['secret1', 'short'],
+    ['secret2', long],
+  ])
+})
 
 await t.test('raw rows are downloaded and written in both views', async t => {
   const raw = new Importer(false, 'r\0\0\0')

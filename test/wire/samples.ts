@@ -349,7 +349,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
     { term: 3, sequence: 9, copyFrom: new Uint8Array(0) },
   ],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
-  Configure: [{ changes: '{"split.qps-threshold":1}' }],
+  Configure: [{ changes: '{"split.qps-threshold":1}' }, { changes: '{}', encryption: '{"action":"status"}' }],
   CompactRange: [{ start: Uint8Array.of(1), end: Uint8Array.of(2), isPoll: true }],
   GetDigest: [
     { regionId: regionId(9), index: logIndex(77), outcome: { isComplete: true, differingStoreIds: [storeId(2)] } },
@@ -618,7 +618,10 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       ],
     },
   ],
-  Configure: [{ values: '{}', online: 'a,b' }],
+  Configure: [
+    { values: '{}', online: 'a,b' },
+    { values: '{}', online: '', encryption: '{}' },
+  ],
   GetEvents: [{ count: 3, events: [event], isDurable: true }],
   ReportEvents: [{}],
   CompactRange: [{ pending: 3, failed: 1, diskBytes: 2 ** 40 }],

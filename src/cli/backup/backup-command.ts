@@ -22,6 +22,7 @@ import { parseBytes, parseDurationMs } from '../../server/config/units.js'
 import { karstVersion } from '../../server/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
 import { CommandError, exitCodes, printJson, printLine, printNote, printTable } from '../output.js'
+import { withKey } from './backup-key.js'
 import type { LinkOptions } from './link.js'
 import { parsePoint } from './point-text.js'
 import type { TypedPoint } from './point-text.js'
@@ -34,6 +35,7 @@ interface Options extends LinkOptions {
   readonly json?: true
   readonly s3Endpoint?: string
   readonly s3Region?: string
+  readonly keyFile?: string
   readonly concurrency?: number
   readonly rate?: number
   readonly incremental?: true
@@ -95,6 +97,10 @@ export function register(program: Command): void {
       .description(about)
       .argument('<location>', 'a directory or s3://BUCKET/PREFIX')
       .option('--json', 'print JSON')
+      .option(
+        '--key-file <path>',
+        'a file with 64 hex digits, whose key encrypts the whole location; implies --no-direct',
+      )
       .option('--s3-endpoint <url>', 'an S3 server other than AWS (default: AWS_ENDPOINT_URL)')
       .option('--s3-region <name>', "the bucket's region (default: AWS_REGION, or us-east-1)")
       .addOption(
@@ -178,11 +184,9 @@ async function run(action: Action, command: Command): Promise<void> {
   const options = command.opts<Options>()
   const [location, name] = command.args
   try {
-    await action(
-      await openStorage(location!, { ...options, retryMs: options.timeout, environment: process.env }),
-      options,
-      name,
-    )
+    const storage = await openStorage(location!, { ...options, retryMs: options.timeout, environment: process.env })
+    const direct = options.direct && options.keyFile === undefined
+    await action(await withKey(storage, options.keyFile), { ...options, direct }, name)
   } catch (error) {
     if (!(error instanceof BackupError)) throw error
     throw new CommandError(

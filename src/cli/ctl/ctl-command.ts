@@ -7,6 +7,7 @@ import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addCompact } from './ctl-compact.js'
 import { addConfig } from './ctl-config.js'
+import { addEncryption } from './ctl-encryption.js'
 import { addEvents } from './ctl-events.js'
 import { addGc } from './ctl-gc.js'
 import { addOperators } from './ctl-operator.js'
@@ -100,6 +101,7 @@ export function register(program: Command): void {
   addFeed(ctl)
   addCompact(ctl)
   addConfig(ctl)
+  addEncryption(ctl)
   addTso(ctl)
   addOperators(ctl)
   addUnsafeRecover(ctl)

@@ -88,7 +88,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
     mustBeSure(rebuild, options)
     const { openLogOnDisk } = await import('../../server/data/storage.js')
     const setOwner = inheritOwner(settings.dataDir)
-    const storage = await openLogOnDisk('pd', settings.dataDir, {})
+    const storage = await openLogOnDisk('pd', settings.dataDir, { encryption: settings.encryption })
     try {
       await write(storage, await surveyCluster(rebuild.parts.generation))
     } finally {

@@ -68,7 +68,8 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
         failpoints: options.failpoint ?? [],
         config,
         playground: options.inPlayground && playgroundOfParent(),
-        openStorage: () => openLogOnDisk('pd', settings.dataDir, {}, { onDiskError: onFatal }),
+        openStorage: () =>
+          openLogOnDisk('pd', settings.dataDir, { encryption: settings.encryption }, { onDiskError: onFatal }),
       }),
     onReloaded: member => {
       member.applyClusterLogLevel()

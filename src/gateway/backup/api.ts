@@ -52,4 +52,6 @@ export interface Exports {
    */
   exportFiles<Saved>(request: ExportRequest, save: (set: ExportedSet) => Promise<Saved>): Promise<ExportOutcome<Saved>>
   sha256(bytes: Uint8Array): Promise<Uint8Array>
+  /** Encrypts with AES-CTR under a random IV. */
+  encrypt(key: Uint8Array, bytes: Uint8Array): Promise<{ readonly iv: Uint8Array; readonly bytes: Uint8Array }>
 }

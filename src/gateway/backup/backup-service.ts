@@ -24,7 +24,8 @@ import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.j
 import type { ExportedSet, Exports } from './api.js'
 import { backupKeysOf } from './backup-keys.js'
 import type { BackupKeys, ClientRange } from './backup-keys.js'
-import { openBackend, refuseCipher } from './locations.js'
+import { cipherKeyOf } from './cipher.js'
+import { openBackend } from './locations.js'
 import type { ExternalStorage, ExternalStorages } from './storage.js'
 
 export interface BackupServiceOptions {
@@ -114,7 +115,6 @@ function finalReason(error: ServerError): string {
 /** @throws Refused, ExternalStorageError */
 function formatOf(request: pb.BackupRequest, { layout }: BackupKeys): FileFormat {
   const { mode, isRawKv, startVersion, endVersion, compressionType, compressionLevel } = request
-  refuseCipher(request.cipherInfo)
   if (mode !== 0) refuse('karst does not support file-copy backups: use the scan mode')
   if (!isRawKv && (endVersion === 0n || endVersion === tsMax || startVersion > endVersion)) {
     refuse(
@@ -137,6 +137,7 @@ const isBefore = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0
 class BackupCall {
   readonly #keys: BackupKeys
   readonly #format: FileFormat
+  readonly #cipherKey: Uint8Array | undefined
   readonly #bucket = new TokenBucket(() => Number(this.request.rateLimit), 0)
   #hasFailed = false
 
@@ -148,6 +149,7 @@ class BackupCall {
     readonly storage: ExternalStorage,
   ) {
     this.#keys = backupKeysOf(options.v1Keys, request)
+    this.#cipherKey = cipherKeyOf(request.cipherInfo)
     this.#format = formatOf(request, this.#keys)
   }
 
@@ -247,11 +249,13 @@ class BackupCall {
     const saved: Sent<pb.File>[] = []
     for (const { part: cf, bytes, sha256, crc64Xor, rows, rowBytes } of files) {
       const name = `${stem}_${cf}.sst`
-      await this.storage.write(name, bytes, this.stream.call.signal)
+      const encrypted = this.#cipherKey && (await this.exports.encrypt(this.#cipherKey, bytes))
+      await this.storage.write(name, encrypted?.bytes ?? bytes, this.stream.call.signal)
       saved.push({
         name,
         cf,
-        sha256,
+        sha256: encrypted === undefined ? sha256 : await this.exports.sha256(encrypted.bytes),
+        ...(encrypted && { cipherIv: encrypted.iv }),
         crc64xor: crc64Xor,
         totalKvs: BigInt(rows),
         totalBytes: BigInt(rowBytes),

@@ -16,7 +16,7 @@ export function refuseCipher(cipher: CipherInfo | undefined): void {
   if (cipher === undefined || (cipher.cipherType <= plaintext && cipher.cipherType >= 0)) return
   throw new ExternalStorageError(
     'invalid',
-    "karst does not support encrypted backup files: leave out --crypter.method, and use S3's " +
+    "karst does not support encrypted log backups: leave out --log.crypter.method, and use S3's " +
       'server-side encryption or an encrypted file system',
   )
 }

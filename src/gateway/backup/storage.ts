@@ -1,12 +1,20 @@
 /** A store's external storage. src/server/external implements it. */
 import type { StorageLocation } from '../../common/files/external-storage.js'
 
+/** AES-CTR over a whole file, with a key of 16, 24 or 32 bytes. */
+export interface FileCipher {
+  readonly key: Uint8Array
+  readonly iv: Uint8Array
+}
+
 export interface DownloadOptions {
   readonly signal: AbortSignal
   /** A longer file fails the download. */
   readonly bytesMax: number
   /** A file with another SHA-256 fails the download. */
   readonly sha256?: Uint8Array
+  /** For an encrypted file. `sha256` covers its ciphertext. */
+  readonly cipher?: FileCipher | undefined
   /**
    * Awaited before each chunk is written, to limit the rate and reserve space.
    * @param offset  the chunk's position in the file
@@ -20,7 +28,11 @@ export interface ExternalStorage {
   describe(name: string): string
   /** Atomic and durable: a reader sees the whole file or none. */
   write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void>
-  /** Copies a file to `toPath`, which is created or truncated, is not synced, and is removed on failure. @returns its size */
+  /**
+   * Copies a file to `toPath`, which is created or truncated, is not synced, and is removed on failure. It may be
+   * encrypted there, so only the addon can read it.
+   * @returns its size
+   */
   download(name: string, toPath: string, options: DownloadOptions): Promise<number>
   /** @param offset  with it, only the `bytesMax` bytes from there on are read, or fewer at the end of the file */
   read(name: string, bytesMax: number, signal: AbortSignal, offset?: number): Promise<Buffer>

@@ -46,6 +46,7 @@ export interface StorageBackend {
 
 export interface CipherInfo {
   readonly cipherType: number
+  readonly cipherKey: Uint8Array
 }
 
 export const CompressionType = { UNKNOWN: 0, LZ4: 1, SNAPPY: 2, ZSTD: 3 } as const
@@ -82,6 +83,7 @@ export interface File {
   readonly totalBytes: bigint
   readonly cf: string
   readonly size: bigint
+  readonly cipherIv: Uint8Array
 }
 
 export interface ClusterIDError {

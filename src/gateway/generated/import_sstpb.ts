@@ -44,6 +44,7 @@ export interface SSTMeta {
   readonly totalKvs: bigint
   readonly totalBytes: bigint
   readonly apiVersion: number
+  readonly cipherIv: Uint8Array
 }
 
 export interface Pair {

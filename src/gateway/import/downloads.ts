@@ -6,7 +6,8 @@ import { restoredValueBytesMax, stagedRowLimits } from '../../common/files/stage
 import type { TikvFile } from '../../common/files/tikv-file.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { RequestContext } from '../../wire/messages.js'
-import { openBackend, refuseCipher } from '../backup/locations.js'
+import { fileCipherOf } from '../backup/cipher.js'
+import { openBackend } from '../backup/locations.js'
 import type { DownloadOptions, ExternalStorage } from '../backup/storage.js'
 import type * as pb from '../generated/import_sstpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
@@ -41,7 +42,6 @@ export class Downloads {
 
   async run(request: pb.DownloadRequest, caller: Caller): Promise<Sent<pb.DownloadResponse>> {
     try {
-      refuseCipher(request.cipherInfo)
       const storage = await openBackend(this.ports.external, caller.call!, request.storageBackend)
       try {
         return await this.#inTurn(() => this.#stage(request, storage, caller))
@@ -80,6 +80,7 @@ export class Downloads {
     const { name, sst = refuse('the request has no sst meta') } = request
     const { signal } = caller.call!
     if (signal.aborted) refuse('the call was cancelled')
+    const cipher = fileCipherOf(request.cipherInfo, sst.cipherIv)
     const context = this.calls.contextOf({ regionId: sst.regionId, regionEpoch: sst.regionEpoch } as kvrpcpb.Context)
     const file = this.#describe(
       request,
@@ -98,7 +99,7 @@ export class Downloads {
         upload.scratchPath ??
         refuse('this store keeps its data in memory, and cannot read SST files: give it a data folder')
       const length = await this.#download(upload, sst.length, signal, pace =>
-        storage.download(name, path, { signal, bytesMax: fileBytesMax, pace }),
+        storage.download(name, path, { signal, bytesMax: fileBytesMax, pace, cipher }),
       )
       if (sst.length > 0n && BigInt(length) !== sst.length)
         refuse(`it has ${length} bytes, and the backup lists ${sst.length}`)

@@ -100,9 +100,15 @@ export interface BackupSettings {
   readonly log: LogBackupSettings
 }
 
-const fileKeys = ['ca-path', 'cacert-path', 'cert-path', 'key-path', 'cluster-secret-file'].map(
-  name => `security.${name}`,
-)
+const fileKeys = [
+  'ca-path',
+  'cacert-path',
+  'cert-path',
+  'key-path',
+  'cluster-secret-file',
+  'encryption.master-key.path',
+  'encryption.previous-master-key.path',
+].map(name => `security.${name}`)
 
 export const backupSettings = (values: ConfigValues): BackupSettings => ({
   allowedLocations: values.list('backup.allowed-locations'),

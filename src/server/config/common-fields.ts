@@ -1,4 +1,5 @@
 import { parseNetwork } from '../network/host-list.js'
+import { encryptionFields } from './encryption-fields.js'
 import type { Field, Rule } from './fields.js'
 import { tlsFields } from './security-fields.js'
 
@@ -27,6 +28,7 @@ export const securityFields: readonly Field[] = [
       'A TiDB on another host needs this for SET CONFIG, CLUSTER_LOG and CLUSTER_LOAD. Empty: loopback only.',
   },
   ...tlsFields,
+  ...encryptionFields,
 ]
 
 export const hostListRule = (key: string): Rule => ({

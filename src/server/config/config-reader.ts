@@ -128,7 +128,9 @@ export class ConfigReader {
     } else if (!fixed.accepted.some(one => String(one).toLowerCase() === String(raw).toLowerCase())) {
       this.mistakes.push({
         where,
-        text: `${key} = ${show(raw)} is not supported, only ${show(fixed.accepted[0])} is: ${fixed.advice}`,
+        text: fixed.isSecret
+          ? `${key} is not supported: ${fixed.advice}`
+          : `${key} = ${show(raw)} is not supported, only ${show(fixed.accepted[0])} is: ${fixed.advice}`,
       })
     }
   }

@@ -28,6 +28,8 @@ export class LiveConfig {
   onLogChange: ((log: LogOptions) => void) | undefined
   /** Applies changed settings other than those of the log. */
   onChange: (values: ConfigValues) => void = () => {}
+  /** Runs after each reload, even if no value has changed, because a file that a setting names may have. */
+  onReload: (values: ConfigValues) => Promise<void> | undefined = () => undefined
 
   /** @param read  reads the file and the flags again; throws if they are invalid */
   constructor(values: ConfigValues, read = (): Promise<ConfigValues> => Promise.resolve(values)) {
@@ -105,7 +107,9 @@ export class LiveConfig {
     const online = this.#online.stillValidOver(base)
     mustFit(base.withAll(online.values))
     this.#adopt(base, online, {}, take)
-    return { changed: differences(before, this.#values), waiting: differences(base, wanted) }
+    const changes = { changed: differences(before, this.#values), waiting: differences(base, wanted) }
+    await this.onReload(this.#values)
+    return changes
   }
 
   /** Switches to a new configuration. The steps that can fail come first, so that a failure changes nothing. */
@@ -152,6 +156,7 @@ const logOptions = (values: ConfigValues): LogOptions => ({
   level: values.text('log.level') as LogOptions['level'],
   format: values.text('log.format') as LogOptions['format'],
   file: values.text('log.file.filename'),
+  ...(values.boolean('security.redact-info-log') && { isRedacted: true }),
 })
 
 function differences(left: ConfigValues, right: ConfigValues): string[] {

@@ -46,7 +46,7 @@ export class ConfigValues {
     if (given !== undefined) return given.value
     const field = this.#fields.get(key)
     if (field === undefined) throw new Error(`configuration key ${key} is not in the schema`)
-    return field.default
+    return field.defaultOf?.(this) ?? field.default
   }
 
   number(key: string): number {

@@ -13,6 +13,8 @@ import { isAddress, withoutScheme } from './fields.js'
 import type { Field, Rule, Schema, Values } from './fields.js'
 import type { ConfigValues } from './load.js'
 import { pdUpstream } from './pd-upstream.js'
+import { encryptionRules, encryptionSettings } from './encryption-fields.js'
+import type { EncryptionSettings } from './encryption-fields.js'
 import { tlsRules } from './security-fields.js'
 import { scheduleFields, scheduleSettings } from './schedule-schema.js'
 
@@ -407,7 +409,7 @@ function initialClusterMistake(text: string, name: string): string | undefined {
 export const pdSchema: Schema = {
   program: 'karst pd',
   fields: [...memberFields, ...connectionFields(''), ...stateFields, ...securityFields, ...logFields],
-  rules: [...rules, ...tlsRules('sockets')],
+  rules: [...rules, ...encryptionRules, ...tlsRules('sockets')],
   upstream: pdUpstream,
   identityFile: values => join(values.text('data-dir'), 'PD.json'),
 }
@@ -431,6 +433,7 @@ export interface PdSettings {
   readonly statusTokenFile: string
   readonly tidbHosts: readonly string[]
   readonly adminHosts: readonly string[]
+  readonly encryption: EncryptionSettings
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
   readonly config: Partial<PdConfig>
@@ -453,6 +456,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
     statusTokenFile: values.text('security.status-token-file'),
     tidbHosts: values.list('security.tidb-hosts'),
     adminHosts: values.list('security.admin-hosts'),
+    encryption: encryptionSettings(values),
     connections: connectionSettings(values, ''),
     budgets: budgetSettings(values, ''),
     config: {

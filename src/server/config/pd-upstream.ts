@@ -1,5 +1,12 @@
 import { formatBytes } from './units.js'
-import { plainNumber, encryptionSettings, logAliases, logTranslations, zeroMeans } from './upstream.js'
+import {
+  plainNumber,
+  kmsCredentials,
+  logAliases,
+  logTranslations,
+  redactionTranslation,
+  zeroMeans,
+} from './upstream.js'
 import type { FixedSetting, Translation, Upstream } from './upstream.js'
 
 /** The key's upper bound in MiB. Older releases read a bare number as bytes, and a number above this can only have meant bytes. */
@@ -30,7 +37,6 @@ export const pdUpstream: Upstream = {
     metric: 'address interval job',
     labels: '*',
     'label-property': '*',
-    'security.encryption': 'data-key-rotation-period',
     'pd-server': `block-safe-point-v1 dashboard-address enable-gogc-tuner flow-round-by-digit gc-tuner-threshold key-type max-gap-reset-ts
       metric-storage min-resolved-ts-persistence-interval runtime-services server-memory-limit server-memory-limit-gc-trigger
       trace-region-flow use-region-storage`,
@@ -58,8 +64,7 @@ export const pdUpstream: Upstream = {
       'write-cost-per-byte write-per-batch-base-cost',
   },
   fixed: {
-    ...encryptionSettings,
-    'security.redact-info-log': { accepted: [false, 'off'], advice: "PD's log can contain keys. Remove this key" },
+    ...kmsCredentials,
     'dashboard.tidb-cacert-path': noDashboardTls,
     'dashboard.tidb-cert-path': noDashboardTls,
     'dashboard.tidb-key-path': noDashboardTls,
@@ -82,6 +87,7 @@ export const pdUpstream: Upstream = {
   },
   translations: {
     ...logTranslations,
+    ...redactionTranslation,
     name: raw => (raw === '' ? 'default' : undefined),
     // In TiKV's PD, `lease` is the number of seconds until a dead leader is replaced. In karst it bounds local reads, and a value that
     // large is unsafe.

@@ -2,6 +2,7 @@
 import { isNodeId } from '../../common/cluster/nodes.js'
 import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'
+import { encryptionRules } from './encryption-fields.js'
 import type { Rule } from './fields.js'
 
 const splitRule = (max: string, split: string): Rule => ({
@@ -13,6 +14,7 @@ const splitRule = (max: string, split: string): Rule => ({
 })
 
 export const storeRules: readonly Rule[] = [
+  ...encryptionRules,
   splitRule('coprocessor.region-max-size', 'coprocessor.region-split-size'),
   splitRule('coprocessor.region-max-keys', 'coprocessor.region-split-keys'),
   reachableRule('server.advertise-status-addr'),

@@ -18,6 +18,8 @@ import { cdcFields, cdcSettings } from './cdc-fields.js'
 import type { CdcSettings } from './cdc-fields.js'
 import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
 import { budgetSettings, connectionFields, connectionSettings } from './connection-fields.js'
+import { encryptionSettings } from './encryption-fields.js'
+import type { EncryptionSettings } from './encryption-fields.js'
 import { tlsRules } from './security-fields.js'
 import { coprocessorFields, coprocessorSettings } from './coprocessor-fields.js'
 import type { Field, Schema } from './fields.js'
@@ -480,12 +482,6 @@ const timingFields: readonly Field[] = [
     max: 60 * minute,
     doc: 'A request that takes this long counts as slow. The store keeps the slowest for karst ctl slow, and logs at most one per second.',
   },
-  {
-    key: 'security.redact-info-log',
-    kind: 'boolean',
-    default: defaultSlowLogSettings.isRedacted,
-    doc: 'Omit keys from logged and reported slow requests.',
-  },
 ]
 
 /** The settings that can change at run time. The store reads them on each use, from the objects that `updateStoreSettings` changes. */
@@ -582,6 +578,7 @@ export interface StoreSettings {
   /** The path of the cluster secret; '' for the default path. */
   readonly clusterSecretFile: string
   readonly adminHosts: readonly string[]
+  readonly encryption: EncryptionSettings
   readonly shutdownMsMax: number
   readonly connections: ListenerLimits
   readonly budgets: ServerBudgets
@@ -646,6 +643,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     isTimed: values.boolean('server.time-requests'),
     compressesZones: values.boolean('server.zone-compression'),
     backup: backupSettings(values),
+    encryption: encryptionSettings(values),
     slowLog: {
       thresholdMs: values.number('server.slow-log-threshold'),
       isRedacted: values.boolean('security.redact-info-log'),

@@ -1,6 +1,6 @@
 /** How a store reads TiKV's configuration file and flags. */
 import { unusedTikvKeys } from './tikv-key-names.js'
-import { encryptionSettings, logAliases, logTranslations, zeroMeans } from './upstream.js'
+import { kmsCredentials, logAliases, logTranslations, redactionTranslation, zeroMeans } from './upstream.js'
 import type { FixedSetting, Translation, Upstream } from './upstream.js'
 
 const oneFolder: FixedSetting = {
@@ -19,11 +19,6 @@ const createsData: FixedSetting = {
   accepted: [true],
   advice: 'a store always creates its data in an empty folder. Remove this key',
 }
-const redactions = new Map([
-  ['on', true],
-  ['marker', true],
-  ['off', false],
-])
 const zeroIsDefault = (raw: unknown): Translation | undefined =>
   /^0+(\.0+)? *[a-z]*$/i.test(String(raw)) ? 'default' : undefined
 
@@ -31,10 +26,10 @@ export const tikvUpstream: Upstream = {
   name: 'TiKV',
   unused: {
     ...unusedTikvKeys,
-    'security.encryption': 'data-key-rotation-period enable-file-dictionary-log file-dictionary-rewrite-threshold',
+    'security.encryption': 'enable-file-dictionary-log file-dictionary-rewrite-threshold',
   },
   fixed: {
-    ...encryptionSettings,
+    ...kmsCredentials,
     'security.cert-allowed-san': {
       accepted: [[]],
       advice: 'karst does not check this list. Use security.cert-allowed-cn',
@@ -70,8 +65,7 @@ export const tikvUpstream: Upstream = {
   },
   translations: {
     ...logTranslations,
-    'security.redact-info-log': raw =>
-      typeof raw === 'string' ? { raw: redactions.get(raw.toLowerCase()) ?? raw } : undefined,
+    ...redactionTranslation,
     'server.snap-io-max-bytes-per-sec': zeroMeans('64GiB'),
     'cdc.min-ts-interval': zeroIsDefault,
     'cdc.sink-memory-quota': zeroIsDefault,

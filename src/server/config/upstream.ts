@@ -12,6 +12,8 @@ export interface FixedSetting {
   readonly accepted: readonly unknown[]
   /** Explains why other values are refused, and what to do instead. */
   readonly advice: string
+  /** The error must not quote the value. */
+  readonly isSecret?: true
 }
 
 export interface Upstream {
@@ -66,17 +68,34 @@ export const logTranslations: Upstream['translations'] = {
   'log.format': raw => (raw === 'console' ? { raw: 'text' } : undefined),
 }
 
-const noEncryption = 'karst does not encrypt data at rest. Use an encrypted volume, and remove this key'
-
-export const encryptionSettings: Upstream['fixed'] = Object.fromEntries([
-  ['security.encryption.data-encryption-method', { accepted: ['plaintext'], advice: noEncryption }],
-  ...['master-key', 'previous-master-key'].flatMap(table =>
-    ['type', 'path', 'key-id', 'region', 'endpoint', 'vendor'].map(
-      name =>
-        [
-          `security.encryption.${table}.${name}`,
-          { accepted: [name === 'type' ? 'plaintext' : ''], advice: noEncryption },
-        ] as const,
-    ),
-  ),
+const redactions = new Map([
+  ['on', true],
+  ['marker', true],
+  ['off', false],
 ])
+
+export const redactionTranslation: Upstream['translations'] = {
+  'security.redact-info-log': raw =>
+    typeof raw === 'string' ? { raw: redactions.get(raw.toLowerCase()) ?? raw } : undefined,
+}
+
+const awsCredentials =
+  "karst takes KMS credentials from the AWS credential chain of the node's process. Remove this key"
+const otherVendor = 'karst supports only AWS KMS, or a master key in a file. Remove this key'
+const azureKeys = `tenant-id client-id keyvault-url hsm-name hsm-url client-certificate client-certificate-path
+  client-certificate-password client-secret`
+
+/** The credentials of a master key's vendor. */
+export const kmsCredentials: Upstream['fixed'] = Object.fromEntries(
+  ['master-key', 'previous-master-key'].flatMap(table =>
+    [
+      'aws.access-key',
+      'aws.secret-access-key',
+      'gcp.credential-file-path',
+      ...azureKeys.split(/\s+/).map(name => `azure.${name}`),
+    ].map(name => [
+      `security.encryption.${table}.${name}`,
+      { accepted: [''], advice: name.startsWith('aws.') ? awsCredentials : otherVendor, isSecret: true },
+    ]),
+  ),
+)

@@ -12,6 +12,8 @@ export const folderNames = {
   store: ['STORE.json', 'raft', 'db', 'snapshots'],
   pd: ['PD.json', 'raft'],
 } as const
+/** The data keys of an encrypted folder. */
+export const keysFileName = 'KEYS.json'
 export type FolderKind = keyof typeof folderNames
 
 /** The file that exists while a store or PD member runs (events/run-marker.ts). */

@@ -9,7 +9,7 @@ import { StartupError } from '../process/startup-error.js'
 /** `format` in STORE.json and PD.json. A release raises it before it stores anything that older releases could misread. */
 const folderFormat = 1
 /** The file starts with the magic and a u32 version (native/LAYOUT.md). The addon checks it too, but only after it has locked the log. */
-const raftLogHeader = { path: 'raft/SECRET-KEY.seg', magic: 'KARSTLOG', format: 2 } as const
+const raftLogHeader = { path: 'raft/SECRET-KEY.seg', magic: 'KARSTLOG', format: 3 } as const
 
 /** @throws StartupError('dataDirTooNew') */
 function refuseAbove(newest: number, found: unknown, what: string): void {
@@ -36,6 +36,13 @@ function readOrEmpty(path: string): Buffer {
     ignore(error, 'a missing or unreadable file is reported by the code that opens it')
     return Buffer.alloc(0)
   }
+}
+
+/** Whether the log was last opened with encryption, or without it but with data keys, or without either. */
+export function logEncryptionOf(folder: string): 'on' | 'off' | 'unused' {
+  const header = readOrEmpty(join(folder, raftLogHeader.path))
+  if (header.length < 40 || header.readUInt32LE(8) !== 3) return 'unused'
+  return header.readUInt32LE(36) === 0xffff_ffff ? 'off' : 'on'
 }
 
 /** Checks the folder's format without writing. @throws StartupError('dataDirTooNew') */

@@ -14,11 +14,11 @@ import { dirname, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 
 /** Writes a file atomically and durably: temporary file, fsync, rename, fsync of the folder. */
-export function writeFileDurably(path: string, text: string): void {
+export function writeFileDurably(path: string, text: string, mode = 0o644): void {
   const temporary = `${path}.new`
   // Remove a leftover temporary file first. It may be a link, whose target must not be overwritten.
   removeFile(temporary)
-  const fd = openSync(temporary, 'wx', 0o644)
+  const fd = openSync(temporary, 'wx', mode)
   try {
     // On a nearly full disk a single write may be short. writeFileSync continues, and so gets the error.
     writeFileSync(fd, text)

@@ -7,6 +7,8 @@ import { isNoSpace } from './files.js'
 /** How the Raft log and RocksDB report a lock that is held. Anchored, because the paths in a message can contain any word. */
 const lockHeld = /^raft log is in use by another opener|^(IO error: )?(While lock file: |lock hold by current process)/
 
+const keyMissing = /^(IO error: )?data key [0-9a-f]+ is missing for /
+
 const fileProblems: Readonly<Record<string, string>> = {
   EACCES: 'check its owner and permissions',
   EPERM: 'check its owner and permissions',
@@ -37,6 +39,13 @@ export function startupErrorOf(error: unknown, folder: string): unknown {
       'dataDirInUse',
       `${folder} is in use by another process (${error.message}). Nodes cannot share a ` +
         'folder: give this node its own --data-dir.',
+      options,
+    )
+  }
+  if (error.code === 'io' && keyMissing.test(error.message)) {
+    return new StartupError(
+      'encryptionKey',
+      `${error.message}: KEYS.json in ${folder} is missing, outdated or from another folder. Put the right one back. No data was changed`,
       options,
     )
   }

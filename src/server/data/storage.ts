@@ -7,7 +7,9 @@ import { MemEngine } from '../../engine/mem-engine.js'
 import { MemRaftLog } from '../../engine/mem-raft-log.js'
 import { versionRules } from '../../mvcc/gc.js'
 import type { Checksum } from '../../store/api.js'
+import type { EncryptionSettings } from '../config/encryption-fields.js'
 import type { OnlineFile } from '../config/online.js'
+import type { NodeEncryption } from '../encryption/node-encryption.js'
 import { cacheBytesOf } from '../store/cache-size.js'
 import { withinCapacity, withShare } from '../store/capacity.js'
 import { Closers } from '../process/closers.js'
@@ -24,6 +26,8 @@ export interface LogStorage {
   readonly raftLog: RaftLog
   /** The data folder; undefined for storage in memory. */
   readonly folder: string | undefined
+  /** Absent for storage in memory. */
+  readonly encryption?: NodeEncryption
   close(): Promise<void>
 }
 
@@ -40,6 +44,8 @@ export interface StoreStorage extends LogStorage {
 export interface LogSizes {
   readonly logSegmentBytes?: number
   readonly logCacheBytes?: number
+  /** Absent: no encryption, and no master key. */
+  readonly encryption?: EncryptionSettings
 }
 
 export interface StoreSizes extends LogSizes {
@@ -67,13 +73,20 @@ interface OpenHooks {
 /** The Raft log writes this much in the background when it opens, where a failure could not be a start-up error. */
 const openingBytes = 256 << 10
 
+const noEncryption: EncryptionSettings = {
+  method: 'plaintext',
+  rotationMs: 0,
+  masterKey: undefined,
+  previousMasterKey: undefined,
+}
+
 /** @throws StartupError */
 export async function openLogOnDisk(
   kind: FolderKind,
   path: string,
   sizes: LogSizes,
   { onClaimed, onDiskError }: OpenHooks = {},
-): Promise<LogStorage> {
+): Promise<LogStorage & { readonly encryption: NodeEncryption }> {
   const folder = resolve(path)
   const closers = new Closers()
   refuseForeignFiles(folder, folderNames[kind][0])
@@ -85,16 +98,23 @@ export async function openLogOnDisk(
     onClaimed?.()
     // Imported lazily, so that clients and in-memory clusters do not need the addon.
     const { openNativeRaftLog } = await import('../../engine/native-raft-log.js')
+    const { DataKeys } = await import('../encryption/data-keys.js')
+    const { NodeEncryption } = await import('../encryption/node-encryption.js')
     const dir = ensureFolder(folder, 'raft')
     probeSpace(dir, openingBytes)
+    const { encryption: settings = noEncryption } = sizes
+    const keys = await DataKeys.open(folder, settings)
     const raftLog = openNativeRaftLog({
       dir,
+      keys: keys.isNeeded ? keys.ring : undefined,
       onError: onDiskError,
       ...(sizes.logSegmentBytes !== undefined && { segmentBytes: sizes.logSegmentBytes }),
       ...(sizes.logCacheBytes !== undefined && { cacheBytesMax: sizes.logCacheBytes }),
     })
     closers.add(() => raftLog.close())
-    return { raftLog, folder, close: () => closers.run() }
+    const encryption = new NodeEncryption(folder, keys, raftLog, settings)
+    closers.add(() => encryption.close())
+    return { raftLog, folder, encryption, close: () => closers.run() }
   } catch (error) {
     await closers.run().catch((after: unknown) => {
       ignore(after, 'the opening failed before')
@@ -112,7 +132,12 @@ export async function openStoreOnDisk(
   const placeholder = new Placeholder(resolve(path), sizes.reserveDiskBytes ?? 0)
   const space = (): DiskSpace => storeSpace(resolve(path), placeholder)
   // Measuring the space first releases the placeholder on a full disk, before anything is written.
-  const { raftLog, folder = path, close } = await openLogOnDisk('store', path, sizes, { onClaimed: space, onDiskError })
+  const {
+    raftLog,
+    folder = path,
+    encryption,
+    close,
+  } = await openLogOnDisk('store', path, sizes, { onClaimed: space, onDiskError })
   try {
     const { openRocksEngine } = await import('../../engine/rocks-engine.js')
     const { fastCrc32c } = await import('../../engine/native.js')
@@ -123,12 +148,14 @@ export async function openStoreOnDisk(
       scale,
       blockCacheBytes: cacheBytesOf(blockCacheBytes),
       backgroundJobs,
+      keys: encryption.ring,
       onError: onDiskError,
     })
     return {
       engine,
       raftLog,
       folder,
+      encryption,
       checksum: fastCrc32c,
       diskSpace: (stores = 1) => {
         const disk = orStorageError(space)
@@ -139,6 +166,7 @@ export async function openStoreOnDisk(
         return withShare(own, disk, stores)
       },
       close: async () => {
+        await encryption.close()
         await engine.close()
         await close()
       },

@@ -1,4 +1,4 @@
-import { subtle } from 'node:crypto'
+import { randomBytes, subtle } from 'node:crypto'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
@@ -73,6 +73,15 @@ export class Exporter implements Exports {
 
   async sha256(bytes: Uint8Array): Promise<Uint8Array> {
     return new Uint8Array(await subtle.digest('SHA-256', bytes))
+  }
+
+  async encrypt(key: Uint8Array, bytes: Uint8Array): ReturnType<Exports['encrypt']> {
+    const iv = randomBytes(16)
+    const imported = await subtle.importKey('raw', key, 'AES-CTR', false, ['encrypt'])
+    return {
+      iv,
+      bytes: new Uint8Array(await subtle.encrypt({ name: 'AES-CTR', counter: iv, length: 128 }, imported, bytes)),
+    }
   }
 
   async exportFiles<Saved>(

@@ -1,9 +1,10 @@
-import { createHash } from 'node:crypto'
+import { createDecipheriv, createHash } from 'node:crypto'
 import { open, realpath, rm } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import type { StorageLocation } from '../../common/files/external-storage.js'
+import type { KeyRing } from '../../engine/key-ring.js'
 import type { DownloadOptions, ExternalStorage, ExternalStorages } from '../../gateway/backup/storage.js'
 import type { BackupSettings } from '../config/backup-fields.js'
 import { defaultClusterSecretFile } from '../network/cluster-secret.js'
@@ -37,17 +38,24 @@ type TidbHosts = () => Promise<readonly string[]> | readonly string[]
  * Opens the locations that requests name, and keeps them away from what they must not reach.
  * @param folder  the store's data folder; undefined if its data is in memory
  * @param tidbHosts  PD's `security.tidb-hosts`
+ * @param keys  encrypt the files that are downloaded to the store's disk
  */
-export const storeStorages = (settings: Settings, folder: string | undefined, tidbHosts: TidbHosts): ExternalStorages =>
-  new StoreStorages(settings, folder, tidbHosts)
+export const storeStorages = (
+  settings: Settings,
+  folder: string | undefined,
+  tidbHosts: TidbHosts,
+  keys?: KeyRing,
+): ExternalStorages => new StoreStorages(settings, folder, tidbHosts, keys)
 
 class StoreStorages implements ExternalStorages {
   readonly #settings: Settings
+  readonly #keys: KeyRing | undefined
   readonly #ownPaths: OwnPaths
   readonly #allowed: readonly string[]
   readonly isTidbHost: (address: string) => Promise<boolean>
 
-  constructor(settings: Settings, folder: string | undefined, tidbHosts: TidbHosts) {
+  constructor(settings: Settings, folder: string | undefined, tidbHosts: TidbHosts, keys: KeyRing | undefined) {
+    this.#keys = keys
     this.#settings = settings
     const secretFile = defaultClusterSecretFile(process.env['HOME'] ?? '')
     this.#ownPaths = new OwnPaths(folder, () => [...settings.ownFiles, secretFile, ...ownLogFiles()])
@@ -57,17 +65,20 @@ class StoreStorages implements ExternalStorages {
 
   async open(location: StorageLocation, retryMs = defaultRetryMs): Promise<ExternalStorage> {
     const { usesNodeCredentials } = this.#settings
-    if (location.kind === 'noop') return new CheckedStorage(noop)
+    if (location.kind === 'noop') return new CheckedStorage(noop, this.#keys)
     if (location.kind === 'directory') {
       const refuseOwn = await this.#ownPaths.checker()
       const check: PathCheck = (path, shown) => this.#checkPath(path, shown).then(() => refuseOwn(path, shown))
-      return new CheckedStorage(await DirectoryBackend.open(location.path, check))
+      return new CheckedStorage(await DirectoryBackend.open(location.path, check), this.#keys)
     }
     const check = (url: string): void => {
       this.#checkAllowed(url, url, this.#allowed)
     }
     const isRestricted = this.#settings.allowedLocations.length > 0
-    return new CheckedStorage(await S3Backend.open(location, { check, isRestricted, usesNodeCredentials, retryMs }))
+    return new CheckedStorage(
+      await S3Backend.open(location, { check, isRestricted, usesNodeCredentials, retryMs }),
+      this.#keys,
+    )
   }
 
   async #checkPath(path: string, shown: string): Promise<void> {
@@ -102,8 +113,10 @@ function checked(name: string): string {
 /** What all kinds of storage share. */
 class CheckedStorage implements ExternalStorage {
   readonly #backend: Backend
+  readonly #keys: KeyRing | undefined
 
-  constructor(backend: Backend) {
+  constructor(backend: Backend, keys: KeyRing | undefined) {
+    this.#keys = keys
     this.#backend = backend
   }
 
@@ -142,11 +155,15 @@ class CheckedStorage implements ExternalStorage {
         checked(name),
         async chunks => {
           const file = await open(toPath, 'w', 0o600).catch(failLocally)
+          const cipher = this.#keys?.newFile()
           try {
+            const { cipher: source } = options
+            const decipher = source && createDecipheriv(`aes-${8 * source.key.length}-ctr`, source.key, source.iv)
             const hash = options.sha256 && createHash('sha256')
             size = 0
             for await (const chunk of this.#limited(name, chunks, options)) {
-              await file.writeFile(chunk).catch(failLocally)
+              const plain = decipher?.update(chunk) ?? chunk
+              await file.writeFile(cipher?.encrypt(plain) ?? plain).catch(failLocally)
               hash?.update(chunk)
               size += chunk.length
             }
@@ -157,6 +174,7 @@ class CheckedStorage implements ExternalStorage {
               )
             }
           } finally {
+            cipher?.close()
             await file.close().catch(failLocally)
           }
         },

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../common/encoding/json.js'
-import { folderNames, runMarkerName } from '../data/data-folder.js'
+import { folderNames, keysFileName, runMarkerName } from '../data/data-folder.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere } from '../data/files.js'
 import { LockFile } from '../data/lock-file.js'
@@ -11,7 +11,7 @@ import { StartupError } from '../process/startup-error.js'
 
 const [identityFile, ...dataEntries] = folderNames.store
 /** What a store writes beside its data. */
-const otherEntries = ['online-config.json', 'space_placeholder_file', runMarkerName]
+const otherEntries = ['online-config.json', 'space_placeholder_file', keysFileName, runMarkerName]
 
 export interface FolderIdentity {
   readonly clusterId: string

@@ -43,7 +43,7 @@ export interface SupervisorOptions {
 }
 
 /** Failures of one store or its disk. Any other failure at the node's start is a mistake of the operator's, which stops the node. */
-const localFailures: readonly string[] = ['crashed', 'dataDirDamaged', 'dataDirFull', 'dataDirMissing']
+const localFailures: readonly string[] = ['crashed', 'dataDirDamaged', 'dataDirFull', 'dataDirMissing', 'encryptionKey']
 /** Failures that show that a store's data is of no use. A store that only crashed is restarted even if it is offline. */
 const dataFailures: readonly string[] = ['dataDirDamaged', 'dataDirMissing', 'dataDirForeign', 'storeRefused']
 /** The stores of a node that was just killed hold their folders until the kernel has freed their memory. */

@@ -18,12 +18,14 @@ import { hostOf, portOf } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
 import { readSecretFile } from '../network/cluster-secret.js'
 import { withoutScheme } from '../config/fields.js'
+import { encryptionSettings } from '../config/encryption-fields.js'
 import type { LiveConfig } from '../config/live.js'
 import type { PdSettings } from '../config/pd-schema.js'
 import { runtimeValues } from '../config/runtime-keys.js'
 import { openDashboard, withDashboard } from '../http/dashboard-pages.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
+import { withEncryption } from '../encryption/encryption-handler.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
 import { PdPorts } from '../network/pd-ports.js'
@@ -267,6 +269,7 @@ export class PdProcess implements PdPageSource {
     const storage = await this.#options.openStorage(env)
     this.#closers.add(() => storage.close())
     this.#closers.add(() => this.#assembly.close())
+    this.#followEncryption(storage)
     this.#goOn()
     const keeper = new PdIdentityKeeper(storage)
     const known = keeper.load({
@@ -328,7 +331,7 @@ export class PdProcess implements PdPageSource {
       ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
     })
-    this.#assembly.serve(this.#servePages(status, storage.folder))
+    this.#assembly.serve(this.#servePages(status, storage))
     const { name, clientAddresses } = this
     const { handlers } = this.#assembly
     const logFile = (): string => this.#options.config?.ownLogFile ?? ''
@@ -369,6 +372,12 @@ export class PdProcess implements PdPageSource {
     this.#assembly.incarnation = incarnation
   }
 
+  #followEncryption({ encryption }: LogStorage): void {
+    const { config } = this.#options
+    encryption?.start(this.env.log.bind(this.env))
+    if (config !== undefined) config.onReload = values => encryption?.follow(encryptionSettings(values))
+  }
+
   #ownClientUrls(): readonly string[] {
     return this.clientAddresses.map(this.#ports.urlOf)
   }
@@ -405,7 +414,7 @@ export class PdProcess implements PdPageSource {
   }
 
   /** @returns the handlers of the requests that go through the HTTP API */
-  #servePages(status: StatusServer, folder: string | undefined): RpcHandlers {
+  #servePages(status: StatusServer, { folder, encryption }: LogStorage): RpcHandlers {
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
@@ -422,7 +431,10 @@ export class PdProcess implements PdPageSource {
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, handler } = new LeaderPages(this.node, pages)
     status.serve({ ...pages, page })
-    return { ForwardHttp: handler, Configure: configureHandler(this.node, page, this.config) }
+    return {
+      ForwardHttp: handler,
+      Configure: withEncryption(encryption, configureHandler(this.node, page, this.config)),
+    }
   }
 
   async #listenForStatus(isGroup: boolean): Promise<StatusServer> {

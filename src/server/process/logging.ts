@@ -5,6 +5,7 @@ import { keepRotating } from './log-rotation.js'
 import type { RotationLimits } from './log-rotation.js'
 import { openLogOutput } from './log-output.js'
 import type { LogOutput } from './log-output.js'
+import { redactFields } from './redaction.js'
 
 export interface LogOptions {
   readonly level: LogLevel
@@ -13,6 +14,8 @@ export interface LogOptions {
   readonly rotation?: RotationLimits
   /** The file to append to; empty for standard error. */
   readonly file: string
+  /** Omit the keys and values of clients. */
+  readonly isRedacted?: boolean
 }
 
 /** A log whose file and level can be changed at run time. */
@@ -66,7 +69,10 @@ export function createLog(first: LogOptions, isOwner = true): NodeLog {
 const limitsOf = ({ file, rotation }: LogOptions): RotationLimits | undefined => (file === '' ? undefined : rotation)
 
 /** @throws StartupError when the file cannot be opened */
-function openSink({ level, format, file }: LogOptions): { readonly lines: LogOutput; readonly sink: LogSink } {
+function openSink({ level, format, file, isRedacted }: LogOptions): {
+  readonly lines: LogOutput
+  readonly sink: LogSink
+} {
   const { pino } = createRequire(import.meta.url)('pino') as typeof pinoLibrary
   const lines = openLogOutput(file)
   const write = (line: string): void => {
@@ -89,7 +95,10 @@ function openSink({ level, format, file }: LogOptions): { readonly lines: LogOut
   return {
     lines,
     sink: (node, at, event, fields) => {
-      logger[at]({ node: (lastNode = node), ...plain(fields) }, event)
+      logger[at](
+        { node: (lastNode = node), ...plain(isRedacted === true ? redactFields(event, fields) : fields) },
+        event,
+      )
     },
   }
 }
@@ -137,5 +146,12 @@ export function quietLog(): LogSink {
     if (level === 'error') (log ??= createLog({ level, format: 'text', file: '' }))(node, level, event, fields)
   }
 }
+
+/** Redacts the events for a logger that another program owns. */
+export const redacting =
+  (log: LogSink, isRedacted: () => boolean): LogSink =>
+  (node, level, event, fields) => {
+    log(node, level, event, isRedacted() ? redactFields(event, fields) : fields)
+  }
 
 export const noLog: LogSink = () => {}

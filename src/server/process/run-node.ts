@@ -2,6 +2,7 @@ import { HungDiskError, OutdatedError, StorageError } from '../../common/errors.
 import type { LiveConfig } from '../config/live.js'
 import { formatLine } from './logging.js'
 import type { NodeLog } from './logging.js'
+import { redactText } from './redaction.js'
 import { openServiceManager } from './service-manager.js'
 import type { Reported } from './service-manager.js'
 import { StartupError } from './startup-error.js'
@@ -60,8 +61,9 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   const die = (error: unknown): never => {
     const isWanted = error instanceof StartupError
     const reason = onFailed(error)
-    if (reason !== undefined) reportFatal(log, node.name, reason)
-    manager?.failed(reasonOf(error))
+    const shown = (text: string): string => (options.config.log.isRedacted === true ? redactText(text) : text)
+    if (reason !== undefined) reportFatal(log, node.name, shown(reason))
+    manager?.failed(shown(reasonOf(error)))
     // Use SIGKILL, because a normal exit would wait for the hung thread.
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
     node.noteFailure?.(reasonOf(error))

@@ -18,6 +18,7 @@ export type StartupCode =
   | 'tidb'
   | 'dataDirMissing'
   | 'storeFailed'
+  | 'encryptionKey'
 
 export class StartupError extends Error {
   override readonly name = 'StartupError'

@@ -10,6 +10,7 @@ import { FeedConsumers } from '../../gateway/cdc/feed-consumers.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { ExternalStorages } from '../../gateway/backup/storage.js'
 import type { StoreApi } from '../../store/api.js'
+import type { RpcHandlers } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
@@ -18,10 +19,12 @@ import type { StoreMeta } from '../../wire/messages.js'
 import { advertised } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
 import type { TlsSettings } from '../config/security-fields.js'
+import { encryptionSettings } from '../config/encryption-fields.js'
 import type { LiveConfig } from '../config/live.js'
 import { updateStoreSettings } from '../config/store-schema.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
+import { withEncryption } from '../encryption/encryption-handler.js'
 import { ProcessEvents, sendAsStore } from '../events/process-events.js'
 import { exportHandler } from '../export/export-handler.js'
 import { Exporter } from '../export/exporter.js'
@@ -248,6 +251,7 @@ export class StoreNode implements StorePageSource {
     const storage = await this.#options.openStorage(env, this.#options.onFatal)
     this.#closers.add(() => storage.close())
     this.#storage = storage
+    storage.encryption?.start(env.log.bind(env))
     this.#nodeLabels = nodeLabelsOf(this.settings.nodeId, storage.folder)
     if (this.config !== undefined) this.#follow(this.config, storage)
     this.#goOn()
@@ -276,7 +280,8 @@ export class StoreNode implements StorePageSource {
     })
   }
 
-  #follow(config: LiveConfig, { folder, onlineFile }: StoreStorage): void {
+  #follow(config: LiveConfig, { folder, onlineFile, encryption }: StoreStorage): void {
+    config.onReload = values => encryption?.follow(encryptionSettings(values))
     config.onChange = values => {
       updateStoreSettings(this.settings, values)
       if (this.#assembly !== undefined) this.#assembly.latencies.isOn = this.settings.isTimed
@@ -375,7 +380,7 @@ export class StoreNode implements StorePageSource {
     })
     this.#closers.add(() => exports.close())
     const tidbHosts = tidbHostsOf(this.env.clock, () => assembly.pd)
-    const external = (this.#external = storeStorages(settings.backup, folder, tidbHosts))
+    const external = (this.#external = storeStorages(settings.backup, folder, tidbHosts, this.#storage?.encryption?.ring))
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly
       .listen(settings.address, {
@@ -384,20 +389,7 @@ export class StoreNode implements StorePageSource {
           ...handlers,
           SurveyStore: surveyHandler(() => this.#surveyed()),
           Query: queryHandler(coprocessor),
-          Export: exportHandler({
-            env: this.env,
-            exports,
-            external,
-            storeId: () => this.storeId,
-            isInMemory: folder === undefined,
-          }),
-          StageBackup: stageBackupHandler({
-            env: this.env,
-            external,
-            ingests: () => assembly.store?.ingests,
-            isInMemory: !folder,
-          }),
-          ...(this.config && { Configure: configureHandler(this.env, this.config) }),
+          ...this.#maintenanceHandlers(assembly, exports, external),
         },
       })
       .catch((error: unknown) => {
@@ -465,6 +457,17 @@ export class StoreNode implements StorePageSource {
   #warnIfExposed(): void {
     const { address, statusAddress, grpcAddress, standardGrpc } = this.settings
     warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
+  }
+
+  #maintenanceHandlers(assembly: StoreAssembly, exports: Exporter, external: ExternalStorages): RpcHandlers {
+    const isInMemory = this.#storage?.folder === undefined
+    return {
+      Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory }),
+      StageBackup: stageBackupHandler({ env: this.env, external, ingests: () => assembly.store?.ingests, isInMemory }),
+      ...(this.config && {
+        Configure: withEncryption(this.#storage?.encryption, configureHandler(this.env, this.config)),
+      }),
+    }
   }
 
   async #listenStatus(pages: ReturnType<typeof storePages>): Promise<void> {

@@ -72,13 +72,13 @@ export class LogGc {
   }
 
   /** Decides how aggressively to truncate, from the live and pinned bytes. The disk size is no guide: reused files do not shrink. */
-  #pinsOf({ liveBytes, pinnedBytes }: LogSpace): Pins {
+  #pinsOf({ liveBytes, pinnedBytes, isRewriting }: LogSpace): Pins {
     const limit = this.#shared.config.logGcBytesLimit
     const now = this.#shared.env.clock.monotonicMs()
     const bytes = Math.max(liveBytes, pinnedBytes)
     if (bytes <= limit) this.#largeSinceMs = undefined
     else this.#largeSinceMs ??= now
-    if (this.#largeSinceMs === undefined) return 'no'
+    if (this.#largeSinceMs === undefined) return isRewriting === true ? 'for followers' : 'no'
     if (bytes > storeLimits.logGcPatience * limit) return 'for all'
     const waitsForFollowers = bytes <= 2 * limit && now - this.#largeSinceMs < storeLimits.peerDownMs
     return waitsForFollowers ? 'for followers' : 'for the living'

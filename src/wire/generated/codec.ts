@@ -768,6 +768,8 @@ export function readPingResponse(r: BodyReader, t: number): Responses['Ping'] {
 export function writeConfigureRequest(w: FrameWriter, v: Requests['Configure']): number {
   const t = w.table(layouts.configureRequestLayout)
   w.string(t + 4, v.changes)
+  if (v.encryption === undefined) w.absent(t, 6)
+  else w.string(t + 8, v.encryption)
   return t
 }
 
@@ -775,6 +777,7 @@ export function readConfigureRequest(r: BodyReader, t: number): Requests['Config
   const vt = r.vtable(t)
   return {
     changes: r.string(t, vt, 4),
+    encryption: r.stringOrNone(t, vt, 6),
   }
 }
 
@@ -783,6 +786,8 @@ export function writeConfigureResponse(w: FrameWriter, v: Responses['Configure']
   w.absent(t, 4)
   w.string(t + 8, v.values)
   w.string(t + 12, v.online)
+  if (v.encryption === undefined) w.absent(t, 10)
+  else w.string(t + 16, v.encryption)
   return t
 }
 
@@ -791,6 +796,7 @@ export function readConfigureResponse(r: BodyReader, t: number): Responses['Conf
   return {
     values: r.string(t, vt, 6),
     online: r.string(t, vt, 8),
+    encryption: r.stringOrNone(t, vt, 10),
   }
 }
 

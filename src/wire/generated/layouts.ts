@@ -572,18 +572,20 @@ export const pingResponseLayout: Layout = {
 }
 
 export const configureRequestLayout: Layout = {
-  name: 'ConfigureRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  name: 'ConfigureRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
     { path: 'changes', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'encryption', slot: 6, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const configureResponseLayout: Layout = {
-  name: 'ConfigureResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  name: 'ConfigureResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'values', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'online', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'encryption', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

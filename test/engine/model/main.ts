@@ -1,4 +1,4 @@
-/** npm run test:model -- [--from N] [--seeds M] [--keep-going] [--no-shrink] [--plan FILE] */
+/** npm run test:model -- [--from N] [--seeds M] [--keep-going] [--no-shrink] [--encrypted] [--plan FILE] */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -6,6 +6,7 @@ import { planOf } from './generate.js'
 import { runPlan } from './run.js'
 import type { Counts } from './run.js'
 import { describeFailure, shrink } from './shrink.js'
+import { encryptedPlan } from './steps.js'
 import type { Plan } from './steps.js'
 
 const { values: flags } = parseArgs({
@@ -15,6 +16,7 @@ const { values: flags } = parseArgs({
     plan: { type: 'string' },
     'keep-going': { type: 'boolean' },
     'no-shrink': { type: 'boolean' },
+    encrypted: { type: 'boolean' },
   },
 })
 
@@ -34,7 +36,7 @@ async function runSeeds(from: number, seeds: number): Promise<boolean> {
   let end = from + seeds
   process.once('SIGINT', () => (end = 0))
   for (let seed = from; seed < end && (failed === 0 || flags['keep-going']); seed++) {
-    const plan = planOf(seed)
+    const plan = flags.encrypted ? encryptedPlan(planOf(seed)) : planOf(seed)
     const failure = await runPlan(plan, counts)
     if (failure === undefined) {
       passed++

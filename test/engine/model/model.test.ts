@@ -6,6 +6,7 @@ import { planOf } from './generate.js'
 import { runPlan } from './run.js'
 import type { Failure } from './run.js'
 import { describeFailure, shrink } from './shrink.js'
+import { encryptedPlan } from './steps.js'
 import type { Plan } from './steps.js'
 
 t.test('random steps leave both engines equal to the model', async t => {
@@ -15,6 +16,11 @@ t.test('random steps leave both engines equal to the model', async t => {
     if (failure === undefined) t.pass(`seed ${seed}`)
     else return void t.fail(describeFailure(seed, await shrink({ plan, failure }, runPlan, 30_000)))
   }
+})
+
+t.test('so do they with encryption', async t => {
+  for (let seed = firstSeed; seed < firstSeed + rounds(3, 100); seed++)
+    t.equal(await runPlan(encryptedPlan(planOf(seed))), undefined, `seed ${seed}`)
 })
 
 t.test('a failure shrinks to the steps that cause it', async t => {

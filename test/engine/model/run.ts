@@ -105,7 +105,8 @@ class Cluster {
         return await store.process.collect(step.timers)
       case 'flush':
         await flushed(store.engine)
-        return void store.engine.reclaim(0)
+        store.engine.reclaim(0)
+        return await store.changeKey()
       case 'crash':
         this.#count('crashes')
         return store.crash()

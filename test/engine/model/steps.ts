@@ -71,12 +71,22 @@ export type Step =
 export interface EngineShape {
   readonly scale: number
   readonly memtableBytes: number
+  /** Its files are encrypted. After each flush step it changes its key, and rewrites them. */
+  readonly isEncrypted?: boolean
 }
 
 export interface Plan {
   readonly engines: readonly [EngineShape, EngineShape]
   readonly steps: readonly Step[]
 }
+
+export const encryptedPlan = ({ engines: [first, second], steps }: Plan): Plan => ({
+  engines: [
+    { ...first, isEncrypted: true },
+    { ...second, isEncrypted: true },
+  ],
+  steps,
+})
 
 /** Steps count time in milliseconds, so that the engine's estimates of garbage, which ignore the logical part, tell them apart. */
 export const tsOf = (ms: number): Ts => composeTs(ms, 0)

@@ -5,12 +5,14 @@ import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { StagedFile } from '../../../src/engine/api.js'
 import { BatchWriter, putsOf, readBatch } from '../../../src/engine/batch-writer.js'
+import type { KeyRing } from '../../../src/engine/key-ring.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
 import { rowFamilies } from '../../../src/store/apply/applier.js'
 import type { KeyHistory } from '../../../src/store/ingest/ingest-entry.js'
 import type { RocksSnapshot } from '../../mvcc/column-scan.js'
 import { awaited, crashRocks, flushed, ingest, sealed, submitted } from '../helpers.js'
+import { rewriteAll, testRing } from '../test-keys.js'
 import { Process } from './process.js'
 import type { Replica } from './process.js'
 import type { Expected } from './reads.js'
@@ -51,6 +53,7 @@ export function deleteRows({ start, end }: { start: Uint8Array; end: Uint8Array 
 export class Store {
   readonly #options: EngineShape & { readonly path: string }
   readonly #onError: (error: unknown) => void
+  readonly #keys: KeyRing | undefined
   /** By region. A replica that is replaced gets a new object. */
   readonly replicas: (Replica | undefined)[] = []
   /** By region: the index of the last ingest. A crash may leave its rows with a lower applied index, at which a store serves no reads. */
@@ -64,6 +67,7 @@ export class Store {
 
   constructor(path: string, shape: EngineShape, onError: (error: unknown) => void) {
     this.#onError = onError
+    this.#keys = shape.isEncrypted === true ? testRing(3) : undefined
     this.#options = { ...shape, path }
     this.engine = this.#open()
     for (let region = 0; region < regionCount; region++) {
@@ -74,7 +78,12 @@ export class Store {
   }
 
   #open(): RocksEngine {
-    const engine = openRocksEngine({ ...this.#options, blockCacheBytes: 1 << 20, onError: this.#onError })
+    const engine = openRocksEngine({
+      ...this.#options,
+      blockCacheBytes: 1 << 20,
+      keys: this.#keys,
+      onError: this.#onError,
+    })
     engine.ingestFiles.list()
     return engine
   }
@@ -96,6 +105,13 @@ export class Store {
       const stored = this.engine.get(Cf.Raft, appliedKey(region))
       if (replica !== undefined) this.replicas[region] = replicaAt(Number(Buffer.from(stored ?? '0').toString()))
     }
+  }
+
+  /** Compactions continue meanwhile. */
+  async changeKey(): Promise<void> {
+    if (this.#keys === undefined) return
+    this.#keys.use(1 + (this.#keys.currentId % 3))
+    await rewriteAll(this.#keys, this.#options.path)
   }
 
   learnSafePoint(ts: number): void {

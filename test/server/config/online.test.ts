@@ -85,8 +85,9 @@ t.test('saved settings never keep a store from starting', async t => {
 })
 
 t.test('every online key reaches the settings of a running store', async t => {
+  // The log and the encryption take their keys from the reload itself. test/e2e/encryption.test.ts covers the latter.
   for (const { key, kind, min = 0, default: usual } of storeSchema.fields.filter(
-    field => field.isLive && !field.key.startsWith('log.'),
+    field => field.isLive && !/^(log|security\.encryption)\./.test(field.key),
   )) {
     const settings = storeSettings(load({}))
     const values = load({}).withAll({ [key]: kind === 'boolean' ? !(usual as boolean) : min + 1 })

@@ -124,15 +124,12 @@ t.test('known tuning keys share one warning, and a misspelling of one is an erro
 
 t.test('a security or durability setting is accepted only with the value that karst implements', async t => {
   const cases = [
-    [storeSchema, 'security.encryption.data-encryption-method', '"plaintext"', '"aes256-ctr"'],
-    [storeSchema, 'security.encryption.master-key.type', '"plaintext"', '"kms"'],
     [storeSchema, 'raftstore.sync-log', 'true', 'false'],
     [storeSchema, 'raft-engine.dir', '""', '"/raft"'],
     [storeSchema, 'security.cert-allowed-san', '[]', '["a"]'],
     [storeSchema, 'raft-engine.recovery-mode', '"tolerate-tail-corruption"', '"absolute-consistency"'],
     [pdSchema, 'force-new-cluster', 'false', 'true'],
     [pdSchema, 'initial-cluster-state', '"new"', '"existing"'],
-    [pdSchema, 'security.redact-info-log', 'false', 'true'],
     [pdSchema, 'replication-mode.replication-mode', '"majority"', '"dr-auto-sync"'],
   ] as const
   for (const [schema, key, accepted, refused] of cases) {

@@ -11,6 +11,7 @@ import { checksumOf, onCluster } from '../../../backup/kit.js'
 import { isolateProcess } from '../../../backup/s3-server.js'
 import { Seaweed } from '../../../backup/seaweed.js'
 import { checkDeadStore, checkRestoreAfterGc, checkRestoreWithStoreDown } from '../br/cluster-faults.js'
+import { checkEncrypted } from '../br/encrypted.js'
 import { br, checksums, expectRows, latestLog, localUrl, withSource } from '../br/kit.js'
 import { checkLogTask } from '../br/log-task.js'
 import { checkLocations, checkOutage, checkPermissions, checkProxy, checkSlowLink } from '../br/s3-cases.js'
@@ -60,28 +61,6 @@ async function backUpUnderFaults(source: Testbed, sql: Sql, location: string): P
   await Promise.all([backup, faults(), transfers])
 }
 
-async function checkRefusals(source: Testbed): Promise<void> {
-  const table = ['backup', 'table', '--db', 'test', '--table', 'accounts']
-  const cipher = ['--crypter.method', 'aes128-ctr', '--crypter.key', '0123456789abcdef0123456789abcdef']
-  await assert.rejects(
-    br(source, ...table, '-s', localUrl(source, 'encrypted'), ...cipher),
-    /does not support encrypted backup files/,
-  )
-  await assert.rejects(
-    br(
-      source,
-      'log',
-      'start',
-      '--task-name',
-      'log',
-      '-s',
-      localUrl(source, 'log'),
-      ...cipher.map(flag => flag.replace('--', '--log.')),
-    ),
-    /does not encrypt log backups/,
-  )
-}
-
 /** Runs BR at 40,000 bytes a second for each store. @param share  of the files, the least that the busiest store handles */
 async function slowBr(testbed: Testbed, share: number, ...args: string[]): Promise<void> {
   const startedMs = performance.now()
@@ -104,7 +83,6 @@ const checkFull: Part = async (source, target, s3) => {
     await sql.query(`delete from shop.people where id % 10 = 0; update shop.parts set n = n + 1 where id < 300;
       update shop.people set note = random_bytes(400) where id % 50 = 1`)
     await br(source, 'backup', 'db', '--db', 'shop', '-s', changes, '--lastbackupts', lastTs)
-    await checkRefusals(source)
     return [before, await checksums(sql)] as const
   })
   const { Contents: objects = [] } = await s3.client.send(
@@ -193,6 +171,7 @@ const parts: Readonly<Record<string, Part>> = { full: checkFull, kinds: checkKin
 
 /** These restore into the cluster that they have backed up, and start their own S3 server if they need one. */
 const cases: Readonly<Record<string, (testbed: Testbed) => Promise<void>>> = {
+  encrypted: checkEncrypted,
   locations: checkLocations,
   permissions: checkPermissions,
   proxy: checkProxy,

@@ -1,0 +1,167 @@
+/** Keeps a folder's key ring and its KEYS.json in step: a key is durable before it is used, and is dropped from the file first. */
+import { randomBytes, randomInt } from 'node:crypto'
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { KeyRing, missingKeyError, plaintextKey } from '../../engine/key-ring.js'
+import type { EncryptionMethod, EncryptionSettings, MasterKeySource } from '../config/encryption-fields.js'
+import { keysFileName } from '../data/data-folder.js'
+import { logEncryptionOf } from '../data/data-version.js'
+import { syncFolder } from '../data/files.js'
+import { StartupError } from '../process/startup-error.js'
+import { decodeKeys, readKeysFile, writeKeysFile } from './keys-file.js'
+import type { DataKey, KeysFile } from './keys-file.js'
+import { describeSource, MasterKeyError, newMasterKey, unseal } from './master-key.js'
+import type { MasterKey } from './master-key.js'
+
+/** Data keys are not rotated while this many are in use. */
+const dataKeysMax = 4_096
+const keyBytesOf = (method: EncryptionMethod): number => Number(method.substring(3, 6)) / 8
+
+/** Calls that change keys must not overlap. */
+export class DataKeys {
+  readonly ring = new KeyRing()
+  readonly #folder: string
+  /** It cannot change while the folder is open. */
+  readonly method: EncryptionMethod
+  /** Oldest first. With a cipher, the last one is current. */
+  #keys: readonly DataKey[] = []
+  #masterKey: MasterKey | undefined
+
+  private constructor(folder: string, method: EncryptionMethod) {
+    this.#folder = folder
+    this.method = method
+  }
+
+  /**
+   * Reads the keys of a locked folder, checks that the engine's files need no others, and only then brings the keys in line with the
+   * settings.
+   * @throws StartupError or StorageError, and no data has been changed
+   */
+  static async open(folder: string, settings: EncryptionSettings): Promise<DataKeys> {
+    const keys = new DataKeys(folder, settings.method)
+    const [file, log] = [readKeysFile(folder), logEncryptionOf(folder)]
+    if (file !== undefined) await keys.#load(file, settings)
+    else if (log === 'on') {
+      throw new StartupError(
+        'encryptionKey',
+        `${folder} is encrypted, but its file ${keysFileName} with the data keys is missing. Put it back. No data was changed`,
+      )
+    }
+    if (file !== undefined || log !== 'unused') await keys.#checkFiles()
+    try {
+      if (settings.masterKey !== undefined && keys.isNeeded) await keys.changeMasterKey(settings.masterKey)
+    } catch (error) {
+      if (!(error instanceof MasterKeyError)) throw error
+      const source = describeSource(settings.masterKey!)
+      throw new StartupError('encryptionKey', `${source} cannot be the master key: ${error.message}`, { cause: error })
+    }
+    if (settings.method === 'plaintext') return keys
+    const newest = keys.#keys.at(-1)
+    if (newest?.key.length === keyBytesOf(settings.method)) keys.ring.use(newest.id)
+    else keys.#save(keys.#masterKey!, keys.#withNewKey())
+    return keys
+  }
+
+  /** Whether the folder has encrypted data, or will get some. */
+  get isNeeded(): boolean {
+    return this.method !== 'plaintext' || this.#keys.length > 0
+  }
+  get keys(): readonly Omit<DataKey, 'key'>[] {
+    return this.#keys
+  }
+  /** The master key that seals the file; undefined if there is no file. */
+  get sealedBy(): MasterKeySource | undefined {
+    return this.#keys.length === 0 ? undefined : this.#masterKey?.source
+  }
+  methodOf(id: number): string {
+    return `aes${(this.#keys.find(one => one.id === id)?.key.length ?? 0) * 8}-ctr`
+  }
+
+  async #load({ sealed, sealedBy }: KeysFile, { masterKey, previousMasterKey }: EncryptionSettings): Promise<void> {
+    const problems: string[] = []
+    for (const source of [masterKey, previousMasterKey]) {
+      if (source === undefined) continue
+      try {
+        const opened = await unseal(source, sealed)
+        this.#masterKey = opened.masterKey
+        this.#keys = decodeKeys(opened.plaintext)
+        for (const { id, key } of this.#keys) this.ring.add(id, key)
+        // A process that was killed may have renamed the file without syncing the folder.
+        return syncFolder(this.#folder)
+      } catch (error) {
+        if (!(error instanceof MasterKeyError)) throw error
+        problems.push(`${describeSource(source)} does not open them: ${error.message}`)
+      }
+    }
+    throw new StartupError(
+      'encryptionKey',
+      `the data keys in ${join(this.#folder, keysFileName)} need their master key, and ${problems.join('; ') || 'none is set'}. ` +
+        `They were sealed by ${sealedBy}: set that key as security.encryption.master-key or previous-master-key. No data was changed`,
+    )
+  }
+
+  /** The Raft log checks its own keys when it opens. A download has foreign bytes, and is deleted anyway. */
+  async #checkFiles(): Promise<void> {
+    const db = join(this.#folder, 'db')
+    const missing = (await this.ring.list(db)).find(
+      ({ name, keyId }) => keyId > plaintextKey && !this.ring.has(keyId) && !name.endsWith('.download'),
+    )
+    if (missing !== undefined) throw missingKeyError(missing.keyId, join(db, missing.name))
+  }
+
+  /**
+   * Seals the keys with another master key. It also starts a new data key, which the old master key cannot reveal.
+   * @returns false if that key seals them already
+   * @throws MasterKeyError, or the error of the write
+   */
+  async changeMasterKey(source: MasterKeySource): Promise<boolean> {
+    const old = this.#masterKey
+    const isSameSource = isDeepStrictEqual(source, old?.source)
+    if (isSameSource && source.type === 'kms') return false
+    const next = await newMasterKey(source)
+    if (old?.key.equals(next.key) === true) {
+      this.#masterKey = next
+      return false
+    }
+    const isRotated = this.method !== 'plaintext' && this.#keys.length < dataKeysMax
+    this.#save(next, isRotated ? this.#withNewKey() : this.#keys)
+    return true
+  }
+
+  /** Starts a new data key for new files. @throws if there are too many keys, or the write fails */
+  rotate(): void {
+    if (this.method === 'plaintext') throw new Error('encryption is off, so there is no data key to rotate')
+    if (this.#keys.length >= dataKeysMax)
+      throw new Error(`${dataKeysMax} data keys are in use, which is the limit: run \`karst ctl encryption rewrite\``)
+    this.#save(this.#masterKey!, this.#withNewKey())
+  }
+
+  /** Drops all keys but the current one and those in use. @returns how many */
+  dropUnused(isUsed: (id: number) => boolean): number {
+    const dropped = this.#keys.filter(({ id }) => id !== this.ring.currentId && !isUsed(id))
+    if (dropped.length === 0) return 0
+    this.#save(
+      this.#masterKey!,
+      this.#keys.filter(one => !dropped.includes(one)),
+    )
+    for (const { id } of dropped) this.ring.remove(id)
+    return dropped.length
+  }
+
+  #withNewKey(): readonly DataKey[] {
+    // Ids are random, so that the keys of another folder are never taken for this one's.
+    const id = randomInt(1, 2 ** 48)
+    if (this.ring.has(id)) return this.#withNewKey()
+    return [...this.#keys, { id, key: randomBytes(keyBytesOf(this.method)), createdAtMs: Date.now() }]
+  }
+
+  #save(masterKey: MasterKey, keys: readonly DataKey[]): void {
+    writeKeysFile(this.#folder, masterKey, keys)
+    this.#masterKey = masterKey
+    this.#keys = keys
+    if (this.method === 'plaintext') return
+    const { id, key } = keys.at(-1)!
+    this.ring.add(id, key)
+    this.ring.use(id)
+  }
+}

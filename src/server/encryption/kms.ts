@@ -1,0 +1,77 @@
+/** The two calls to AWS KMS. Credentials come from the AWS credential chain of the process. */
+import { DecryptCommand, GenerateDataKeyCommand, KMSClient } from '@aws-sdk/client-kms'
+import type { KmsKey } from '../config/encryption-fields.js'
+import { MasterKeyError } from './master-key.js'
+
+const keyBytes = 32
+const attemptsMax = 4
+/** For a call with all its attempts, and the search for credentials. */
+const callMsMax = 20_000
+
+const problems: Readonly<Record<string, string>> = {
+  IncorrectKeyException: 'it is the wrong key',
+  InvalidCiphertextException: 'it is the wrong key',
+  AccessDeniedException: "it is the wrong key, or the node's AWS identity may not use it",
+  NotFoundException: 'KMS has no such key in this region',
+  DisabledException: 'the key is disabled in KMS',
+  KMSInvalidStateException: 'the key is not usable in KMS, and may be pending deletion',
+  CredentialsProviderError: 'the node has no AWS credentials',
+}
+
+function failureOf(thrown: unknown): MasterKeyError {
+  const { name, message, code, $fault } = thrown as NodeJS.ErrnoException & { readonly $fault?: string }
+  const isUnreachable = code !== undefined || $fault === 'server' || name === 'TimeoutError' || name === 'AbortError'
+  const problem = problems[name] ?? (isUnreachable ? 'KMS is unreachable' : 'the request to KMS failed')
+  return new MasterKeyError(`${problem} (${code ?? name}: ${message})`, { cause: thrown })
+}
+
+async function withClient<T>(
+  { region, endpoint }: KmsKey,
+  call: (client: KMSClient, options: { readonly abortSignal: AbortSignal }) => Promise<T>,
+): Promise<T> {
+  // Silence the SDK's warning about Node versions that its later releases will not support. This release is pinned.
+  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
+  const client = new KMSClient({
+    ...(region !== '' && { region }),
+    ...(endpoint !== '' && { endpoint }),
+    maxAttempts: attemptsMax,
+  })
+  const abortSignal = AbortSignal.timeout(callMsMax)
+  // The signal does not end the search for credentials.
+  const timeout = new Promise<never>((_resolve, reject) => {
+    abortSignal.addEventListener('abort', () => {
+      reject(Object.assign(new Error(`no response within ${callMsMax / 1_000} s`), { name: 'TimeoutError' }))
+    })
+  })
+  try {
+    return await Promise.race([call(client, { abortSignal }), timeout])
+  } catch (error) {
+    throw failureOf(error)
+  } finally {
+    client.destroy()
+  }
+}
+
+function checkedKey(key: Uint8Array | undefined): Buffer {
+  if (key?.length !== keyBytes)
+    throw new MasterKeyError(`KMS returned a key of ${key?.length ?? 0} bytes, not ${keyBytes}`)
+  return Buffer.from(key)
+}
+
+/** @throws MasterKeyError */
+export async function decryptKey(source: KmsKey, ciphertext: Uint8Array): Promise<Buffer> {
+  const command = new DecryptCommand({ KeyId: source.keyId, CiphertextBlob: ciphertext })
+  return checkedKey((await withClient(source, (client, options) => client.send(command, options))).Plaintext)
+}
+
+/** It also decrypts the new key, because a node that may generate keys but not decrypt them could never restart. @throws MasterKeyError */
+export async function generateKey(source: KmsKey): Promise<{ readonly key: Buffer; readonly kmsCiphertext: Buffer }> {
+  const command = new GenerateDataKeyCommand({ KeyId: source.keyId, KeySpec: 'AES_256' })
+  const { Plaintext, CiphertextBlob = new Uint8Array() } = await withClient(source, (client, options) =>
+    client.send(command, options),
+  )
+  const key = checkedKey(Plaintext)
+  if (!key.equals(await decryptKey(source, CiphertextBlob)))
+    throw new MasterKeyError('KMS decrypted its new key to another one')
+  return { key, kmsCiphertext: Buffer.from(CiphertextBlob) }
+}

@@ -1,0 +1,79 @@
+/** The key that seals a node's data keys with AES-256-GCM. It is read from a file, or AWS KMS generates it and keeps it sealed. */
+import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
+import { readFile, stat } from 'node:fs/promises'
+import { ignore } from '../../common/assert.js'
+import type { MasterKeySource } from '../config/encryption-fields.js'
+
+/** A master key cannot be used. The message says why, and never has key material. */
+export class MasterKeyError extends Error {
+  override readonly name = 'MasterKeyError'
+}
+
+export interface MasterKey {
+  readonly source: MasterKeySource
+  readonly key: Buffer
+  /** For KMS: `key` as KMS has encrypted it. It is saved beside what the key seals. */
+  readonly kmsCiphertext?: Buffer
+}
+
+export interface Sealed {
+  readonly iv: Buffer
+  readonly tag: Buffer
+  readonly ciphertext: Buffer
+  readonly kmsCiphertext?: Buffer
+}
+
+const keyFileBytesMax = 128
+const [ivBytes, authTagLength] = [12, 16]
+
+export const describeSource = (source: MasterKeySource): string =>
+  source.type === 'file' ? `the file ${source.path}` : `the KMS key ${source.keyId}`
+
+/** Reads a file with a 256-bit key in hex. @throws MasterKeyError */
+export async function readKeyFile(path: string): Promise<Buffer> {
+  let text = ''
+  try {
+    const info = await stat(path)
+    if (info.isFile() && info.size <= keyFileBytesMax) text = await readFile(path, 'latin1')
+  } catch (error) {
+    throw new MasterKeyError(`the key file cannot be read (${(error as Error).message})`, { cause: error })
+  }
+  if (/^[0-9a-f]{64}\r?\n?$/i.test(text)) return Buffer.from(text.substring(0, 64), 'hex')
+  throw new MasterKeyError(`${path} must hold 64 hex digits and a newline, as \`openssl rand -hex 32\` prints them`)
+}
+
+/** A key for sealing. @throws MasterKeyError */
+export async function newMasterKey(source: MasterKeySource): Promise<MasterKey> {
+  if (source.type === 'file') return { source, key: await readKeyFile(source.path) }
+  // The AWS SDK is large, so only a node that uses KMS loads it.
+  return { source, ...(await (await import('./kms.js')).generateKey(source)) }
+}
+
+export function seal({ key, kmsCiphertext }: MasterKey, plaintext: Buffer): Sealed {
+  const iv = randomBytes(ivBytes)
+  const cipher = createCipheriv('aes-256-gcm', key, iv)
+  const ciphertext = Buffer.concat([cipher.update(plaintext), cipher.final()])
+  return { iv, tag: cipher.getAuthTag(), ciphertext, ...(kmsCiphertext && { kmsCiphertext }) }
+}
+
+/** @throws MasterKeyError, also for a wrong key */
+export async function unseal(
+  source: MasterKeySource,
+  { iv, tag, ciphertext, kmsCiphertext }: Sealed,
+): Promise<{ readonly masterKey: MasterKey; readonly plaintext: Buffer }> {
+  let masterKey: MasterKey
+  if (source.type === 'file' && kmsCiphertext === undefined) masterKey = await newMasterKey(source)
+  else if (source.type === 'kms' && kmsCiphertext !== undefined)
+    masterKey = { source, kmsCiphertext, key: await (await import('./kms.js')).decryptKey(source, kmsCiphertext) }
+  else
+    throw new MasterKeyError(
+      `it is the wrong key: they are sealed by a key ${source.type === 'file' ? 'in KMS' : 'in a file'}`,
+    )
+  try {
+    const decipher = createDecipheriv('aes-256-gcm', masterKey.key, iv, { authTagLength }).setAuthTag(tag)
+    return { masterKey, plaintext: Buffer.concat([decipher.update(ciphertext), decipher.final()]) }
+  } catch (error) {
+    ignore(error, 'a tag that does not match means another key')
+    throw new MasterKeyError('it is the wrong key')
+  }
+}

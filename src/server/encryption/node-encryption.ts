@@ -1,0 +1,186 @@
+/** The encryption of a running node's folder: rotates keys, follows reloaded settings, and serves `karst ctl encryption`. */
+import { existsSync, realpathSync } from 'node:fs'
+import { join } from 'node:path'
+import { ignore } from '../../common/assert.js'
+import type { Env } from '../../common/env.js'
+import { keyIdText, plaintextKey, unknownKey } from '../../engine/key-ring.js'
+import type { KeyRing } from '../../engine/key-ring.js'
+import type { NativeRaftLog } from '../../engine/native-raft-log.js'
+import type { EncryptionSettings } from '../config/encryption-fields.js'
+import type { DataKeys } from './data-keys.js'
+import { describeSource } from './master-key.js'
+import type { EncryptionCommand, EncryptionReport } from './report.js'
+import { Rewrite } from './rewrite.js'
+
+const checkMs = { min: 1_000, max: 600_000 }
+
+export class NodeEncryption {
+  readonly #folder: string
+  readonly #keys: DataKeys
+  readonly #raftLog: NativeRaftLog
+  /** For the engine and for downloads; undefined if the folder neither has encrypted data nor gets any. */
+  readonly ring: KeyRing | undefined
+  #settings: EncryptionSettings
+  #log: Env['log'] = () => {}
+  #turn: Promise<unknown> = Promise.resolve()
+  #timer: NodeJS.Timeout | undefined
+  #rewrite: Rewrite | undefined
+  /** A reload has named a master key that does not seal the data keys yet. */
+  #isMasterKeyDue = false
+  #problem: string | null = null
+  #isClosed = false
+
+  constructor(folder: string, keys: DataKeys, raftLog: NativeRaftLog, settings: EncryptionSettings) {
+    this.#folder = folder
+    this.#keys = keys
+    this.#raftLog = raftLog
+    this.#settings = settings
+    this.ring = keys.isNeeded ? keys.ring : undefined
+  }
+
+  /** Starts the periodic check. Call it once the engine is open. */
+  start(log: Env['log']): void {
+    this.#log = log
+    if (this.ring === undefined) return
+    const { method, sealedBy, keys } = this.#keys
+    log('info', 'encryption.ready', { method, masterKey: sealedBy && describeSource(sealedBy), dataKeys: keys.length })
+    void this.#check()
+  }
+
+  /** Applies reloaded settings. It resolves when they are in effect, or their failure has been logged. */
+  async follow(settings: EncryptionSettings): Promise<void> {
+    this.#settings = settings
+    this.#isMasterKeyDue = true
+    if (this.ring !== undefined) await this.#check()
+  }
+
+  /** @throws an Error whose message is for the operator */
+  async run(command: EncryptionCommand): Promise<EncryptionReport> {
+    if (command.action === 'rotate') await this.#inTurn(() => this.#rotate())
+    if (command.action === 'stop') await this.#rewrite?.stop()
+    if (command.action === 'rewrite') this.#startRewrite(command.bytesPerSecond)
+    return await this.#inTurn(() => this.#report())
+  }
+
+  /** Call it before the engine and the log close. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+    await this.#rewrite?.stop()
+    await this.#turn
+  }
+
+  #inTurn<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.#turn.then(run)
+    this.#turn = result.catch((error: unknown) => {
+      ignore(error, 'the caller gets it')
+    })
+    return result
+  }
+
+  #check(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#isClosed) return
+      const { masterKey, rotationMs } = this.#settings
+      const problems: string[] = []
+      const attempt = (what: string, run: () => Promise<void>): Promise<void> =>
+        run().catch((error: unknown) => {
+          problems.push(`${what}: ${(error as Error).message}`)
+        })
+      if (this.#isMasterKeyDue && masterKey !== undefined && this.#keys.isNeeded) {
+        await attempt(`${describeSource(masterKey)} is not the master key yet`, async () => {
+          if (await this.#keys.changeMasterKey(masterKey))
+            this.#log('info', 'encryption.master-key-changed', { masterKey: describeSource(masterKey) })
+          this.#isMasterKeyDue = this.#settings.masterKey !== masterKey
+        })
+      }
+      const { method, keys } = this.#keys
+      // A key from the future means that the clock was wrong, and its age is unknown.
+      if (method !== 'plaintext' && Math.abs(Date.now() - keys.at(-1)!.createdAtMs) >= rotationMs)
+        await attempt('the data key was not rotated', () => this.#rotate())
+      this.#problem = problems.join('; ') || null
+      if (this.#problem !== null) this.#log('error', 'encryption.not-rotated', { reason: this.#problem })
+      this.#checkAgainIn(Math.min(Math.max(rotationMs, checkMs.min), checkMs.max))
+    })
+  }
+
+  #checkAgainIn(ms: number): void {
+    clearTimeout(this.#timer)
+    if (!this.#isClosed) this.#timer = setTimeout(() => void this.#check(), ms).unref()
+  }
+
+  async #rotate(): Promise<void> {
+    await this.#dropUnusedKeys()
+    this.#keys.rotate()
+    this.#log('info', 'encryption.data-key-rotated', { dataKey: keyIdText(this.#keys.ring.currentId) })
+  }
+
+  #startRewrite(bytesPerSecond: number): void {
+    if (this.#isClosed) throw new Error('the node is stopping')
+    if (this.#rewrite?.report.state === 'running') {
+      this.#rewrite.bytesPerSecond = bytesPerSecond
+      return
+    }
+    const rewrite = (this.#rewrite = new Rewrite(
+      {
+        ring: this.#keys.ring,
+        log: this.#raftLog,
+        db: this.#db,
+        inTurn: run => this.#inTurn(run),
+        dropUnusedKeys: () => this.#inTurn(() => this.#dropUnusedKeys()),
+      },
+      bytesPerSecond,
+    ))
+    void rewrite.ended.then(() => {
+      const { state, bytes, detail } = rewrite.report
+      this.#log(state === 'failed' ? 'error' : 'info', 'encryption.rewrite-ended', {
+        state,
+        bytes,
+        reason: detail || undefined,
+      })
+    })
+  }
+
+  /** PD has no engine, and so no such folder. */
+  get #db(): string {
+    const path = join(this.#folder, 'db')
+    return existsSync(path) ? realpathSync(path) : path
+  }
+
+  /** A key that is in use has an entry, even if it has no bytes yet. */
+  async #bytesByKey(): Promise<Map<number, number>> {
+    const files = await this.#keys.ring.list(this.#db)
+    const bytes = this.#raftLog.bytesByKey()
+    for (const file of files) bytes.set(file.keyId, (bytes.get(file.keyId) ?? 0) + file.bytes)
+    return bytes
+  }
+
+  async #dropUnusedKeys(): Promise<void> {
+    if (this.#keys.keys.every(({ id }) => id === this.#keys.ring.currentId)) return
+    const used = await this.#bytesByKey()
+    const count = this.#keys.dropUnused(id => used.has(id))
+    if (count > 0) this.#log('info', 'encryption.data-keys-dropped', { count })
+  }
+
+  async #report(): Promise<EncryptionReport> {
+    // Take the state first, so that the sizes beside a finished rewrite are from after its end.
+    const rewrite = this.#rewrite?.report ?? { state: 'none', bytes: 0, detail: '' }
+    const bytes = await this.#bytesByKey()
+    const { method, sealedBy, keys, ring } = this.#keys
+    return {
+      method,
+      masterKey: sealedBy === undefined ? null : describeSource(sealedBy),
+      keys: keys.map(({ id, createdAtMs }) => ({
+        id: keyIdText(id),
+        method: this.#keys.methodOf(id),
+        createdAt: new Date(createdAtMs).toISOString(),
+        isCurrent: id === ring.currentId,
+        bytes: bytes.get(id) ?? 0,
+      })),
+      plaintextBytes: bytes.get(plaintextKey) ?? 0,
+      damagedBytes: bytes.get(unknownKey) ?? 0,
+      rewrite,
+      problem: this.#problem,
+    }
+  }
+}

@@ -1,0 +1,117 @@
+/** Brings all data of a folder under the current key, or into plaintext if encryption is off, at a limited rate. */
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { StorageError } from '../../common/errors.js'
+import { unknownKey } from '../../engine/key-ring.js'
+import type { KeyRing, ListedFile } from '../../engine/key-ring.js'
+import type { NativeRaftLog } from '../../engine/native-raft-log.js'
+import { diskSpace } from '../data/files.js'
+import type { RewriteReport } from './report.js'
+
+export interface RewritePorts {
+  readonly ring: KeyRing
+  readonly log: NativeRaftLog
+  /** The engine's folder, without symbolic links. */
+  readonly db: string
+  /** Runs work that must not overlap with a change of the keys. */
+  readonly inTurn: <T>(run: () => Promise<T>) => Promise<T>
+  readonly dropUnusedKeys: () => Promise<void>
+}
+
+const stepBytesMax = 4 << 20
+/** A copy must leave this much free, because a MANIFEST that finds no space stops the store. */
+const spareBytes = 64 << 20
+const pauseMsMax = 10_000
+const logPollsMax = 6
+
+/** Staged and temporary files are not copied. They are deleted when their import or snapshot ends. */
+const isCopied = ({ name, bytes }: ListedFile): boolean => bytes > 0 && /^(\d+\.sst|MANIFEST-\d+)$/.test(name)
+
+export class Rewrite {
+  readonly #ports: RewritePorts
+  readonly #stop = new AbortController()
+  bytesPerSecond: number
+  report: RewriteReport = { state: 'running', bytes: 0, detail: '' }
+  /** Never rejects. */
+  readonly ended: Promise<void>
+
+  constructor(ports: RewritePorts, bytesPerSecond: number) {
+    this.#ports = ports
+    this.bytesPerSecond = bytesPerSecond
+    this.ended = this.#run()
+  }
+
+  stop(): Promise<void> {
+    this.#stop.abort()
+    return this.ended
+  }
+
+  async #run(): Promise<void> {
+    let outcome: Partial<RewriteReport> = { state: 'done', detail: '' }
+    try {
+      for (let pauseMs = 50; !(await this.#pass()); pauseMs = Math.min(2 * pauseMs, pauseMsMax))
+        await this.#pause(pauseMs)
+    } catch (error) {
+      outcome = this.#stop.signal.aborted
+        ? { state: 'stopped', detail: '' }
+        : { state: 'failed', detail: (error as Error).message }
+    }
+    this.#ports.log.stopRewriting()
+    await this.#ports.inTurn(() => this.#ports.ring.abandonRewrite())
+    this.report = { ...this.report, ...outcome }
+  }
+
+  /** @returns whether nothing is left */
+  async #pass(): Promise<boolean> {
+    const { ring, db, inTurn, dropUnusedKeys } = this.#ports
+    const isLogDone = await this.#rewriteLog()
+    const listed = await inTurn(() => ring.list(db))
+    const outdated = listed.filter(({ keyId }) => keyId !== ring.currentId && keyId !== unknownKey)
+    for (const file of outdated.filter(isCopied)) await this.#copy(file)
+    await dropUnusedKeys()
+    const awaited = [
+      ...(isLogDone ? [] : ['the Raft log to be truncated']),
+      ...(outdated.every(isCopied) ? [] : ['imports, snapshots or compactions that began earlier']),
+    ]
+    this.report = { ...this.report, detail: awaited.length === 0 ? '' : `waiting for ${awaited.join(', and for ')}` }
+    // The key may have been rotated during the pass.
+    return outdated.length === 0 && isLogDone && this.#ports.log.rewriteOutdated() === undefined
+  }
+
+  async #rewriteLog(): Promise<boolean> {
+    for (let polls = 0; polls < logPollsMax; ) {
+      const bytes = this.#ports.log.rewriteOutdated()
+      if (bytes === undefined) return true
+      polls = bytes > 0 ? 0 : polls + 1
+      await this.#pace(bytes, 5 * 2 ** polls)
+    }
+    return false
+  }
+
+  async #copy({ name, bytes }: ListedFile): Promise<void> {
+    const { ring, db, inTurn } = this.#ports
+    const { availableBytes } = diskSpace(db)
+    if (availableBytes < bytes + spareBytes) {
+      throw new StorageError(
+        'noSpace',
+        `copying ${name} needs ${bytes + spareBytes} free bytes, and the disk has ${availableBytes}. Free some space, and start again`,
+      )
+    }
+    for (let isFinished = false; !isFinished; ) {
+      const stepBytes = Math.min(stepBytesMax, Math.ceil(this.bytesPerSecond / 4))
+      const step = await inTurn(() => ring.rewrite(join(db, name), stepBytes))
+      isFinished = step.isFinished
+      await this.#pace(step.bytes, 0)
+    }
+  }
+
+  async #pace(bytes: number, leastMs: number): Promise<void> {
+    this.report = { ...this.report, bytes: this.report.bytes + bytes }
+    await this.#pause(Math.max(leastMs, (1_000 * bytes) / this.bytesPerSecond))
+  }
+
+  /** @throws when the rewrite is stopped */
+  #pause(ms: number): Promise<void> {
+    return sleep(Math.ceil(ms), undefined, { signal: this.#stop.signal })
+  }
+}

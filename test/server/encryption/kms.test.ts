@@ -1,0 +1,80 @@
+/** A master key in AWS KMS. `KARST_TEST_MOTO=moto_server npm test -- encryption/kms` runs it against moto. */
+import { join } from 'node:path'
+import { CreateKeyCommand, DisableKeyCommand, EnableKeyCommand, KMSClient } from '@aws-sdk/client-kms'
+import t from 'tap'
+import type { KmsKey } from '../../../src/server/config/encryption-fields.js'
+import { isolateProcess } from '../../backup/s3-server.js'
+import { temporaryFolder } from '../../engine/helpers.js'
+import { addRow, encrypted, filesIn, newKeyFile, openFolder, rewrite, rowsIn } from './kit.js'
+import { startKms } from './kms-server.js'
+
+isolateProcess()
+process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
+process.env['AWS_ACCESS_KEY_ID'] = 'test'
+process.env['AWS_SECRET_ACCESS_KEY'] = 'test'
+process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] = 'true'
+const { path: root, remove } = temporaryFolder()
+const kms = await startKms()
+const place = { region: 'us-east-1', endpoint: kms.endpoint }
+const client = new KMSClient(place)
+t.teardown(() => {
+  client.destroy()
+  kms.close()
+  remove()
+})
+
+const newKey = async (): Promise<KmsKey> => ({
+  type: 'kms',
+  keyId: (await client.send(new CreateKeyCommand({}))).KeyMetadata!.KeyId!,
+  ...place,
+})
+const [first, second] = [await newKey(), await newKey()]
+const folder = join(root, 'data')
+
+await t.test('an outage at the first start leaves a usable folder, and a running node needs no KMS', async t => {
+  kms.isDown = true
+  await t.rejects(openFolder(folder, encrypted(first)), { code: 'encryptionKey', message: /KMS is unreachable/ })
+  kms.isDown = false
+  const storage = await openFolder(folder, encrypted(first))
+  kms.isDown = true
+  await addRow(storage)
+  await storage.encryption!.run({ action: 'rotate' })
+  await storage.encryption!.follow(encrypted(first))
+  t.match(await rewrite(storage), { keys: { length: 1 }, problem: null, rewrite: { state: 'done' } })
+  await storage.encryption!.follow(encrypted(second, { previousMasterKey: first }))
+  t.match(await storage.encryption!.run({ action: 'status' }), {
+    masterKey: first.keyId,
+    problem: /KMS is unreachable/,
+  })
+  await storage.close()
+  kms.isDown = false
+})
+
+await t.test('a wrong key, a disabled key and an outage each stop the start with their own message', async t => {
+  const data = (): unknown => [...filesIn(folder)].filter(([name]) => name !== 'LOCK')
+  const before = data()
+  const refuses = (key: KmsKey, message: RegExp): Promise<unknown> =>
+    t.rejects(openFolder(folder, encrypted(key)), { code: 'encryptionKey', message })
+  await refuses(second, /it is the wrong key/)
+  await client.send(new DisableKeyCommand({ KeyId: first.keyId }))
+  await refuses(first, /the key is disabled in KMS/)
+  await client.send(new EnableKeyCommand({ KeyId: first.keyId }))
+  kms.isDown = true
+  await refuses(first, /KMS is unreachable/)
+  kms.isDown = false
+  t.same(data(), before)
+})
+
+await t.test('the master key moves between KMS keys and a file, at a start and while running', async t => {
+  const file = newKeyFile(join(root, 'master.key'))
+  for (const [previousMasterKey, masterKey, reloaded] of [
+    [first, second, file],
+    [file, first, second],
+    [undefined, second, second],
+  ] as const) {
+    const storage = await openFolder(folder, encrypted(masterKey, { previousMasterKey }))
+    await storage.encryption!.follow(encrypted(reloaded))
+    t.same([rowsIn(storage), (await storage.encryption!.run({ action: 'status' })).problem], [1, null])
+    await storage.close()
+  }
+})
