@@ -1,4 +1,5 @@
 /** Starts, shows and stops the log backup task. src/logbackup writes its log. */
+import { emptyBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { StorageLocation } from '../common/files/external-storage.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
@@ -157,9 +158,16 @@ async function ensureTask(
   if (task !== undefined && task.name !== continuousTaskName) throw otherTask(task)
   const clusterId = String(pd.clusterId)
   const identity = await checkOwner(storage, clusterId)
-  const shared = await sharedLocation(link, storage)
+  const shared = await sharedLocation(link, storage.encryption?.inner ?? storage)
   let running = task && definitionOf(task)
   if (task !== undefined && (running === undefined || !isAt(running, shared))) throw otherTask(task)
+  const logKeyOf = (folder: string): Uint8Array | undefined => storage.encryption?.logKeyOf(folder)
+  if (running !== undefined && !equalBytes(running.logKey ?? emptyBytes, logKeyOf(running.folder) ?? emptyBytes))
+    throw new BackupError(
+      'WrongKey',
+      `the running log ${running.folder} has ${running.logKey ? 'another' : 'no'} key. ` +
+        'Repeat the --key-file that it was started with, if any, or end it with `karst backup stop`',
+    )
   if (identity === undefined) await writeIdentity(storage, clusterId)
   if (task?.isPaused === true && (await pd.getGcStatus()).safePoint > laterTs(task.checkpointTs, running!.startTs)) {
     await control(pd, { action: 'stop', revision: task.revision })
@@ -178,7 +186,8 @@ async function ensureTask(
       ? { local: { path: directory } }
       : { s3: { ...place, ...credentials, forcePathStyle: s3.endpoint !== '' } }
   const startTs = running?.startTs ?? (await pd.tso(1))
-  const info = encodeContinuousTask(backend, startTs, running?.folder ?? `log-${nameOf(startTs)}`)
+  const folder = running?.folder ?? `log-${nameOf(startTs)}`
+  const info = encodeContinuousTask(backend, startTs, folder, logKeyOf(folder))
   const changed = await control(pd, {
     action: task ? 'resume' : 'start',
     revision: task?.revision ?? 0n,

@@ -4,9 +4,8 @@ import { backupFolders, manifestPath, planPath } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
 import { readDocument, writeDocument } from './format.js'
 import type { LocationIdentity, Manifest, Plan } from './format.js'
+import { identityPath } from './storage/api.js'
 import type { BackupStorage } from './storage/api.js'
-
-const identityPath = 'location.json'
 
 /** The name of the newest finished backup of each cluster, by cluster id. */
 async function newestByCluster(storage: BackupStorage): Promise<Map<string, string>> {

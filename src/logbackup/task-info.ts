@@ -1,10 +1,18 @@
 /** A task's definition and its errors, as BR keeps them in etcd. */
+import { fromHex, toHex } from '../common/encoding/bytes.js'
 import { ExternalStorageError } from '../common/files/external-storage.js'
 import type { StorageLocation } from '../common/files/external-storage.js'
 import type { Ts } from '../common/ids.js'
 import { locationOf } from '../gateway/backup/locations.js'
+import { writingKeysOf } from '../gateway/backup/log-keys.js'
+import type { WritingKeys } from '../gateway/backup/log-keys.js'
 import { CompressionType } from '../gateway/generated/backup.js'
-import type { StorageBackend, StreamBackupError, StreamBackupTaskInfo } from '../gateway/generated/backup.js'
+import type {
+  StorageBackend,
+  StreamBackupError,
+  StreamBackupTaskInfo,
+  StreamBackupTaskSecurityConfig,
+} from '../gateway/generated/backup.js'
 import { codecOf } from '../gateway/grpc/proto-codec.js'
 import type { Sent } from '../gateway/grpc/proto-codec.js'
 import { continuousTaskName } from './etcd-keys.js'
@@ -19,9 +27,28 @@ export interface TaskDefinition {
   readonly startTs: Ts
   /** For `karst backup`: the log's folder in the location. */
   readonly folder: string
+  /** For an encrypted `br log`. */
+  readonly keys?: WritingKeys | undefined
+  /** For an encrypted `karst backup`: the key of this log's files. */
+  readonly logKey?: Uint8Array | undefined
 }
 
 const invalid = (reason: string): ExternalStorageError => new ExternalStorageError('invalid', reason)
+
+/**
+ * TiDB writes every task to its log, even the fields that it does not know, and leaves out only storage credentials. So the key of a
+ * continuous backup is kept in a field named `secret_access_key`.
+ */
+const securityConfigOf = (logKey: Uint8Array): Sent<StreamBackupTaskSecurityConfig> => ({
+  masterKeyConfig: { masterKeys: [{ kms: { vendor: 'karst', awsKms: { secretAccessKey: toHex(logKey) } } }] },
+})
+
+function logKeyOf(config: StreamBackupTaskSecurityConfig | undefined): Uint8Array | undefined {
+  if (config === undefined) return undefined
+  const key = fromHex(config.masterKeyConfig?.masterKeys[0]?.kms?.awsKms?.secretAccessKey ?? '')
+  if (key?.length !== 32) throw invalid('the task has a security config that is not that of `karst backup`')
+  return key
+}
 
 /** @throws ExternalStorageError if karst cannot run the task */
 export function decodeTask(name: string, bytes: Uint8Array): TaskDefinition {
@@ -32,23 +59,23 @@ export function decodeTask(name: string, bytes: Uint8Array): TaskDefinition {
     throw invalid('the task is not a valid StreamBackupTaskInfo message')
   }
   const { storage, startTs, securityConfig, karstFolder: folder } = info
-  // BR always sends a security config, which is empty for a plaintext log.
-  if ((securityConfig?.plaintextDataKey ?? securityConfig?.masterKeyConfig) !== undefined) {
-    throw invalid(
-      "karst does not encrypt log backups: leave out --log.crypter.method and --master-key, and use S3's " +
-        'server-side encryption or an encrypted file system',
-    )
-  }
   if (startTs === 0n) throw invalid('the task has no start timestamp')
   if (name === continuousTaskName && !isLogFolder(folder))
     throw invalid(`the task name ${name} is reserved for \`karst backup\`: choose another`)
-  return { location: locationOf(storage), startTs: startTs as Ts, folder }
+  const keys =
+    name === continuousTaskName ? { logKey: logKeyOf(securityConfig) } : { keys: writingKeysOf(securityConfig) }
+  return { location: locationOf(storage), startTs: startTs as Ts, folder, ...keys }
 }
 
 /** The `end_ts` that BR gives a task without an end. */
 const noEndTs = 999_999_999_999_999_999n
 
-export const encodeContinuousTask = (storage: Sent<StorageBackend>, startTs: Ts, folder: string): Uint8Array =>
+export const encodeContinuousTask = (
+  storage: Sent<StorageBackend>,
+  startTs: Ts,
+  folder: string,
+  logKey?: Uint8Array,
+): Uint8Array =>
   infoCodec.encode({
     name: continuousTaskName,
     storage,
@@ -56,6 +83,7 @@ export const encodeContinuousTask = (storage: Sent<StorageBackend>, startTs: Ts,
     endTs: noEndTs,
     compressionType: CompressionType.ZSTD,
     karstFolder: folder,
+    ...(logKey && { securityConfig: securityConfigOf(logKey) }),
   })
 
 export interface TaskFailure {

@@ -1,10 +1,10 @@
 /** `karst backup --key-file`. */
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
-import { EncryptedStorage } from '../../src/backup/storage/encrypted.js'
+import { EncryptedStorage, FileSealer } from '../../src/backup/storage/encrypted.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { readKeyFile } from '../../src/server/encryption/master-key.js'
 import { karst } from '../cli/kit.js'
@@ -16,14 +16,27 @@ useSteadyClock()
 const root = t.testdir()
 const [location, keyFile, otherFile] = [join(root, 'backups'), join(root, 'backup.key'), join(root, 'other.key')]
 for (const path of [keyFile, otherFile]) newKeyFile(path)
-const source = await startCluster({ stores: 1, dataDir: join(root, 'source') })
+const source = await startCluster({
+  stores: 1,
+  dataDir: join(root, 'source'),
+  storeConfig: { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' },
+})
 const target = await startCluster({ stores: 1 })
 t.teardown(() => Promise.all([source.close(), target.close()]))
 const marker = 'a marked key'
 const storage = new EncryptedStorage(new DirectoryStorage(location), await readKeyFile(keyFile))
 
-async function backup(...args: string[]): Promise<{ code?: string; message?: string; warnings?: string[] }> {
-  const run = await karst(['backup', args[0]!, location, ...args.slice(1), '--json'])
+interface Result {
+  readonly code?: string
+  readonly warnings?: string[]
+  readonly log?: string
+  readonly files?: number
+}
+
+const backup = (...args: string[]): Promise<Result> => backupAt(location, ...args)
+
+async function backupAt(place: string, ...args: string[]): Promise<Result> {
+  const run = await karst(['backup', args[0]!, place, ...args.slice(1), '--json'])
   const result = JSON.parse(run.out) as { error?: object }
   return result.error ?? result
 }
@@ -73,8 +86,57 @@ await t.test('a changed, cut, exchanged or unencrypted file is detected', async 
   const flipped = [0, 10, 20, 40, intact.length - 1].map(at => Buffer.from(intact).fill(intact[at]! ^ 1, at, at + 1))
   for (const bytes of [...flipped, intact.subarray(0, 12), intact.subarray(0, 30), intact.subarray(0, -1), plain!]) {
     writeFileSync(path, bytes)
-    await t.rejects(storage.read(second), { name: 'BackupError' })
+    await t.rejects(storage.read(second), { code: 'ChecksumMismatch' })
   }
   copyFileSync(join(location, first), path)
   t.match(await backup('verify', '--key-file', keyFile), { code: 'ChecksumMismatch', message: /exchanged/ })
+})
+
+await t.test('a continuous backup is encrypted, and is listed, verified, restored and pruned with the key', async t => {
+  const place = join(root, 'continuous')
+  const [keyed, pd] = [
+    (...args: string[]) => backupAt(place, ...args, '--key-file', keyFile),
+    ['--pd', source.pdAddresses[0]!],
+  ]
+  const put = (key: string): Promise<unknown> => source.client().transact(txn => Promise.resolve(txn.put(key, marker)))
+  const { log, warnings } = await keyed('create', '--continuous', ...pd)
+  t.same(warnings, [])
+  await put(`${marker} 1`)
+  for (const key of [[], ['--key-file', otherFile]])
+    t.match(await backupAt(place, 'create', '--continuous', ...pd, ...key), { code: 'WrongKey' })
+  t.equal((await keyed('create', '--continuous', ...pd)).log, log)
+  await put(`${marker} 2`)
+  t.equal((await karst(['backup', 'stop', ...pd])).code, 0)
+  const plain = [...filesIn(place)].filter(([, bytes]) => bytes.toString('latin1', 0, 8) !== 'KARSTBK1')
+  t.same(
+    plain.map(([name]) => name).filter(name => !name.endsWith('.token')),
+    [],
+  )
+
+  t.match(await keyed('list'), { logs: [{ name: log, status: 'restorable' }] })
+  t.match(await keyed('verify'), { logs: [{ name: log }] })
+  t.match(await backupAt(place, 'prune', '--keep', '1ms', '--key-file', otherFile), { code: 'WrongKey' })
+  const before = filesIn(place).size
+  t.match(await keyed('prune', '--keep', '1ms'), { backups: { length: 1 } })
+  t.ok(filesIn(place).size < before)
+  const later = await startCluster({ stores: 1 })
+  t.teardown(() => later.close())
+  t.match(await keyed('restore', '--to', 'latest', '--pd', later.pdAddresses[0]!), { changes: 1 })
+  t.equal(await checksumOf(later), await checksumOf(source))
+
+  const path = `${log!}/data/${readdirSync(join(place, log!, 'data'))
+    .sort()
+    .at(-1)!}`
+  const key = await readKeyFile(keyFile)
+  const { encryption } = new EncryptedStorage(new DirectoryStorage(place), key)
+  const [sealer, files] = [new FileSealer(encryption.logKeyOf(log!)), [...filesIn(place)]]
+  const opened = await Promise.all(files.map(async ([name, bytes]) => (await sealer.open(name, bytes)) !== undefined))
+  t.same(
+    opened,
+    files.map(([name]) => name.startsWith(log!)),
+    "the stores' key opens their log and nothing else",
+  )
+  const intact = readFileSync(join(place, path))
+  writeFileSync(join(place, path), intact.fill(intact[40]! ^ 1, 40, 41))
+  t.match(await keyed('verify'), { code: 'ChecksumMismatch', message: path })
 })

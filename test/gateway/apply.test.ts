@@ -290,7 +290,7 @@ await t.test('a failure that will not pass is a status, and a region error is in
     [{ length: 1n << 40n }, /the limit is/],
     [{ cf: 'lock' }, /cannot be restored/],
     [{ compressionType: 1 }, /UNIMPLEMENTED.*not zstd/],
-    [{ fileEncryptionInfo: {} }, /cannot restore an encrypted log/],
+    [{ fileEncryptionInfo: {} }, /INVALID_ARGUMENT: cipher type 0 is not supported/],
     [await partOf('write', [[keyAt('tz1', 20), record('P', 19, 'v')]]), /DATA_LOSS.*lacks the prefix/],
     [
       await partOf('write', [[versionKey(latin('ta1'), 20n as Ts), record('P', 19, 'v')]]),

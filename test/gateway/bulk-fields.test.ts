@@ -97,7 +97,11 @@ const staging: Staging = {
   },
   expiryAfter: seconds => seconds,
 }
-const external: ExternalStorages = { open: recording('open', 1, storage), isTidbHost: () => Promise.resolve(false) }
+const external: ExternalStorages = {
+  logCiphers: recorder(() => undefined),
+  open: recording('open', 1, storage),
+  isTidbHost: () => Promise.resolve(false),
+}
 const row = PackedRows.of([{ key: new V1Keys('1').raw(bytes('a')), value: none }])
 const server = storeServices({
   env: {

@@ -100,7 +100,10 @@ await t.test('create --continuous, status and stop', async t => {
 
 await t.test('a task that karst cannot run is refused, or fails visibly', async t => {
   const storage = { local: { path: allowed } }
-  await t.rejects(putTask(etcd, { storage, securityConfig: { plaintextDataKey: {} } }), /does not encrypt log backups/)
+  await t.rejects(
+    putTask(etcd, { storage, securityConfig: { plaintextDataKey: {} } }),
+    /the data key of the task has no cipher/,
+  )
   await t.rejects(putTask(etcd, { storage: { gcs: {} } }), /does not support GCS/)
   await t.rejects(putTask(extra, { storage }), /at PD's client port/)
   await putTask(etcd, { storage: { local: { path: root } } })

@@ -2,10 +2,15 @@ import type { ExportTarget } from '../../wire/bulk-messages.js'
 
 export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
 
+/** The document that names a location's cluster. */
+export const identityPath = 'location.json'
+
 /** A place that holds backups. Paths use `/` and are relative to it. Methods reject with BackupError. */
 export interface BackupStorage {
   /** The URL of the server, if the user has named one. Otherwise empty. */
   readonly endpoint: string
+  /** Set if the files are encrypted: the storage of the ciphertext, and the key that the stores get for a log's folder. */
+  readonly encryption?: { readonly inner: BackupStorage; readonly logKeyOf: (folder: string) => Uint8Array }
   /** The path as the user knows it, for messages. */
   describe(path: string): string
   /** How a store reaches this place, with credentials. Call it after another request. undefined: that is not known. */

@@ -2,15 +2,19 @@
  * Encrypts every file of a location with AES-256-GCM. The file's path is the associated data, so a file that was changed, or that
  * has taken another's place, fails to decrypt.
  *
- * A file is the magic, 8 bytes that identify the key, a random IV of 12 bytes, the ciphertext, and a tag of 16 bytes.
+ * A file is the magic, 8 bytes that identify the key, a random IV of 12 bytes, the ciphertext, and a tag of 16 bytes. The stores
+ * write the log of a continuous backup, so each log has a derived key of its own, which opens nothing else.
  */
 import { hkdfSync, randomBytes, subtle } from 'node:crypto'
 import type { webcrypto } from 'node:crypto'
+import { ignore } from '../../common/assert.js'
+import { isLogFolder } from '../../logbackup/format/continuous.js'
 import { BackupError } from '../errors.js'
+import { identityPath } from './api.js'
 import type { BackupStorage } from './api.js'
 
 const magic = Buffer.from('KARSTBK1')
-const [keyIdBytes, ivBytes, tagBytes] = [8, 12, 16]
+const [keyBytes, keyIdBytes, ivBytes, tagBytes] = [32, 8, 12, 16]
 const ivAt = magic.length + keyIdBytes
 const headerBytes = ivAt + ivBytes
 
@@ -20,18 +24,61 @@ export const isEncryptedFile = (bytes: Buffer): boolean => bytes.subarray(0, mag
 const derive = (key: Uint8Array, purpose: string, bytes: number): Buffer =>
   Buffer.from(hkdfSync('sha256', key, '', `karst backup ${purpose}`, bytes))
 
-/** It has no `location`, because the stores do not get the key. */
+/** Encrypts and decrypts files under one key. */
+export class FileSealer {
+  readonly #key: Promise<webcrypto.CryptoKey>
+  readonly #prefix: Buffer
+
+  constructor(key: Uint8Array) {
+    this.#key = subtle.importKey('raw', derive(key, 'files', keyBytes), 'AES-GCM', false, ['encrypt', 'decrypt'])
+    this.#prefix = Buffer.concat([magic, derive(key, 'key id', keyIdBytes)])
+  }
+
+  async seal(path: string, bytes: Uint8Array): Promise<Buffer> {
+    const iv = randomBytes(ivBytes)
+    const algorithm = { name: 'AES-GCM', iv, additionalData: Buffer.from(path) }
+    return Buffer.concat([this.#prefix, iv, new Uint8Array(await subtle.encrypt(algorithm, await this.#key, bytes))])
+  }
+
+  /** Whether the file's header names this key. */
+  isKeyOf(stored: Buffer): boolean {
+    return stored.subarray(0, ivAt).equals(this.#prefix)
+  }
+
+  /** @returns undefined unless the file was sealed with this key and this path, and is unchanged */
+  async open(path: string, stored: Buffer): Promise<Buffer | undefined> {
+    if (!this.isKeyOf(stored)) return undefined
+    const algorithm = { name: 'AES-GCM', iv: stored.subarray(ivAt, headerBytes), additionalData: Buffer.from(path) }
+    try {
+      return Buffer.from(await subtle.decrypt(algorithm, await this.#key, stored.subarray(headerBytes)))
+    } catch (error) {
+      ignore(error, 'the tag does not match')
+      return undefined
+    }
+  }
+}
+
+/** It has no `location`, because the stores do not get the location's key. */
 export class EncryptedStorage implements BackupStorage {
   readonly #inner: BackupStorage
-  readonly #key: Promise<webcrypto.CryptoKey>
-  readonly #keyId: Buffer
+  readonly #sealer: FileSealer
+  #lastLog: { readonly folder: string; readonly sealer: FileSealer } | undefined
   readonly endpoint: string
+  readonly encryption: NonNullable<BackupStorage['encryption']>
 
   constructor(inner: BackupStorage, key: Uint8Array) {
     this.#inner = inner
-    this.#key = subtle.importKey('raw', derive(key, 'files', 32), 'AES-GCM', false, ['encrypt', 'decrypt'])
-    this.#keyId = derive(key, 'key id', keyIdBytes)
+    this.#sealer = new FileSealer(key)
     this.endpoint = inner.endpoint
+    this.encryption = { inner, logKeyOf: folder => derive(key, `log ${folder}`, keyBytes) }
+  }
+
+  #sealerOf(path: string): FileSealer {
+    const folder = path.split('/', 1)[0]!
+    if (!isLogFolder(folder)) return this.#sealer
+    if (this.#lastLog?.folder !== folder)
+      this.#lastLog = { folder, sealer: new FileSealer(this.encryption.logKeyOf(folder)) }
+    return this.#lastLog.sealer
   }
 
   describe(path: string): string {
@@ -39,40 +86,33 @@ export class EncryptedStorage implements BackupStorage {
   }
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
-    const iv = randomBytes(ivBytes)
-    const sealed = await subtle.encrypt(
-      { name: 'AES-GCM', iv, additionalData: Buffer.from(path) },
-      await this.#key,
-      bytes,
-    )
-    await this.#inner.write(path, Buffer.concat([magic, this.#keyId, iv, new Uint8Array(sealed)]))
+    await this.#inner.write(path, await this.#sealerOf(path).seal(path, bytes))
   }
 
   async read(path: string): Promise<Buffer | undefined> {
     const stored = await this.#inner.read(path)
     if (stored === undefined) return undefined
+    const sealer = this.#sealerOf(path)
+    const plain = await sealer.open(path, stored)
+    if (plain !== undefined) return plain
     const shown = this.describe(path)
-    if (!isEncryptedFile(stored))
+    if (sealer.isKeyOf(stored) || (await this.#isKeyOfLocation()))
       throw new BackupError(
-        'WrongKey',
-        `${shown} is not encrypted. If it was never meant to be, leave out --key-file; otherwise it was replaced`,
+        'ChecksumMismatch',
+        `${shown} was changed, damaged or exchanged for another file. Replace it with a good copy, or use another backup`,
       )
-    if (stored.length >= ivAt && !stored.subarray(magic.length, ivAt).equals(this.#keyId))
-      throw new BackupError(
-        'WrongKey',
-        `${shown} is encrypted with another key: give the --key-file that it was created with`,
-      )
-    const algorithm = { name: 'AES-GCM', iv: stored.subarray(ivAt, headerBytes), additionalData: Buffer.from(path) }
-    const plain = await subtle
-      .decrypt(algorithm, await this.#key, stored.subarray(headerBytes))
-      .catch((cause: unknown) => {
-        throw new BackupError(
-          'ChecksumMismatch',
-          `${shown} was changed, damaged or exchanged for another file. Replace it with a good copy, or use another backup`,
-          { cause },
-        )
-      })
-    return Buffer.from(plain)
+    throw new BackupError(
+      'WrongKey',
+      isEncryptedFile(stored)
+        ? `${shown} is encrypted with another key: give the --key-file that it was created with`
+        : `${shown} is not encrypted. If it was never meant to be, leave out --key-file; otherwise it was replaced`,
+    )
+  }
+
+  /** If it is, a file with another header is damaged, and the location's other backups stay usable. */
+  async #isKeyOfLocation(): Promise<boolean> {
+    const identity = await this.#inner.read(identityPath)
+    return identity !== undefined && this.#sealer.isKeyOf(identity)
   }
 
   folders(): Promise<string[]> {
@@ -90,5 +130,9 @@ export class EncryptedStorage implements BackupStorage {
 
   delete(paths: readonly string[]): Promise<void> {
     return this.#inner.delete(paths)
+  }
+
+  async removeFolder(folder: string): Promise<void> {
+    await this.#inner.removeFolder?.(folder)
   }
 }

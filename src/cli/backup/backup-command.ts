@@ -97,10 +97,7 @@ export function register(program: Command): void {
       .description(about)
       .argument('<location>', 'a directory or s3://BUCKET/PREFIX')
       .option('--json', 'print JSON')
-      .option(
-        '--key-file <path>',
-        'a file with 64 hex digits, whose key encrypts the whole location; implies --no-direct',
-      )
+      .option('--key-file <path>', 'a file with 64 hex digits, whose key encrypts the whole location')
       .option('--s3-endpoint <url>', 'an S3 server other than AWS (default: AWS_ENDPOINT_URL)')
       .option('--s3-region <name>', "the bucket's region (default: AWS_REGION, or us-east-1)")
       .addOption(

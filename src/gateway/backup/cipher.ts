@@ -2,22 +2,34 @@
 import { copyBytes } from '../../common/encoding/bytes.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import type { CipherInfo } from '../generated/backup.js'
-import type { FileCipher } from './storage.js'
+
+/** AES-CTR over a whole file, with a key of 16, 24 or 32 bytes. */
+export interface FileCipher {
+  readonly key: Uint8Array
+  readonly iv: Uint8Array
+}
 
 /** By encryptionpb.EncryptionMethod, in which 0 is unknown and 1 is plaintext. */
 const keyBytesByMethod: Partial<Record<number, number>> = { 2: 16, 3: 24, 4: 32 }
 const ivBytes = 16
 
+export const methodOf = (key: Uint8Array): number => key.length / 8
+
+/** @throws ExternalStorageError unless the method is AES */
+export function keyBytesOf(method: number): number {
+  const keyBytes = keyBytesByMethod[method]
+  if (keyBytes !== undefined) return keyBytes
+  throw new ExternalStorageError(
+    'invalid',
+    `cipher type ${method} is not supported: use aes128-ctr, aes192-ctr or aes256-ctr`,
+  )
+}
+
 /** @returns undefined for plaintext @throws ExternalStorageError */
 export function cipherKeyOf(cipher: CipherInfo | undefined): Uint8Array | undefined {
   if (cipher === undefined || cipher.cipherType === 0 || cipher.cipherType === 1) return undefined
   const { cipherType, cipherKey } = cipher
-  const keyBytes = keyBytesByMethod[cipherType]
-  if (keyBytes === undefined)
-    throw new ExternalStorageError(
-      'invalid',
-      `cipher type ${cipherType} is not supported: use aes128-ctr, aes192-ctr or aes256-ctr`,
-    )
+  const keyBytes = keyBytesOf(cipherType)
   if (cipherKey.length !== keyBytes)
     throw new ExternalStorageError(
       'invalid',

@@ -2,24 +2,11 @@
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import type { S3Location, StorageLocation } from '../../common/files/external-storage.js'
 import { isFromLoopback, isProxied } from '../../transport/auth/loopback.js'
-import type { CipherInfo, S3, StorageBackend } from '../generated/backup.js'
+import type { S3, StorageBackend } from '../generated/backup.js'
 import type { CallContext } from '../grpc/call.js'
 import type { ExternalStorage, ExternalStorages } from './storage.js'
 
 type Client = Pick<CallContext, 'remote' | 'identity' | 'metadata'>
-
-/** encryptionpb.EncryptionMethod: 0 is unknown, and 1 is plaintext. */
-const plaintext = 1
-
-/** @throws ExternalStorageError */
-export function refuseCipher(cipher: CipherInfo | undefined): void {
-  if (cipher === undefined || (cipher.cipherType <= plaintext && cipher.cipherType >= 0)) return
-  throw new ExternalStorageError(
-    'invalid',
-    "karst does not support encrypted log backups: leave out --log.crypter.method, and use S3's " +
-      'server-side encryption or an encrypted file system',
-  )
-}
 
 /** Checks that the client may name a location. @throws ExternalStorageError */
 export async function admit(external: Pick<ExternalStorages, 'isTidbHost'>, client: Client): Promise<void> {

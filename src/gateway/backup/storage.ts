@@ -1,11 +1,7 @@
 /** A store's external storage. src/server/external implements it. */
 import type { StorageLocation } from '../../common/files/external-storage.js'
-
-/** AES-CTR over a whole file, with a key of 16, 24 or 32 bytes. */
-export interface FileCipher {
-  readonly key: Uint8Array
-  readonly iv: Uint8Array
-}
+import type { FileCipher } from './cipher.js'
+import type { LogCiphers } from './log-keys.js'
 
 export interface DownloadOptions {
   readonly signal: AbortSignal
@@ -49,4 +45,5 @@ export interface ExternalStorages {
   open(location: StorageLocation, retryMs?: number): Promise<ExternalStorage>
   /** Whether PD's `security.tidb-hosts` lists an IP address. */
   isTidbHost(address: string): Promise<boolean>
+  readonly logCiphers: LogCiphers
 }

@@ -1,4 +1,5 @@
 // Written by scripts/generate-protos.mjs.
+import type * as encryptionpb from './encryptionpb.js'
 import type * as errorpb from './errorpb.js'
 import type * as kvrpcpb from './kvrpcpb.js'
 
@@ -106,13 +107,14 @@ export interface BackupResponse {
   readonly apiVersion: number
 }
 
-export interface UnsupportedEncryption {
-
+export interface MasterKeyConfig {
+  readonly encryptionType: number
+  readonly masterKeys: readonly encryptionpb.MasterKey[]
 }
 
 export interface StreamBackupTaskSecurityConfig {
-  readonly plaintextDataKey: UnsupportedEncryption | undefined
-  readonly masterKeyConfig: UnsupportedEncryption | undefined
+  readonly plaintextDataKey: CipherInfo | undefined
+  readonly masterKeyConfig: MasterKeyConfig | undefined
 }
 
 export interface StreamBackupTaskInfo {
@@ -156,7 +158,7 @@ export interface DataFileInfo {
   readonly rangeOffset: bigint
   readonly rangeLength: bigint
   readonly compressionType: number
-  readonly fileEncryptionInfo: UnsupportedEncryption | undefined
+  readonly fileEncryptionInfo: encryptionpb.FileEncryptionInfo | undefined
 }
 
 export interface DataFileGroup {

@@ -1,5 +1,6 @@
 // Written by scripts/generate-protos.mjs.
 import type * as backup from './backup.js'
+import type * as encryptionpb from './encryptionpb.js'
 import type * as errorpb from './errorpb.js'
 import type * as kvrpcpb from './kvrpcpb.js'
 import type * as metapb from './metapb.js'
@@ -128,7 +129,7 @@ export interface KVMeta {
   readonly rangeOffset: bigint
   readonly rangeLength: bigint
   readonly compressionType: number
-  readonly fileEncryptionInfo: backup.UnsupportedEncryption | undefined
+  readonly fileEncryptionInfo: encryptionpb.FileEncryptionInfo | undefined
 }
 
 export interface ApplyRequest {
@@ -136,8 +137,10 @@ export interface ApplyRequest {
   readonly rewriteRule: RewriteRule | undefined
   readonly storageBackend: backup.StorageBackend | undefined
   readonly context: kvrpcpb.Context | undefined
+  readonly cipherInfo: backup.CipherInfo | undefined
   readonly metas: readonly KVMeta[]
   readonly rewriteRules: readonly RewriteRule[]
+  readonly masterKeys: readonly encryptionpb.MasterKey[]
 }
 
 export interface ApplyResponse {

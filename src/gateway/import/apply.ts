@@ -1,12 +1,16 @@
 /** Apply: replays parts of the files of a log backup into a region. See docs/design/replay.md. */
+import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { isRegionError } from '../../common/errors.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import { logCodec } from '../../engine/log-codec.js'
-import { LogFormatError } from '../../logbackup/format/codec.js'
+import { damaged, LogFormatError } from '../../logbackup/format/codec.js'
 import { entriesOf } from '../../logbackup/format/entries.js'
 import { openPart, partBytesMax } from '../../logbackup/format/metadata.js'
+import { cipherKeyOf } from '../backup/cipher.js'
 import { openBackend } from '../backup/locations.js'
+import { masterKeysOf } from '../backup/log-keys.js'
+import type { ReadingKeys } from '../backup/log-keys.js'
 import type { ExternalStorage, ExternalStorages } from '../backup/storage.js'
 import type * as pb from '../generated/import_sstpb.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -47,14 +51,15 @@ export class Applies {
   async run(request: pb.ApplyRequest, caller: Caller): Promise<void> {
     try {
       const parts = partsOf(request)
+      const keys = { dataKey: cipherKeyOf(request.cipherInfo), masterKeys: masterKeysOf(request.masterKeys) }
       const nowMs = (): number => this.env.clock.monotonicMs()
       const batch = new ReplayBatch(this.calls, this.calls.contextOf(request.context), caller, nowMs, true)
       const storage = await openBackend(this.external, caller.call!, request.storageBackend)
       try {
         await batch.check()
-        const bytes = parts.reduce((most, { meta }) => Math.max(most, Number(meta.length + meta.rangeLength)), 0)
+        const bytes = parts.reduce((most, { meta }) => Math.max(most, memoryFor(meta)), 0)
         await this.#inTurn(bytes, async () => {
-          for (const part of parts) await this.#apply(part, storage, batch)
+          for (const part of parts) await this.#apply(part, keys, storage, batch)
           await batch.finish()
         })
       } finally {
@@ -91,7 +96,25 @@ export class Applies {
     }
   }
 
-  async #apply({ meta, rule }: Part, storage: ExternalStorage, batch: ReplayBatch): Promise<void> {
+  /** @throws LogFormatError, ExternalStorageError */
+  async #open(stored: Uint8Array, meta: pb.KVMeta, keys: ReadingKeys): Promise<Uint8Array> {
+    const { fileEncryptionInfo: info, length, sha256, compressionType } = meta
+    if (info === undefined) return await openPart(stored, meta, logCodec)
+    const isChecked = info.checksum.length > 0
+    if (isChecked && !equalBytes(logCodec.sha256(stored), info.checksum))
+      throw damaged('the checksum of an encrypted part does not match')
+    const compressed = await this.external.logCiphers.decrypt(stored, info, keys)
+    return await openPart(compressed, { length, sha256, compressionType }, logCodec).catch((error: unknown) => {
+      if (!(isChecked && info.plainTextDataKey && error instanceof LogFormatError && error.code === 'damaged'))
+        throw error
+      throw new ExternalStorageError(
+        'denied',
+        `${meta.name} is intact, but is encrypted with another --log.crypter.key`,
+      )
+    })
+  }
+
+  async #apply({ meta, rule }: Part, keys: ReadingKeys, storage: ExternalStorage, batch: ReplayBatch): Promise<void> {
     const { signal } = batch.caller.call!
     const checkCancelled = (): void => {
       if (signal.aborted) throw new CallError(Status.CANCELLED, 'the call was cancelled')
@@ -100,7 +123,7 @@ export class Applies {
     const stored = await storage.read(meta.name, Number(meta.rangeLength), signal, Number(meta.rangeOffset))
     try {
       let count = 0
-      for (const entry of entriesOf(await openPart(stored, meta, logCodec))) {
+      for (const entry of entriesOf(await this.#open(stored, meta, keys))) {
         const selected = selectedEntry(meta, rule, entry)
         const row = selected && replayedEntry(this.calls.v1Keys, meta, selected)
         const wait = (row && batch.add(row)) ?? (++count % entriesAtOnce === 0 ? this.calls.pause(0) : undefined)
@@ -119,6 +142,10 @@ export class Applies {
   }
 }
 
+/** Decrypting a part takes two more copies of it. */
+const memoryFor = ({ length, rangeLength, fileEncryptionInfo }: pb.KVMeta): number =>
+  Number(length) + Number(rangeLength) * (fileEncryptionInfo === undefined ? 1 : 3)
+
 /** @throws Refused */
 function partsOf({ meta, metas, rewriteRule, rewriteRules }: pb.ApplyRequest): Part[] {
   if (metas.length !== rewriteRules.length)
@@ -130,9 +157,7 @@ function partsOf({ meta, metas, rewriteRule, rewriteRules }: pb.ApplyRequest): P
   return parts
 }
 
-function checkPart({ meta: { cf, length, rangeOffset, rangeLength, fileEncryptionInfo }, rule }: Part): void {
-  if (fileEncryptionInfo !== undefined)
-    refuse('karst cannot restore an encrypted log: start the log backup without --log.crypter.method and --master-key')
+function checkPart({ meta: { cf, length, rangeOffset, rangeLength }, rule }: Part): void {
   if (cf !== 'write' && cf !== 'default') refuse(`column family "${cf}" cannot be restored: use default or write`)
   if (rangeLength === 0n) refuse('the part has no range_length: karst cannot restore the logs of TiKV before 6.3')
   if (length > partBytesMax || rangeLength > partBytesMax)

@@ -2,6 +2,7 @@
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import type { EncryptPart } from '../../gateway/backup/log-keys.js'
 import { CompressionType, FileType } from '../../gateway/generated/backup.js'
 import type { DataFileGroup, DataFileInfo } from '../../gateway/generated/backup.js'
 import type { Sent } from '../../gateway/grpc/proto-codec.js'
@@ -64,12 +65,13 @@ export class LogFileWriter {
   }
 
   /** @param resolvedTs  no commit at or below it is missing from this file and those before it */
-  async seal(codec: LogCodec, resolvedTs: Ts): Promise<SealedFile> {
+  async seal(codec: LogCodec, resolvedTs: Ts, encrypt?: EncryptPart): Promise<SealedFile> {
     const stored: Uint8Array[] = []
     const dataFilesInfo: Sent<DataFileInfo>[] = []
     let [length, minTs, maxTs] = [0, tsMax, tsZero]
     for (const { scope, cf, writer } of this.#parts) {
       const compressed = await codec.compress(writer.plain)
+      const encrypted = encrypt && (await encrypt(compressed))
       dataFilesInfo.push({
         sha256: codec.sha256(writer.plain),
         numberOfEntries: BigInt(writer.entries),
@@ -88,8 +90,9 @@ export class LogFileWriter {
         rangeOffset: BigInt(length),
         rangeLength: BigInt(compressed.length),
         compressionType: CompressionType.ZSTD,
+        ...(encrypted && { fileEncryptionInfo: encrypted.info }),
       })
-      stored.push(compressed)
+      stored.push(encrypted?.bytes ?? compressed)
       length += compressed.length
       if (writer.minTs < minTs) minTs = writer.minTs
       if (writer.maxTs > maxTs) maxTs = writer.maxTs

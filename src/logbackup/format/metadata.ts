@@ -31,6 +31,7 @@ export function decodeMetadata(bytes: Uint8Array): Metadata {
 
 /** What a reader has to know about a part. ImportSST's `KVMeta` has the same fields. */
 export type PartInfo = Pick<DataFileInfo, 'length' | 'sha256' | 'compressionType'> & {
+  /** A part that has it must be decrypted first. */
   readonly fileEncryptionInfo?: object | undefined
 }
 

@@ -2,6 +2,7 @@
 import type { Env } from '../../common/env.js'
 import type { StorageLocation } from '../../common/files/external-storage.js'
 import type { RegionId, Ts } from '../../common/ids.js'
+import type { LogCiphers } from '../../gateway/backup/log-keys.js'
 import type { ExternalStorage } from '../../gateway/backup/storage.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 import type { LogCodec } from '../format/codec.js'
@@ -23,6 +24,8 @@ export interface LogBackupHost {
   readonly codec: LogCodec
   /** Rejects with ExternalStorageError. */
   readonly openStorage: (location: StorageLocation, retryMs: number) => Promise<LogStorage>
+  /** Called only for an encrypted task. */
+  readonly ciphers: () => LogCiphers
   /** Whether TiDB's keys are in the V1 view. */
   readonly isV1: () => boolean
   /** Loads the code that runs a task. It needs the gateway's protobuf definitions, which an idle store does not load. */

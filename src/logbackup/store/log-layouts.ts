@@ -4,6 +4,7 @@ import type { Random } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import type { EncryptPart } from '../../gateway/backup/log-keys.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { LogCodec } from '../format/codec.js'
 import { dataPathOf, encodeCheckpoint, logFolders, nextMetaFile, parseMetaName, reachOf } from '../format/continuous.js'
@@ -74,7 +75,11 @@ const boundsOf = (parts: readonly { readonly minTs: Ts; readonly maxTs: Ts }[]):
   maxTs: parts.reduce((most, { maxTs }) => laterTs(most, maxTs), tsZero),
 })
 
-export function brLayout({ storeId, codec, random }: LayoutPorts): LogLayout {
+/** @param encrypter  for an encrypted log; its result begins a file */
+export function brLayout(
+  { storeId, codec, random }: LayoutPorts,
+  encrypter?: () => Promise<() => EncryptPart>,
+): LogLayout {
   const uuid = (): string => toHex(random.bytes(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   return {
     head: '',
@@ -82,7 +87,7 @@ export function brLayout({ storeId, codec, random }: LayoutPorts): LogLayout {
       const sealed = []
       for (const [writer, folder] of [[rows, String(storeId)] as const, [schema, 'schema-meta'] as const]) {
         if (writer.bytes === 0) continue
-        const { bytes, group } = await writer.seal(codec, resolvedTs)
+        const { bytes, group } = await writer.seal(codec, resolvedTs, encrypter && (await encrypter())())
         const path = `v1/${hourFolderOf(physicalOf(group.maxTs))}/${folder}/${group.minTs}-${uuid()}.log`
         sealed.push({ path, bytes, group: { ...group, path } })
       }

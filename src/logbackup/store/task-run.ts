@@ -5,6 +5,7 @@ import { ExternalStorageError } from '../../common/files/external-storage.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { EncryptPart, WritingKeys } from '../../gateway/backup/log-keys.js'
 import type { RegionStore } from '../../store/api.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
@@ -66,6 +67,7 @@ export class TaskRun {
   #task: LogTask
   #hasStopped = false
   #storage: Promise<LogStorage> | undefined
+  #encrypter: Promise<() => EncryptPart> | undefined
   #batch = new Batch()
   #flushingBytes: number | undefined
   #isWritingCheckpoint = false
@@ -88,18 +90,22 @@ export class TaskRun {
         throw new Error('log-backup.enable is false on this store: set it, and restart the store')
       const definition = decodeTask(task.name, task.info)
       if (!this.#isContinuous && task.ranges.length === 0) throw new Error('the task has no key ranges')
+      const { keys } = definition
       const layoutPorts = { storeId, codec: host.codec, random: env.random }
       const layout = this.#isContinuous
         ? new ContinuousLayout(layoutPorts, definition.folder, clusterId, head)
-        : brLayout(layoutPorts)
+        : brLayout(layoutPorts, keys && (() => this.#openEncrypter(keys)))
       const feeds = this.#openFeeds(this.#isContinuous ? continuousKeys : brKeys(host.isV1(), task.ranges))
       this.#parts = { ...definition, layout, feeds }
     } catch (error) {
       this.#fail('KV:LogBackup:Other', (error as Error).message)
       return
     }
-    // A location that this store refuses shows at once, and not at the first flush.
-    void this.#retrying('checkpoint', () => this.#openStorage())
+    // A location or a key that this store refuses shows at once, and not at the first flush.
+    const { keys } = this.#parts
+    void this.#retrying('checkpoint', () =>
+      keys === undefined ? this.#openStorage() : this.#openStorage().then(() => this.#openEncrypter(keys)),
+    )
   }
 
   get startTs(): Ts {
@@ -233,7 +239,7 @@ export class TaskRun {
     this.#flushedAtMs = this.#ports.env.clock.monotonicMs()
     this.#dueSinceMs = undefined
     void this.#retrying('flush', async () => {
-      // A retry writes the same bytes under the same names, so an earlier attempt that arrives late changes nothing.
+      // A retry writes the same contents under the same names, so an earlier attempt that arrives late changes nothing.
       if (batch !== undefined && batch.bytes > 0) files = await layout.filesOf(batch, checkpointTs)
       batch = undefined
       for (; files.length > 0; files.shift()) await this.#write(files[0]!)
@@ -251,10 +257,25 @@ export class TaskRun {
       .openStorage(this.#parts!.location, requestRetryMs)
       .catch((error: unknown) => {
         this.#storage = undefined
-        const isRefused = error instanceof ExternalStorageError && ['denied', 'invalid'].includes(error.code)
-        if (isRefused) this.#fail('KV:LogBackup:Io', error.message)
-        throw error
+        return this.#rethrow(error)
       }))
+  }
+
+  #openEncrypter(keys: WritingKeys): Promise<() => EncryptPart> {
+    return (this.#encrypter ??= this.#ports.host
+      .ciphers()
+      .encrypter(keys)
+      .catch((error: unknown) => {
+        this.#encrypter = undefined
+        return this.#rethrow(error)
+      }))
+  }
+
+  /** A refusal will not pass, so it also fails the task. */
+  #rethrow(error: unknown): never {
+    const isRefused = error instanceof ExternalStorageError && ['denied', 'invalid'].includes(error.code)
+    if (isRefused) this.#fail('KV:LogBackup:Io', error.message)
+    throw error
   }
 
   async #write({ path, bytes }: LogFile): Promise<void> {
@@ -262,7 +283,10 @@ export class TaskRun {
     const write = new AbortController()
     this.#writes.add(write)
     try {
-      await (await this.#openStorage()).write(path, bytes, write.signal)
+      const { logKey } = this.#parts!
+      const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
+      if (this.#isStopped()) return
+      await (await this.#openStorage()).write(path, stored, write.signal)
     } finally {
       this.#writes.delete(write)
     }

@@ -18,7 +18,7 @@ export const backupFields: readonly Field[] = [
     key: 'backup.use-node-credentials',
     kind: 'boolean',
     default: false,
-    doc: "Use the AWS credential chain of the store's process for a request that has no S3 credentials. Otherwise it is refused.",
+    doc: "Use the AWS credential chain of the store's process for a request that has no S3 or KMS credentials. Otherwise it is refused.",
   },
   {
     key: 'backup.max-bytes-per-sec',

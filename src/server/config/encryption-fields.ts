@@ -15,6 +15,10 @@ export interface KmsKey {
   /** Both may be empty. */
   readonly region: string
   readonly endpoint: string
+  /** Default: those of the AWS credential chain. */
+  readonly credentials?: { readonly accessKeyId: string; readonly secretAccessKey: string } | undefined
+  /** A request has named the key, so the node's AWS configuration does not choose its endpoint. */
+  readonly isFromRequest?: true
 }
 export type MasterKeySource = { readonly type: 'file'; readonly path: string } | KmsKey
 

@@ -10,7 +10,7 @@ import { syncFolder } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
 import { decodeKeys, readKeysFile, writeKeysFile } from './keys-file.js'
 import type { DataKey, KeysFile } from './keys-file.js'
-import { describeSource, MasterKeyError, newMasterKey, unseal } from './master-key.js'
+import { describeSource, MasterKeyError, masterKeyFor, newMasterKey, unsealWith } from './master-key.js'
 import type { MasterKey } from './master-key.js'
 
 /** Data keys are not rotated while this many are in use. */
@@ -82,10 +82,10 @@ export class DataKeys {
     for (const source of [masterKey, previousMasterKey]) {
       if (source === undefined) continue
       try {
-        const opened = await unseal(source, sealed)
-        this.#masterKey = opened.masterKey
-        this.#keys = decodeKeys(opened.plaintext)
-        for (const { id, key } of this.#keys) this.ring.add(id, key)
+        const key = await masterKeyFor(source, sealed)
+        this.#keys = decodeKeys(unsealWith(key, sealed))
+        this.#masterKey = key
+        for (const one of this.#keys) this.ring.add(one.id, one.key)
         // A process that was killed may have renamed the file without syncing the folder.
         return syncFolder(this.#folder)
       } catch (error) {

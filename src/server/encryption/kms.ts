@@ -1,4 +1,4 @@
-/** The two calls to AWS KMS. Credentials come from the AWS credential chain of the process. */
+/** The two calls to AWS KMS. */
 import { DecryptCommand, GenerateDataKeyCommand, KMSClient } from '@aws-sdk/client-kms'
 import type { KmsKey } from '../config/encryption-fields.js'
 import { MasterKeyError } from './master-key.js'
@@ -11,7 +11,7 @@ const callMsMax = 20_000
 const problems: Readonly<Record<string, string>> = {
   IncorrectKeyException: 'it is the wrong key',
   InvalidCiphertextException: 'it is the wrong key',
-  AccessDeniedException: "it is the wrong key, or the node's AWS identity may not use it",
+  AccessDeniedException: 'it is the wrong key, or this AWS identity may not use it',
   NotFoundException: 'KMS has no such key in this region',
   DisabledException: 'the key is disabled in KMS',
   KMSInvalidStateException: 'the key is not usable in KMS, and may be pending deletion',
@@ -22,11 +22,14 @@ function failureOf(thrown: unknown): MasterKeyError {
   const { name, message, code, $fault } = thrown as NodeJS.ErrnoException & { readonly $fault?: string }
   const isUnreachable = code !== undefined || $fault === 'server' || name === 'TimeoutError' || name === 'AbortError'
   const problem = problems[name] ?? (isUnreachable ? 'KMS is unreachable' : 'the request to KMS failed')
-  return new MasterKeyError(`${problem} (${code ?? name}: ${message})`, { cause: thrown })
+  return new MasterKeyError(`${problem} (${code ?? name}: ${message})`, {
+    cause: thrown,
+    isTransient: isUnreachable || name === 'ThrottlingException',
+  })
 }
 
 async function withClient<T>(
-  { region, endpoint }: KmsKey,
+  { region, endpoint, credentials, isFromRequest }: KmsKey,
   call: (client: KMSClient, options: { readonly abortSignal: AbortSignal }) => Promise<T>,
 ): Promise<T> {
   // Silence the SDK's warning about Node versions that its later releases will not support. This release is pinned.
@@ -34,6 +37,9 @@ async function withClient<T>(
   const client = new KMSClient({
     ...(region !== '' && { region }),
     ...(endpoint !== '' && { endpoint }),
+    // The SDK adds a field to the object that it gets.
+    ...(credentials && { credentials: { ...credentials } }),
+    ...(isFromRequest && { ignoreConfiguredEndpointUrls: true }),
     maxAttempts: attemptsMax,
   })
   const abortSignal = AbortSignal.timeout(callMsMax)

@@ -7,6 +7,13 @@ import type { MasterKeySource } from '../config/encryption-fields.js'
 /** A master key cannot be used. The message says why, and never has key material. */
 export class MasterKeyError extends Error {
   override readonly name = 'MasterKeyError'
+  /** KMS was out of reach, so a later attempt may succeed. */
+  readonly isTransient: boolean
+
+  constructor(message: string, options?: ErrorOptions & { readonly isTransient?: boolean }) {
+    super(message, options)
+    this.isTransient = options?.isTransient === true
+  }
 }
 
 export interface MasterKey {
@@ -56,22 +63,19 @@ export function seal({ key, kmsCiphertext }: MasterKey, plaintext: Buffer): Seal
   return { iv, tag: cipher.getAuthTag(), ciphertext, ...(kmsCiphertext && { kmsCiphertext }) }
 }
 
-/** @throws MasterKeyError, also for a wrong key */
-export async function unseal(
-  source: MasterKeySource,
-  { iv, tag, ciphertext, kmsCiphertext }: Sealed,
-): Promise<{ readonly masterKey: MasterKey; readonly plaintext: Buffer }> {
-  let masterKey: MasterKey
-  if (source.type === 'file' && kmsCiphertext === undefined) masterKey = await newMasterKey(source)
-  else if (source.type === 'kms' && kmsCiphertext !== undefined)
-    masterKey = { source, kmsCiphertext, key: await (await import('./kms.js')).decryptKey(source, kmsCiphertext) }
-  else
-    throw new MasterKeyError(
-      `it is the wrong key: they are sealed by a key ${source.type === 'file' ? 'in KMS' : 'in a file'}`,
-    )
+/** Gets the key for `unsealWith`. @throws MasterKeyError */
+export async function masterKeyFor(source: MasterKeySource, { kmsCiphertext }: Sealed): Promise<MasterKey> {
+  if (source.type === 'file' && kmsCiphertext === undefined) return await newMasterKey(source)
+  if (source.type === 'kms' && kmsCiphertext !== undefined)
+    return { source, kmsCiphertext, key: await (await import('./kms.js')).decryptKey(source, kmsCiphertext) }
+  throw new MasterKeyError(`it is the wrong key: the right one is ${source.type === 'file' ? 'in KMS' : 'in a file'}`)
+}
+
+/** @throws MasterKeyError for a wrong key */
+export function unsealWith({ key }: MasterKey, { iv, tag, ciphertext }: Sealed): Buffer {
   try {
-    const decipher = createDecipheriv('aes-256-gcm', masterKey.key, iv, { authTagLength }).setAuthTag(tag)
-    return { masterKey, plaintext: Buffer.concat([decipher.update(ciphertext), decipher.final()]) }
+    const decipher = createDecipheriv('aes-256-gcm', key, iv, { authTagLength }).setAuthTag(tag)
+    return Buffer.concat([decipher.update(ciphertext), decipher.final()])
   } catch (error) {
     ignore(error, 'a tag that does not match means another key')
     throw new MasterKeyError('it is the wrong key')

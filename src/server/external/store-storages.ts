@@ -5,12 +5,14 @@ import { ignore } from '../../common/assert.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import type { StorageLocation } from '../../common/files/external-storage.js'
 import type { KeyRing } from '../../engine/key-ring.js'
+import type { LogCiphers, NamedKey } from '../../gateway/backup/log-keys.js'
 import type { DownloadOptions, ExternalStorage, ExternalStorages } from '../../gateway/backup/storage.js'
 import type { BackupSettings } from '../config/backup-fields.js'
+import { StoreLogCiphers } from '../encryption/log-ciphers.js'
 import { defaultClusterSecretFile } from '../network/cluster-secret.js'
 import { hostList } from '../network/host-list.js'
 import { ownLogFiles } from '../process/log-output.js'
-import { isBelow, parseAllowed } from './allowed-locations.js'
+import { isBelow, parseAllowed, s3Url } from './allowed-locations.js'
 import type { Backend } from './backend.js'
 import { DirectoryBackend } from './directory-backend.js'
 import type { PathCheck } from './directory-backend.js'
@@ -53,6 +55,9 @@ class StoreStorages implements ExternalStorages {
   readonly #ownPaths: OwnPaths
   readonly #allowed: readonly string[]
   readonly isTidbHost: (address: string) => Promise<boolean>
+  readonly logCiphers: LogCiphers = new StoreLogCiphers(key => {
+    this.#checkKey(key)
+  })
 
   constructor(settings: Settings, folder: string | undefined, tidbHosts: TidbHosts, keys: KeyRing | undefined) {
     this.#keys = keys
@@ -78,6 +83,20 @@ class StoreStorages implements ExternalStorages {
     return new CheckedStorage(
       await S3Backend.open(location, { check, isRestricted, usesNodeCredentials, retryMs }),
       this.#keys,
+    )
+  }
+
+  /** KMS has the rules of S3. A key file needs none, because it must hold only a key, which never leaves the store. */
+  #checkKey(key: NamedKey): void {
+    if (key.type === 'file') return
+    if (key.endpoint !== '') {
+      const url = s3Url(key.endpoint, 'kms')
+      this.#checkAllowed(url, url, this.#allowed)
+    }
+    if (key.credentials !== undefined || this.#settings.usesNodeCredentials) return
+    throw new ExternalStorageError(
+      'denied',
+      `the KMS key ${key.keyId} has no credentials: send them, or set backup.use-node-credentials on every store`,
     )
   }
 

@@ -321,6 +321,7 @@ export class StoreNode implements StorePageSource {
         settings: () => settings.backup.log,
         codec: logCodec,
         openStorage: (location, retryMs) => this.#external!.open(location, retryMs),
+        ciphers: () => this.#external!.logCiphers,
         isV1: () => this.#grpc!.view('standard') !== '2',
         load: () => import('../../logbackup/store/task-run.js'),
       },
@@ -380,7 +381,12 @@ export class StoreNode implements StorePageSource {
     })
     this.#closers.add(() => exports.close())
     const tidbHosts = tidbHostsOf(this.env.clock, () => assembly.pd)
-    const external = (this.#external = storeStorages(settings.backup, folder, tidbHosts, this.#storage?.encryption?.ring))
+    const external = (this.#external = storeStorages(
+      settings.backup,
+      folder,
+      tidbHosts,
+      this.#storage?.encryption?.ring,
+    ))
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
     this.#server = await assembly
       .listen(settings.address, {

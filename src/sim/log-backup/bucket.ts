@@ -36,6 +36,9 @@ export class Bucket {
       settings: () => settings,
       codec: plainCodec,
       openStorage: () => Promise.resolve(storage),
+      ciphers: () => {
+        throw new Error('the simulator does not encrypt logs')
+      },
       isV1: () => isV1,
       load: () => Promise.resolve({ TaskRun }),
     }

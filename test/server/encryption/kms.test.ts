@@ -1,4 +1,4 @@
-/** A master key in AWS KMS. `KARST_TEST_MOTO=moto_server npm test -- encryption/kms` runs it against moto. */
+/** A master key in AWS KMS. `KARST_TEST_MOTO=moto_server npm test -- encryption/kms` runs it against moto 5.2.7. */
 import { join } from 'node:path'
 import { CreateKeyCommand, DisableKeyCommand, EnableKeyCommand, KMSClient } from '@aws-sdk/client-kms'
 import t from 'tap'

@@ -12,6 +12,7 @@ import { isolateProcess } from '../../../backup/s3-server.js'
 import { Seaweed } from '../../../backup/seaweed.js'
 import { checkDeadStore, checkRestoreAfterGc, checkRestoreWithStoreDown } from '../br/cluster-faults.js'
 import { checkEncrypted } from '../br/encrypted.js'
+import { checkEncryptedLog } from '../br/encrypted-log.js'
 import { br, checksums, expectRows, latestLog, localUrl, withSource } from '../br/kit.js'
 import { checkLogTask } from '../br/log-task.js'
 import { checkLocations, checkOutage, checkPermissions, checkProxy, checkSlowLink } from '../br/s3-cases.js'
@@ -172,6 +173,7 @@ const parts: Readonly<Record<string, Part>> = { full: checkFull, kinds: checkKin
 /** These restore into the cluster that they have backed up, and start their own S3 server if they need one. */
 const cases: Readonly<Record<string, (testbed: Testbed) => Promise<void>>> = {
   encrypted: checkEncrypted,
+  'encrypted-log': checkEncryptedLog,
   locations: checkLocations,
   permissions: checkPermissions,
   proxy: checkProxy,
