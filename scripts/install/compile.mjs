@@ -3,19 +3,14 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { availableParallelism } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { addonSources } from './files.mjs'
 import { run, withProgress } from './steps.mjs'
+import { nodeHeaders } from './system-packages.mjs'
 import { unityUnits } from './unity-units.mjs'
 
 /** Every further unit parses the headers again and takes its own compiler's memory. */
 const unitsMax = 4
-
-/** Node's own headers, if they are installed. Without them node-gyp downloads a copy. */
-function nodeHeaders() {
-  const prefixes = [process.env['npm_config_nodedir'], dirname(dirname(process.execPath)), '/usr']
-  return prefixes.find(prefix => prefix !== undefined && existsSync(join(prefix, 'include/node/node_api.h')))
-}
 
 /** @param {string} folder @returns {string[]} paths relative to `folder` */
 function writeUnits(folder) {

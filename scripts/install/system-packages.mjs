@@ -1,7 +1,7 @@
 // @ts-check
 // Finding the system packages that the addon is compiled with.
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 
 /** @param {string} variable */
 const foldersIn = variable => (process.env[variable] ?? '').split(':').filter(folder => folder !== '')
@@ -24,11 +24,23 @@ export function rocksdbLibraries() {
   return [...new Set(paths.filter(existsSync).map(path => realpathSync(path)))].sort()
 }
 
+/** Node's own headers, if they are installed. Without them node-gyp downloads a copy. */
+export function nodeHeaders() {
+  const prefixes = [process.env['npm_config_nodedir'], dirname(dirname(process.execPath)), '/usr']
+  return prefixes.find(prefix => prefix !== undefined && existsSync(join(prefix, 'include/node/node_api.h')))
+}
+
+/** Node's headers include OpenSSL's, unless that Node uses a shared OpenSSL. */
+function hasOpensslHeaders() {
+  const prefix = nodeHeaders()
+  return prefix === undefined || existsSync(join(prefix, 'include/node/openssl/evp.h')) || findHeader('openssl/evp.h') !== undefined
+}
+
 /** Debian names of the packages that are required and not installed. */
 export function missingBuildPackages() {
   const isPresent = {
     'librocksdb-dev': rocksdbHeader() !== undefined, 'libnghttp2-dev': findHeader('nghttp2/nghttp2.h') !== undefined,
-    'libzstd-dev': findHeader('zstd.h') !== undefined,
+    'libzstd-dev': findHeader('zstd.h') !== undefined, 'libssl-dev': hasOpensslHeaders(),
     'g++': Boolean(process.env['CXX']) || hasCommand('g++'), make: hasCommand('make'), python3: hasCommand('python3'),
   }
   return Object.entries(isPresent).filter(([, present]) => !present).map(([name]) => name)
@@ -39,6 +51,7 @@ export function installCommand(missing) {
   /** @type {Record<string, string>} */
   const fedoraNames = {
     'librocksdb-dev': 'rocksdb-devel', 'libnghttp2-dev': 'libnghttp2-devel', 'libzstd-dev': 'libzstd-devel', 'g++': 'gcc-c++',
+    'libssl-dev': 'openssl-devel',
   }
   return !hasCommand('apt-get') && hasCommand('dnf') ? `dnf install -y ${missing.map(name => fedoraNames[name] ?? name).join(' ')}`
     : `apt-get update && apt-get install -y ${missing.join(' ')}`
