@@ -49,7 +49,7 @@ class RaftLog {
     bool isDone = false;
   };
   /** One step towards freeing the segments that have plaintext or another key than the current one. Repeat it until it is done. */
-  Failure RewriteOutdated(RewriteProgress* progress);
+  Failure RewriteOutdated(bool isFirstStep, RewriteProgress* progress);
   std::map<uint64_t, uint64_t> BytesByKey() { return writer_.BytesByKey(); }
 
   Failure FatalFailure() { return writer_.FatalFailure(); }

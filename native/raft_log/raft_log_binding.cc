@@ -169,12 +169,13 @@ napi_value LogBytesByKey(napi_env env, napi_callback_info info) {
   return Bytes(env, pairs.data(), pairs.size() * sizeof(uint64_t));
 }
 
-/** logRewrite(handle): the bytes that one step has moved, or -1 if no segment is outdated. Page cache or disk. */
+/** logRewrite(handle, isFirstStep): the bytes that one step has moved, or -1 if no segment is outdated. Page cache or disk. */
 napi_value LogRewrite(napi_env env, napi_callback_info info) {
   LogSession* session = nullptr;
-  if (Failure failure = LogOf(env, Args<1>(env, info).Int(0), &session); !failure.ok()) return Throw(env, failure);
+  const Args<2> args(env, info);
+  if (Failure failure = LogOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
   RaftLog::RewriteProgress progress;
-  if (Failure failure = session->log()->RewriteOutdated(&progress); !failure.ok()) return Throw(env, failure);
+  if (Failure failure = session->log()->RewriteOutdated(args.Int(1) != 0, &progress); !failure.ok()) return Throw(env, failure);
   return Number(env, progress.isDone ? -1 : static_cast<double>(progress.bytes));
 }
 

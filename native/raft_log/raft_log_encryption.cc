@@ -39,12 +39,15 @@ Failure RaftLog::RecordEncryption(uint32_t nextSegment) {
   return secret_.SetEncryption(options_.dir, true, nextSegment);
 }
 
-Failure RaftLog::RewriteOutdated(RewriteProgress* progress) {
+Failure RaftLog::RewriteOutdated(bool isFirstStep, RewriteProgress* progress) {
   if (!open_) return Failure::Of(Code::closed, "raft log is closed");
+  if (isFirstStep && options_.keys != nullptr) {
+    if (Failure failure = writer_.RetireAll(); !failure.ok()) return failure;
+  }
   const uint32_t newest = writer_.RetireOutdated();
   progress->isDone = newest == 0;
   if (progress->isDone) return {};
-  if (newest == writer_.ActiveSegment()) {
+  if (newest >= writer_.ActiveSegment()) {
     if (Failure failure = writer_.DeleteSpares(); !failure.ok()) return failure;
     writer_.EndSegment();
   } else if (!index_.segments().empty() && index_.segments().begin()->first <= newest && rewriteSequence_ <= writer_.DurableSequence()) {
@@ -115,10 +118,24 @@ std::map<uint64_t, uint64_t> LogWriter::BytesByKey() {
   return bytes;
 }
 
+Failure LogWriter::RetireAll() {
+  const auto retire = [this] {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    retiredThrough_ = SegmentSizes().rbegin()->first;
+    firstRecycled_ = std::max(firstRecycled_, retiredThrough_ + 1);
+  };
+  retire();
+  Failure failure = DeleteSpares();
+  // An idle mark may have begun a segment in a spare meanwhile.
+  retire();
+  return failure;
+}
+
 uint32_t LogWriter::RetireOutdated() {
   const std::lock_guard<std::mutex> lock(mutex_);
   uint32_t newest = ciphers_.NewestWithOtherKey(options_.keys == nullptr ? kPlaintextKey : options_.keys->currentId());
   if (encrypts_ && SegmentSizes().begin()->first < secret_.firstEncrypted()) newest = std::max(newest, secret_.firstEncrypted() - 1);
+  if (SegmentSizes().begin()->first <= retiredThrough_) newest = std::max(newest, retiredThrough_);
   firstRecycled_ = std::max(firstRecycled_, newest + 1);
   return newest;
 }

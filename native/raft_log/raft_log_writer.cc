@@ -415,7 +415,9 @@ void LogWriter::FreeSegment(std::unique_lock<std::mutex>& lock, uint32_t segment
   lock.lock();
   freeing_ = {};
   ciphers_.Forget(segment);
-  if (renamed) spares_.push_back({name, bytes});
+  // The segment may have been retired meanwhile.
+  if (renamed && segment < firstRecycled_) unlink(to.c_str());
+  else if (renamed) spares_.push_back({name, bytes});
 }
 
 void LogWriter::Free(uint32_t segment) {

@@ -96,6 +96,8 @@ class LogWriter {
   std::map<uint64_t, uint64_t> BytesByKey();
   /** Keeps segments that are not wholly under the current key from being recycled. @returns the newest of them, or 0 */
   uint32_t RetireOutdated();
+  /** A recycled file may hold records under any earlier key, so this deletes the spares and counts all present segments as outdated. */
+  Failure RetireAll();
   Failure DeleteSpares();
   /** The next group begins a new segment. */
   void EndSegment();
@@ -154,6 +156,7 @@ class LogWriter {
   Keystream stream_;
   uint32_t endedSegment_ = 0;
   uint32_t firstRecycled_ = 0;
+  uint32_t retiredThrough_ = 0;
   /** The segment that is being freed, and its size. */
   std::pair<uint32_t, uint64_t> freeing_;
   bool syncWanted_ = false;

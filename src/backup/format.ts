@@ -15,7 +15,10 @@ import { readSstFiles } from './sst-rows.js'
 import type { BackupStorage } from './storage/api.js'
 import { isEncryptedFile } from './storage/encrypted.js'
 
-/** Version 2 adds SST files. A document that names none is written as version 1, which release 0.3.0 reads too. */
+/**
+ * Version 2 adds SST files. A document that names none is written as version 1, which release 0.3.0 reads too. Version 3 is taken by
+ * storage/encrypted.ts.
+ */
 export const formatVersion = 2
 /** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
 export const fileBytes = 4 << 20
@@ -142,6 +145,10 @@ export class BackupFolder {
     return this.storage.describe(`${this.name}/${path}`)
   }
 
+  #nameOf(file: StoredFile): string {
+    return dataName({ ...file, sha256: this.storage.encryption?.nameOf(file.sha256) ?? file.sha256 })
+  }
+
   writeDocument(path: string, content: Document): Promise<void> {
     return writeDocument(this.storage, `${this.name}/${path}`, content)
   }
@@ -162,13 +169,13 @@ export class BackupFolder {
       rows: rows.length,
       firstKey: toHex(rows[0]!.key),
     }
-    await this.storage.write(`${this.name}/data/${dataName(file)}`, stored)
+    await this.storage.write(`${this.name}/data/${this.#nameOf(file)}`, stored)
     return file
   }
 
   /** The compressed file, with its checksum checked. @throws BackupError */
   async readStored(file: StoredFile): Promise<Buffer> {
-    const path = `data/${dataName(file)}`
+    const path = `data/${this.#nameOf(file)}`
     const stored = await this.storage.read(`${this.name}/${path}`)
     if (stored === undefined) throw missing(this.describe(path))
     if (sha256(stored) !== file.sha256) throw damaged(this.describe(path))
@@ -186,7 +193,7 @@ export class BackupFolder {
       if (!(cause instanceof StorageError)) throw cause
       throw new BackupError(
         'ChecksumMismatch',
-        `${this.describe(`data/${dataName(file)}`)} cannot be read: ${cause.message}. Use another backup`,
+        `${this.describe(`data/${this.#nameOf(file)}`)} cannot be read: ${cause.message}. Use another backup`,
         { cause },
       )
     })
@@ -197,8 +204,8 @@ export class BackupFolder {
     const sizes = await this.storage.sizes(`${this.name}/data`)
     return files
       .flatMap(storedFiles)
-      .filter(file => sizes.get(dataName(file)) !== file.storedBytes)
-      .map(file => (sizes.has(dataName(file)) ? damaged : missing)(this.describe(`data/${dataName(file)}`)))
+      .filter(file => sizes.get(this.#nameOf(file)) !== file.storedBytes)
+      .map(file => (sizes.has(this.#nameOf(file)) ? damaged : missing)(this.describe(`data/${this.#nameOf(file)}`)))
   }
 }
 

@@ -74,14 +74,16 @@ export class NativeRaftLog implements RaftLog {
   #closing: Promise<void> | undefined
   #appendedBytes = 0
   #isRewriting = false
+  readonly segmentBytes: number
   #statsAtEnd: NativeLogStats | undefined
 
   constructor(options: NativeRaftLogOptions) {
+    this.segmentBytes = options.segmentBytes ?? 64 << 20
     this.#index = new RegionIndex(options.cacheBytesMax ?? 32 << 20)
     try {
       this.#handle = addon.logOpen(
         options.dir,
-        options.segmentBytes ?? 64 << 20,
+        this.segmentBytes,
         options.idleMarkMs ?? 50,
         (sequence, error) => {
           if (error === undefined) this.#onDurable(sequence)
@@ -117,12 +119,13 @@ export class NativeRaftLog implements RaftLog {
   /**
    * Takes one step towards freeing the segments that are not wholly under the current key. It moves short logs itself. A region's log
    * of more than 32 MiB must be truncated, which `space.isRewriting` requests.
+   * @param isFirstStep  counts all present segments and spares as outdated, because a recycled file may hold data under any earlier key
    * @returns the bytes that it moved; undefined if no such segment is left
    */
-  rewriteOutdated(): number | undefined {
+  rewriteOutdated(isFirstStep = false): number | undefined {
     this.#assertOpen()
     try {
-      const bytes = addon.logRewrite(this.#handle)
+      const bytes = addon.logRewrite(this.#handle, Number(isFirstStep))
       this.#isRewriting = bytes >= 0
       return bytes < 0 ? undefined : bytes
     } catch (error) {

@@ -173,7 +173,7 @@ export interface Addon {
   logOldest(log: number, limit: number): number[]
   logStats(log: number): number[]
   logBytesByKey(log: number): Uint8Array
-  logRewrite(log: number): number
+  logRewrite(log: number, isFirstStep: number): number
   logWaitsMs(): number
   crc32c(bytes: Uint8Array, seed?: number): number
 

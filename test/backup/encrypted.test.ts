@@ -1,10 +1,11 @@
 /** `karst backup --key-file`. */
+import { createHash } from 'node:crypto'
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
-import { EncryptedStorage, FileSealer } from '../../src/backup/storage/encrypted.js'
+import { EncryptedStorage, FileSealer, isEncryptedFile } from '../../src/backup/storage/encrypted.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { readKeyFile } from '../../src/server/encryption/master-key.js'
 import { karst } from '../cli/kit.js'
@@ -55,10 +56,16 @@ await t.test('a backup and an incremental one are encrypted, and are restored wi
   }
   await onCluster(source, link => createBackup(link, storage, { ...work, isIncremental: true }))
   t.same(
-    [...filesIn(location)].filter(([, bytes]) => bytes.toString('latin1', 0, 8) !== 'KARSTBK1'),
+    [...filesIn(location)].filter(([, bytes]) => !isEncryptedFile(bytes)),
     [],
   )
   t.same(filesWith(location, marker), [])
+  const sha256 = (bytes: Buffer | string): string => createHash('sha256').update(bytes).digest('hex')
+  const dataFiles = [...filesIn(location).keys()].filter(name => name.endsWith('.gz'))
+  t.ok(dataFiles.length >= 2)
+  for (const name of dataFiles) t.notMatch(name, sha256((await storage.read(name))!), 'a name is no hash of the rows')
+  const { sha256: checksum, ...document } = JSON.parse(readFileSync(join(location, 'location.json'), 'utf8')) as Record<string, unknown>
+  t.same([document['version'], checksum], [3, sha256(JSON.stringify(document))], 'older releases see a newer format')
   t.same((await backup('restore', '--pd', target.pdAddresses[0]!, '--key-file', keyFile)).warnings, [])
   t.equal(await checksumOf(target), await checksumOf(source))
 })
@@ -107,7 +114,7 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
   t.equal((await keyed('create', '--continuous', ...pd)).log, log)
   await put(`${marker} 2`)
   t.equal((await karst(['backup', 'stop', ...pd])).code, 0)
-  const plain = [...filesIn(place)].filter(([, bytes]) => bytes.toString('latin1', 0, 8) !== 'KARSTBK1')
+  const plain = [...filesIn(place)].filter(([, bytes]) => !isEncryptedFile(bytes))
   t.same(
     plain.map(([name]) => name).filter(name => !name.endsWith('.token')),
     [],

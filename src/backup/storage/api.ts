@@ -9,8 +9,15 @@ export const identityPath = 'location.json'
 export interface BackupStorage {
   /** The URL of the server, if the user has named one. Otherwise empty. */
   readonly endpoint: string
-  /** Set if the files are encrypted: the storage of the ciphertext, and the key that the stores get for a log's folder. */
-  readonly encryption?: { readonly inner: BackupStorage; readonly logKeyOf: (folder: string) => Uint8Array }
+  /** Set if the files are encrypted. */
+  readonly encryption?: {
+    /** The storage of the ciphertext. */
+    readonly inner: BackupStorage
+    /** The key that the stores get for a log's folder. */
+    readonly logKeyOf: (folder: string) => Uint8Array
+    /** A keyed hash of a file's checksum. A name with the checksum itself would let anyone test guesses of the contents. */
+    readonly nameOf: (sha256: string) => string
+  }
   /** The path as the user knows it, for messages. */
   describe(path: string): string
   /** How a store reaches this place, with credentials. Call it after another request. undefined: that is not known. */

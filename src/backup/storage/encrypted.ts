@@ -5,7 +5,7 @@
  * A file is the magic, 8 bytes that identify the key, a random IV of 12 bytes, the ciphertext, and a tag of 16 bytes. The stores
  * write the log of a continuous backup, so each log has a derived key of its own, which opens nothing else.
  */
-import { hkdfSync, randomBytes, subtle } from 'node:crypto'
+import { createHash, createHmac, hkdfSync, randomBytes, subtle } from 'node:crypto'
 import type { webcrypto } from 'node:crypto'
 import { ignore } from '../../common/assert.js'
 import { isLogFolder } from '../../logbackup/format/continuous.js'
@@ -18,7 +18,23 @@ const [keyBytes, keyIdBytes, ivBytes, tagBytes] = [32, 8, 12, 16]
 const ivAt = magic.length + keyIdBytes
 const headerBytes = ivAt + ivBytes
 
-export const isEncryptedFile = (bytes: Buffer): boolean => bytes.subarray(0, magic.length).equals(magic)
+const documentStart = '{"version":3,"content":{"encrypted":"'
+
+export const isEncryptedFile = (bytes: Buffer): boolean =>
+  [magic.toString(), documentStart].some(start => bytes.toString('latin1', 0, start.length) === start)
+
+/**
+ * `location.json` is stored inside a document of a later version, so that release 0.4.0 asks for a newer karst. It would
+ * take the bare ciphertext for damage, and advise deleting the file.
+ */
+function asDocument(sealed: Buffer): Buffer {
+  const checked = { version: 3, content: { encrypted: sealed.toString('base64') } }
+  const sha256 = createHash('sha256').update(JSON.stringify(checked)).digest('hex')
+  return Buffer.from(JSON.stringify({ ...checked, sha256 }))
+}
+
+const fromDocument = (stored: Buffer): Buffer =>
+  Buffer.from(stored.toString('latin1', documentStart.length).split('"', 1)[0]!, 'base64')
 
 /** Derives keys for one purpose each, so that the same key file may also be a node's master key. */
 const derive = (key: Uint8Array, purpose: string, bytes: number): Buffer =>
@@ -70,7 +86,12 @@ export class EncryptedStorage implements BackupStorage {
     this.#inner = inner
     this.#sealer = new FileSealer(key)
     this.endpoint = inner.endpoint
-    this.encryption = { inner, logKeyOf: folder => derive(key, `log ${folder}`, keyBytes) }
+    const nameKey = derive(key, 'names', keyBytes)
+    this.encryption = {
+      inner,
+      logKeyOf: folder => derive(key, `log ${folder}`, keyBytes),
+      nameOf: sha256 => createHmac('sha256', nameKey).update(sha256).digest('hex'),
+    }
   }
 
   #sealerOf(path: string): FileSealer {
@@ -86,14 +107,15 @@ export class EncryptedStorage implements BackupStorage {
   }
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
-    await this.#inner.write(path, await this.#sealerOf(path).seal(path, bytes))
+    const sealed = await this.#sealerOf(path).seal(path, bytes)
+    await this.#inner.write(path, path === identityPath ? asDocument(sealed) : sealed)
   }
 
   async read(path: string): Promise<Buffer | undefined> {
     const stored = await this.#inner.read(path)
     if (stored === undefined) return undefined
     const sealer = this.#sealerOf(path)
-    const plain = await sealer.open(path, stored)
+    const plain = await sealer.open(path, path === identityPath ? fromDocument(stored) : stored)
     if (plain !== undefined) return plain
     const shown = this.describe(path)
     if (sealer.isKeyOf(stored) || (await this.#isKeyOfLocation()))
@@ -112,7 +134,7 @@ export class EncryptedStorage implements BackupStorage {
   /** If it is, a file with another header is damaged, and the location's other backups stay usable. */
   async #isKeyOfLocation(): Promise<boolean> {
     const identity = await this.#inner.read(identityPath)
-    return identity !== undefined && this.#sealer.isKeyOf(identity)
+    return identity !== undefined && this.#sealer.isKeyOf(fromDocument(identity))
   }
 
   folders(): Promise<string[]> {

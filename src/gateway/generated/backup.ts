@@ -185,4 +185,5 @@ export interface Metadata {
   readonly fileGroups: readonly DataFileGroup[]
   readonly metaVersion: number
   readonly destructions: readonly Destruction[]
+  readonly salt: Uint8Array
 }

@@ -52,6 +52,8 @@ interface LayoutPorts {
   readonly storeId: number
   readonly codec: LogCodec
   readonly random: Random
+  /** For an encrypted log of `karst backup`. */
+  readonly logKey?: Uint8Array | undefined
 }
 
 const dayMs = 86_400_000
@@ -126,7 +128,7 @@ export class ContinuousLayout implements LogLayout {
   }
 
   async filesOf({ rows, destructions }: Batch, checkpointTs: Ts): Promise<LogFile[]> {
-    const { storeId, codec, random } = this.#ports
+    const { storeId, codec, random, logKey } = this.#ports
     const path = dataPathOf(storeId, (this.#last?.sequence ?? 0) + 1, toHex(random.bytes(8)))
     const sealed = rows.bytes === 0 ? [] : [await rows.seal(codec, checkpointTs)]
     const fileGroups = sealed.map(({ group }) => ({ ...group, path }))
@@ -137,6 +139,7 @@ export class ContinuousLayout implements LogLayout {
       fileGroups,
       destructions: destructions.map(({ start, end, ts }) => ({ startKey: start, endKey: end, ts })),
       ...bounds,
+      ...(logKey && { salt: codec.sha256(logKey) }),
     })
     this.#last = nextMetaFile(this.#last, { storeId, checkpointTs, ...bounds }, bytes, codec)
     return [

@@ -90,8 +90,8 @@ export class TaskRun {
         throw new Error('log-backup.enable is false on this store: set it, and restart the store')
       const definition = decodeTask(task.name, task.info)
       if (!this.#isContinuous && task.ranges.length === 0) throw new Error('the task has no key ranges')
-      const { keys } = definition
-      const layoutPorts = { storeId, codec: host.codec, random: env.random }
+      const { keys, logKey } = definition
+      const layoutPorts = { storeId, codec: host.codec, random: env.random, logKey }
       const layout = this.#isContinuous
         ? new ContinuousLayout(layoutPorts, definition.folder, clusterId, head)
         : brLayout(layoutPorts, keys && (() => this.#openEncrypter(keys)))

@@ -605,12 +605,15 @@ export class RaftGroup {
     const { raftLog, config } = this.#deps
     // A large state is saved less often.
     const entriesMax = config.compactEntries * (1 + Math.floor(this.#savedBytes / (4 * mebibyte)))
-    if (this.#isRestoring || (this.#applied - this.#savedIndex < entriesMax && this.#unsavedBytes < compactBytes))
-      return
+    const isDue = this.#applied - this.#savedIndex >= entriesMax || this.#unsavedBytes >= compactBytes
+    // `karst ctl encryption rewrite` cannot move a long log, and waits for it to be cut.
+    const { isRewriting, liveBytes } = raftLog.space
+    const isAwaited = isRewriting === true && liveBytes - this.#savedBytes > compactBytes / 2
+    if (this.#isRestoring || !(isDue || isAwaited)) return
     const [batch, record] = [raftLog.batch(), this.#record()]
     this.#unsavedBytes = 0
     this.#savedBytes = record.data.length
-    writeStateAndCut(batch, record, this.#storage, config.compactKeepEntries)
+    writeStateAndCut(batch, record, this.#storage, isAwaited ? 1 : config.compactKeepEntries)
     this.#savedIndex = this.#applied
     raftLog.append(batch, false, () => {})
   }

@@ -70,8 +70,8 @@ export class DataKeys {
     return this.#keys
   }
   /** The master key that seals the file; undefined if there is no file. */
-  get sealedBy(): MasterKeySource | undefined {
-    return this.#keys.length === 0 ? undefined : this.#masterKey?.source
+  get sealedBy(): Pick<MasterKey, 'source' | 'arn'> | undefined {
+    return this.#keys.length === 0 ? undefined : this.#masterKey
   }
   methodOf(id: number): string {
     return `aes${(this.#keys.find(one => one.id === id)?.key.length ?? 0) * 8}-ctr`
@@ -111,14 +111,17 @@ export class DataKeys {
 
   /**
    * Seals the keys with another master key. It also starts a new data key, which the old master key cannot reveal.
+   * @param followsAlias  checks whether a KMS alias names another key by now
    * @returns false if that key seals them already
    * @throws MasterKeyError, or the error of the write
    */
-  async changeMasterKey(source: MasterKeySource): Promise<boolean> {
+  async changeMasterKey(source: MasterKeySource, followsAlias = false): Promise<boolean> {
     const old = this.#masterKey
     const isSameSource = isDeepStrictEqual(source, old?.source)
-    if (isSameSource && source.type === 'kms') return false
+    const isSameKms = isSameSource && source.type === 'kms'
+    if (isSameKms && !(followsAlias && source.keyId.includes('alias/'))) return false
     const next = await newMasterKey(source)
+    if (isSameKms && next.arn === old?.arn) return false
     if (old?.key.equals(next.key) === true) {
       this.#masterKey = next
       return false

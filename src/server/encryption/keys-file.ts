@@ -6,7 +6,7 @@ import { keysFileName } from '../data/data-folder.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere, removeFile, syncFolder, writeFileDurably } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
-import { describeSource, seal } from './master-key.js'
+import { describeKey, seal } from './master-key.js'
 import type { MasterKey, Sealed } from './master-key.js'
 
 export interface DataKey {
@@ -56,7 +56,7 @@ export function writeKeysFile(folder: string, masterKey: MasterKey, keys: readon
   const plaintext = Buffer.from(JSON.stringify(keys.map(one => ({ ...one, key: one.key.toString('base64') }))))
   const parts = Object.entries(seal(masterKey, plaintext)) as [string, Buffer][]
   const sealed = Object.fromEntries(parts.map(([name, bytes]) => [name, bytes.toString('base64')]))
-  const file = { format: 1, sealedBy: describeSource(masterKey.source), sealed, sha256: sha256Of(sealed) }
+  const file = { format: 1, sealedBy: describeKey(masterKey), sealed, sha256: sha256Of(sealed) }
   writeFileDurably(path, `${JSON.stringify(file, undefined, 2)}\n`, 0o600)
 }
 

@@ -2,6 +2,7 @@
 import { DecryptCommand, GenerateDataKeyCommand, KMSClient } from '@aws-sdk/client-kms'
 import type { KmsKey } from '../config/encryption-fields.js'
 import { MasterKeyError } from './master-key.js'
+import type { MasterKey } from './master-key.js'
 
 const keyBytes = 32
 const attemptsMax = 4
@@ -65,19 +66,21 @@ function checkedKey(key: Uint8Array | undefined): Buffer {
 }
 
 /** @throws MasterKeyError */
-export async function decryptKey(source: KmsKey, ciphertext: Uint8Array): Promise<Buffer> {
+export async function decryptKey(source: KmsKey, ciphertext: Uint8Array): Promise<Pick<MasterKey, 'key' | 'arn'>> {
   const command = new DecryptCommand({ KeyId: source.keyId, CiphertextBlob: ciphertext })
-  return checkedKey((await withClient(source, (client, options) => client.send(command, options))).Plaintext)
+  const { Plaintext, KeyId: arn } = await withClient(source, (client, options) => client.send(command, options))
+  return { key: checkedKey(Plaintext), arn }
 }
 
 /** It also decrypts the new key, because a node that may generate keys but not decrypt them could never restart. @throws MasterKeyError */
-export async function generateKey(source: KmsKey): Promise<{ readonly key: Buffer; readonly kmsCiphertext: Buffer }> {
+export async function generateKey(source: KmsKey): Promise<Omit<MasterKey, 'source'>> {
   const command = new GenerateDataKeyCommand({ KeyId: source.keyId, KeySpec: 'AES_256' })
   const { Plaintext, CiphertextBlob = new Uint8Array() } = await withClient(source, (client, options) =>
     client.send(command, options),
   )
   const key = checkedKey(Plaintext)
-  if (!key.equals(await decryptKey(source, CiphertextBlob)))
+  const { key: decrypted, arn } = await decryptKey(source, CiphertextBlob)
+  if (!key.equals(decrypted))
     throw new MasterKeyError('KMS decrypted its new key to another one')
-  return { key, kmsCiphertext: Buffer.from(CiphertextBlob) }
+  return { key, arn, kmsCiphertext: Buffer.from(CiphertextBlob) }
 }

@@ -21,6 +21,8 @@ export interface MasterKey {
   readonly key: Buffer
   /** For KMS: `key` as KMS has encrypted it. It is saved beside what the key seals. */
   readonly kmsCiphertext?: Buffer
+  /** For KMS: the key that has encrypted it. An alias in `source` may later name another one. */
+  readonly arn?: string | undefined
 }
 
 export interface Sealed {
@@ -35,6 +37,9 @@ const [ivBytes, authTagLength] = [12, 16]
 
 export const describeSource = (source: MasterKeySource): string =>
   source.type === 'file' ? `the file ${source.path}` : `the KMS key ${source.keyId}`
+
+export const describeKey = ({ source, arn }: Pick<MasterKey, 'source' | 'arn'>): string =>
+  arn === undefined ? describeSource(source) : `the KMS key ${arn}`
 
 /** Reads a file with a 256-bit key in hex. @throws MasterKeyError */
 export async function readKeyFile(path: string): Promise<Buffer> {
@@ -67,7 +72,7 @@ export function seal({ key, kmsCiphertext }: MasterKey, plaintext: Buffer): Seal
 export async function masterKeyFor(source: MasterKeySource, { kmsCiphertext }: Sealed): Promise<MasterKey> {
   if (source.type === 'file' && kmsCiphertext === undefined) return await newMasterKey(source)
   if (source.type === 'kms' && kmsCiphertext !== undefined)
-    return { source, kmsCiphertext, key: await (await import('./kms.js')).decryptKey(source, kmsCiphertext) }
+    return { source, kmsCiphertext, ...(await (await import('./kms.js')).decryptKey(source, kmsCiphertext)) }
   throw new MasterKeyError(`it is the wrong key: the right one is ${source.type === 'file' ? 'in KMS' : 'in a file'}`)
 }
 

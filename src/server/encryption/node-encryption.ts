@@ -1,18 +1,27 @@
 /** The encryption of a running node's folder: rotates keys, follows reloaded settings, and serves `karst ctl encryption`. */
-import { existsSync, realpathSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { keyIdText, plaintextKey, unknownKey } from '../../engine/key-ring.js'
 import type { KeyRing } from '../../engine/key-ring.js'
 import type { NativeRaftLog } from '../../engine/native-raft-log.js'
 import type { EncryptionSettings } from '../config/encryption-fields.js'
+import { diskSpace } from '../data/files.js'
 import type { DataKeys } from './data-keys.js'
-import { describeSource } from './master-key.js'
+import { describeKey, describeSource } from './master-key.js'
 import type { EncryptionCommand, EncryptionReport } from './report.js'
 import { Rewrite } from './rewrite.js'
 
 const checkMs = { min: 1_000, max: 600_000 }
+
+function bytesBelow(folder: string): number {
+  if (!existsSync(folder)) return 0
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .map(name => statSync(join(folder, name), { throwIfNoEntry: false }))
+    .reduce((sum, stats) => sum + (stats?.isFile() === true ? stats.size : 0), 0)
+}
 
 export class NodeEncryption {
   readonly #folder: string
@@ -43,7 +52,7 @@ export class NodeEncryption {
     this.#log = log
     if (this.ring === undefined) return
     const { method, sealedBy, keys } = this.#keys
-    log('info', 'encryption.ready', { method, masterKey: sealedBy && describeSource(sealedBy), dataKeys: keys.length })
+    log('info', 'encryption.ready', { method, masterKey: sealedBy && describeKey(sealedBy), dataKeys: keys.length })
     void this.#check()
   }
 
@@ -81,7 +90,7 @@ export class NodeEncryption {
   #check(): Promise<void> {
     return this.#inTurn(async () => {
       if (this.#isClosed) return
-      const { masterKey, rotationMs } = this.#settings
+      const { masterKey, previousMasterKey, rotationMs } = this.#settings
       const problems: string[] = []
       const attempt = (what: string, run: () => Promise<void>): Promise<void> =>
         run().catch((error: unknown) => {
@@ -89,12 +98,14 @@ export class NodeEncryption {
         })
       if (this.#isMasterKeyDue && masterKey !== undefined && this.#keys.isNeeded) {
         await attempt(`${describeSource(masterKey)} is not the master key yet`, async () => {
-          if (await this.#keys.changeMasterKey(masterKey))
+          if (await this.#keys.changeMasterKey(masterKey, true))
             this.#log('info', 'encryption.master-key-changed', { masterKey: describeSource(masterKey) })
           this.#isMasterKeyDue = this.#settings.masterKey !== masterKey
         })
       }
-      const { method, keys } = this.#keys
+      const { method, keys, sealedBy } = this.#keys
+      if (sealedBy && ![masterKey, previousMasterKey].some(source => isDeepStrictEqual(source, sealedBy.source)))
+        problems.push(`the next start needs ${describeKey(sealedBy)}: set it as master-key or previous-master-key`)
       // A key from the future means that the clock was wrong, and its age is unknown.
       if (method !== 'plaintext' && Math.abs(Date.now() - keys.at(-1)!.createdAtMs) >= rotationMs)
         await attempt('the data key was not rotated', () => this.#rotate())
@@ -110,7 +121,9 @@ export class NodeEncryption {
   }
 
   async #rotate(): Promise<void> {
-    await this.#dropUnusedKeys()
+    await this.#dropUnusedKeys().catch((error: unknown) => {
+      this.#log('warn', 'encryption.data-keys-kept', { reason: (error as Error).message })
+    })
     this.#keys.rotate()
     this.#log('info', 'encryption.data-key-rotated', { dataKey: keyIdText(this.#keys.ring.currentId) })
   }
@@ -126,6 +139,8 @@ export class NodeEncryption {
         ring: this.#keys.ring,
         log: this.#raftLog,
         db: this.#db,
+        raft: join(this.#folder, 'raft'),
+        freeBytesIn: folder => diskSpace(folder).availableBytes,
         inTurn: run => this.#inTurn(run),
         dropUnusedKeys: () => this.#inTurn(() => this.#dropUnusedKeys()),
       },
@@ -158,7 +173,8 @@ export class NodeEncryption {
   async #dropUnusedKeys(): Promise<void> {
     if (this.#keys.keys.every(({ id }) => id === this.#keys.ring.currentId)) return
     const used = await this.#bytesByKey()
-    const count = this.#keys.dropUnused(id => used.has(id))
+    // A file with a damaged header may need any key.
+    const count = this.#keys.dropUnused(id => used.has(id) || used.has(unknownKey))
     if (count > 0) this.#log('info', 'encryption.data-keys-dropped', { count })
   }
 
@@ -167,9 +183,12 @@ export class NodeEncryption {
     const rewrite = this.#rewrite?.report ?? { state: 'none', bytes: 0, detail: '' }
     const bytes = await this.#bytesByKey()
     const { method, sealedBy, keys, ring } = this.#keys
+    const snapshots = join(this.#folder, 'snapshots')
+    const leftBytes = bytesBelow(snapshots)
+    const left = leftBytes > 0 && method !== 'plaintext' && `${snapshots} has plaintext of an earlier release: delete its files`
     return {
       method,
-      masterKey: sealedBy === undefined ? null : describeSource(sealedBy),
+      masterKey: sealedBy === undefined ? null : describeKey(sealedBy),
       keys: keys.map(({ id, createdAtMs }) => ({
         id: keyIdText(id),
         method: this.#keys.methodOf(id),
@@ -177,10 +196,10 @@ export class NodeEncryption {
         isCurrent: id === ring.currentId,
         bytes: bytes.get(id) ?? 0,
       })),
-      plaintextBytes: bytes.get(plaintextKey) ?? 0,
+      plaintextBytes: (bytes.get(plaintextKey) ?? 0) + leftBytes,
       damagedBytes: bytes.get(unknownKey) ?? 0,
       rewrite,
-      problem: this.#problem,
+      problem: [this.#problem, left].filter(Boolean).join('; ') || null,
     }
   }
 }

@@ -5,7 +5,6 @@ import { StorageError } from '../../common/errors.js'
 import { unknownKey } from '../../engine/key-ring.js'
 import type { KeyRing, ListedFile } from '../../engine/key-ring.js'
 import type { NativeRaftLog } from '../../engine/native-raft-log.js'
-import { diskSpace } from '../data/files.js'
 import type { RewriteReport } from './report.js'
 
 export interface RewritePorts {
@@ -13,6 +12,9 @@ export interface RewritePorts {
   readonly log: NativeRaftLog
   /** The engine's folder, without symbolic links. */
   readonly db: string
+  /** The log's folder, which may be on another disk. */
+  readonly raft: string
+  readonly freeBytesIn: (folder: string) => number
   /** Runs work that must not overlap with a change of the keys. */
   readonly inTurn: <T>(run: () => Promise<T>) => Promise<T>
   readonly dropUnusedKeys: () => Promise<void>
@@ -21,6 +23,8 @@ export interface RewritePorts {
 const stepBytesMax = 4 << 20
 /** A copy must leave this much free, because a MANIFEST that finds no space stops the store. */
 const spareBytes = 64 << 20
+/** One step moves the log of one region of up to 32 MiB, and a few small ones. */
+const logStepBytes = 33 << 20
 const pauseMsMax = 10_000
 const logPollsMax = 6
 
@@ -30,6 +34,7 @@ const isCopied = ({ name, bytes }: ListedFile): boolean => bytes > 0 && /^(\d+\.
 export class Rewrite {
   readonly #ports: RewritePorts
   readonly #stop = new AbortController()
+  #isFirstStep = true
   bytesPerSecond: number
   report: RewriteReport = { state: 'running', bytes: 0, detail: '' }
   /** Never rejects. */
@@ -75,12 +80,30 @@ export class Rewrite {
     ]
     this.report = { ...this.report, detail: awaited.length === 0 ? '' : `waiting for ${awaited.join(', and for ')}` }
     // The key may have been rotated during the pass.
-    return outdated.length === 0 && isLogDone && this.#ports.log.rewriteOutdated() === undefined
+    return outdated.length === 0 && isLogDone && this.#logStep() === undefined
+  }
+
+  /** A write to the log that finds no space stops the node, so every step checks first. */
+  #logStep(): number | undefined {
+    const { log, raft } = this.#ports
+    this.#needSpace('the Raft log', raft, logStepBytes + log.segmentBytes)
+    const bytes = log.rewriteOutdated(this.#isFirstStep)
+    this.#isFirstStep = false
+    return bytes
+  }
+
+  #needSpace(name: string, folder: string, bytes: number): void {
+    const freeBytes = this.#ports.freeBytesIn(folder)
+    if (freeBytes >= bytes + spareBytes) return
+    throw new StorageError(
+      'noSpace',
+      `copying ${name} needs ${bytes + spareBytes} free bytes, and the disk has ${freeBytes}. Free some space, and start again`,
+    )
   }
 
   async #rewriteLog(): Promise<boolean> {
     for (let polls = 0; polls < logPollsMax; ) {
-      const bytes = this.#ports.log.rewriteOutdated()
+      const bytes = this.#logStep()
       if (bytes === undefined) return true
       polls = bytes > 0 ? 0 : polls + 1
       await this.#pace(bytes, 5 * 2 ** polls)
@@ -90,13 +113,7 @@ export class Rewrite {
 
   async #copy({ name, bytes }: ListedFile): Promise<void> {
     const { ring, db, inTurn } = this.#ports
-    const { availableBytes } = diskSpace(db)
-    if (availableBytes < bytes + spareBytes) {
-      throw new StorageError(
-        'noSpace',
-        `copying ${name} needs ${bytes + spareBytes} free bytes, and the disk has ${availableBytes}. Free some space, and start again`,
-      )
-    }
+    this.#needSpace(name, db, bytes)
     for (let isFinished = false; !isFinished; ) {
       const stepBytes = Math.min(stepBytesMax, Math.ceil(this.bytesPerSecond / 4))
       const step = await inTurn(() => ring.rewrite(join(db, name), stepBytes))

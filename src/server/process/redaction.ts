@@ -8,7 +8,7 @@ const shownBytes = new RegExp(
     /\bx'[0-9a-f]*'/,
     /\b0x[0-9a-f]+/,
     /(?<=\b(?:key|primary|secondaries|value)=)\S+/,
-    /(?<=\b(?:key:?|record:|row|for) )(?<!data key )(?:[0-9a-f]{2})+(?![\w/])/,
+    /(?<=\b(?:key:?|record:|row|for) )(?<!(?:data|KMS) key )(?:[0-9a-f]{2})+(?![\w/])/,
     /(?<=: )(?:[0-9a-f]{2})+$/,
     /\b[0-9a-f]{16,}\b/,
   ]

@@ -58,10 +58,10 @@ const handOverMsMax = 10 * 60_000
 export async function runNode<T extends Runnable>(options: RunOptions<T>): Promise<number> {
   const { log, onFailed = reasonOf } = options
   const manager = await openServiceManager(log)
+  const shown = (text: string): string => (options.config.log.isRedacted === true ? redactText(text) : text)
   const die = (error: unknown): never => {
     const isWanted = error instanceof StartupError
     const reason = onFailed(error)
-    const shown = (text: string): string => (options.config.log.isRedacted === true ? redactText(text) : text)
     if (reason !== undefined) reportFatal(log, node.name, shown(reason))
     manager?.failed(shown(reasonOf(error)))
     // Use SIGKILL, because a normal exit would wait for the hung thread.
@@ -135,6 +135,12 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     void manager?.started()
   } catch (error) {
     if (stopping.reason === undefined) {
+      // A StartupError about settings quotes no data, but one about a damaged folder may.
+      const mayQuoteData = !(error instanceof StartupError) || error.code === 'dataDirDamaged'
+      if (error instanceof Error && mayQuoteData && shown(error.message) !== error.message) {
+        if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => shown(error.message))
+        Reflect.set(error, 'message', shown(error.message))
+      }
       manager?.failed(reasonOf(error))
       // The caller prints the error, so it is logged only if the log is a file.
       const reason = onFailed(error)

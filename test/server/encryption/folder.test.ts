@@ -1,5 +1,5 @@
 /** A store's folder under each change of its encryption settings, and with keys that are wrong or missing. */
-import { copyFileSync, cpSync, existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { loadConfig } from '../../../src/server/config/load.js'
@@ -7,12 +7,16 @@ import type { EncryptionSettings } from '../../../src/server/config/encryption-f
 import { nodeSchema } from '../../../src/server/config/node-schema.js'
 import { pdSchema } from '../../../src/server/config/pd-schema.js'
 import { storeSchema } from '../../../src/server/config/store-schema.js'
+import { logIndex, regionId, term } from '../../../src/common/ids.js'
+import { KeyRing } from '../../../src/engine/key-ring.js'
+import { openNativeRaftLog } from '../../../src/engine/native-raft-log.js'
+import { Rewrite } from '../../../src/server/encryption/rewrite.js'
 import { storeStorages } from '../../../src/server/external/store-storages.js'
 import { redactFields } from '../../../src/server/process/redaction.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
-import { flushed, key, temporaryFolder } from '../../engine/helpers.js'
+import { durable, entry, flushed, key, temporaryFolder } from '../../engine/helpers.js'
 import { addRow, encrypted, filesIn, filesWith, newKeyFile, openFolder, rewrite, rowMarker, rowsIn } from './kit.js'
 
 const { path: root, remove } = temporaryFolder()
@@ -130,6 +134,56 @@ await t.test('a rewrite keeps to its rate, and can be stopped', async t => {
   await storage.close()
 })
 
+await t.test('a rewrite leaves no spare or recycled segment with records under an old key', async t => {
+  const folder = join(root, 'spares')
+  const storage = await openFolder(folder, encrypted(first))
+  const { raftLog, encryption } = storage
+  const oldId = Buffer.from((await encryption!.run({ action: 'status' })).keys[0]!.id, 'hex').reverse()
+  const withOldKey = (): string[] =>
+    [...filesIn(join(folder, 'raft'))].filter(([, bytes]) => bytes.includes(oldId)).map(([name]) => name)
+  for (let index = 1; index <= 50; index++) {
+    if (index === 31) await encryption!.run({ action: 'rotate' })
+    await durable(raftLog, batch => batch.entries(regionId(1), [entry(index, 1, 'x'.repeat(2_000))]))
+  }
+  await durable(raftLog, batch => batch.compact(regionId(1), logIndex(49), term(1)))
+  await waitFor('the old key to be in spares only', patienceMs, async () => {
+    await durable(raftLog, () => {})
+    return (await encryption!.run({ action: 'status' })).keys[0]!.bytes === 0 || undefined
+  })
+  t.match(withOldKey(), [/^spare-/])
+  t.match(await rewrite(storage), { keys: { length: 1 }, rewrite: { state: 'done' } })
+  await storage.close()
+  t.same(withOldKey(), [])
+})
+
+await t.test('a rewrite fails before it could fill the disk of the Raft log', async t => {
+  const [raft, ring] = [join(root, 'tight'), new KeyRing()]
+  const log = openNativeRaftLog({ dir: raft, keys: ring })
+  const { appendedBytes } = log.space
+  const ports = { ring, log, db: raft, raft, freeBytesIn: () => 150 << 20, dropUnusedKeys: () => Promise.resolve() }
+  const running = new Rewrite({ ...ports, inTurn: run => run() }, 1 << 30)
+  await running.ended
+  t.match(running.report, { state: 'failed', detail: /copying the Raft log needs 168820736 free bytes/ })
+  t.equal(log.space.appendedBytes, appendedBytes)
+  await log.close()
+})
+
+await t.test('the report names old snapshot files, a master key that was removed too early, and damage', async t => {
+  const folder = join(root, 'reported')
+  const storage = await openFolder(folder, encrypted(first))
+  await addRow(storage)
+  mkdirSync(join(folder, 'snapshots'))
+  writeFileSync(join(folder, 'snapshots', 'old'), rowMarker)
+  t.match(await rewrite(storage), { plaintextBytes: rowMarker.length, problem: /snapshots has plaintext/ })
+  await storage.encryption!.follow(encrypted(undefined))
+  t.match((await storage.encryption!.run({ action: 'status' })).problem, /the next start needs the file .*first\.key/)
+  const [name, bytes] = [...filesIn(join(folder, 'db'))].find(([one]) => one.endsWith('.sst'))!
+  writeFileSync(join(folder, 'db', name), bytes.fill(bytes[36]! ^ 1, 36, 37))
+  await storage.encryption!.run({ action: 'rotate' })
+  t.match(await rewrite(storage), { keys: { length: 2 }, damagedBytes: bytes.length })
+  await storage.close()
+})
+
 await t.test("a download is encrypted on the store's disk", async t => {
   const [folder, { signal }] = [join(root, 'downloading'), new AbortController()]
   const storage = await openFolder(folder, encrypted(first))
@@ -197,6 +251,7 @@ await t.test('redaction removes each form in which an event shows a key or a val
     ['no value in CF default for 6100000000000000f8 at 5', 'no value in CF default for ? at 5'],
     ['Locked key=user/1 primary=0x00ff ttl=3', 'Locked key=? primary=? ttl=3'],
     ['Corruption: bad row: 6A6B', 'Corruption: bad row: ?'],
+    ['the KMS key 1234abcd-12ab does not open', 'the KMS key 1234abcd-12ab does not open'],
     ['data key 00a1b2c3d4e5 is missing for db/000012.sst', 'data key 00a1b2c3d4e5 is missing for db/000012.sst'],
   ])
     t.same(redactFields('any.event', { reason, region: 4 }), { reason: left, region: 4 })

@@ -19,7 +19,11 @@ type Fields = Readonly<Record<string, string>>
 
 async function startImitation(): Promise<{ port: number; close: () => void }> {
   const enabled = new Map<string, boolean>()
-  const respond = (action: string, { KeyId = '', CiphertextBlob = '' }: Fields): object => {
+  const aliases = new Map<string, string>()
+  const respond = (action: string, fields: Fields): object => {
+    const { KeyId: given = '', CiphertextBlob = '', AliasName = '', TargetKeyId = '' } = fields
+    const KeyId = aliases.get(given) ?? given
+    if (action.endsWith('Alias')) return aliases.set(AliasName, TargetKeyId) && {}
     if (action === 'CreateKey') {
       const id = randomUUID()
       enabled.set(id, true)
@@ -31,7 +35,7 @@ async function startImitation(): Promise<{ port: number; close: () => void }> {
     const fresh = randomBytes(32).toString('base64')
     if (action === 'GenerateDataKey') return { Plaintext: fresh, CiphertextBlob: btoa(`${KeyId} ${fresh}`) }
     const [owner, Plaintext] = atob(CiphertextBlob).split(' ')
-    return owner === KeyId ? { Plaintext } : { __type: 'IncorrectKeyException' }
+    return owner === KeyId ? { Plaintext, KeyId } : { __type: 'IncorrectKeyException' }
   }
   const server = createServer((request, response) => {
     void request.toArray().then(chunks => {
