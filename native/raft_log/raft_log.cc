@@ -43,6 +43,8 @@ Failure RaftLog::Append(const uint8_t* records, uint64_t bytes, bool sync, uint6
   const uint64_t markBytes = options_.keys == nullptr ? 0 : kGroupHeaderBytes + CipherMark::kBytes;
   if (bytes + markBytes > kBodyBytesMax) return Failure::Of(Code::invalid, "raft log batch is larger than a segment can be");
   if (writer_.IsExhausted()) return Failure::Of(Code::invalid, "raft log has no sequence or segment numbers left");
+  // A new log's first segment may hold only its opening mark. It must be freed too, or it would stay in front of a gap.
+  if (index_.segments().empty()) index_.Reached(writer_.ActiveSegment());
   Position position = writer_.Append(records, bytes, count, 0, sync, sequence, gap);
   index_.Reached(position.segment);
   for (uint64_t at = 0; at < bytes;) {

@@ -64,7 +64,10 @@ await t.test('a backup and an incremental one are encrypted, and are restored wi
   const dataFiles = [...filesIn(location).keys()].filter(name => name.endsWith('.gz'))
   t.ok(dataFiles.length >= 2)
   for (const name of dataFiles) t.notMatch(name, sha256((await storage.read(name))!), 'a name is no hash of the rows')
-  const { sha256: checksum, ...document } = JSON.parse(readFileSync(join(location, 'location.json'), 'utf8')) as Record<string, unknown>
+  const { sha256: checksum, ...document } = JSON.parse(readFileSync(join(location, 'location.json'), 'utf8')) as Record<
+    string,
+    unknown
+  >
   t.same([document['version'], checksum], [3, sha256(JSON.stringify(document))], 'older releases see a newer format')
   t.same((await backup('restore', '--pd', target.pdAddresses[0]!, '--key-file', keyFile)).warnings, [])
   t.equal(await checksumOf(target), await checksumOf(source))

@@ -128,7 +128,11 @@ async function run(command: Command, given: EncryptionOptions, first: Encryption
     }
     const nodes = await Promise.all(targets.map(serve)).finally(() => trusted?.close())
     const isOk = nodes.every(
-      one => !('error' in one) && one.problem === null && one.damagedBytes === 0 && (!given.wait || one.rewrite.state === 'done'),
+      one =>
+        !('error' in one) &&
+        one.problem === null &&
+        one.damagedBytes === 0 &&
+        (!given.wait || one.rewrite.state === 'done'),
     )
     if (!isOk) process.exitCode = exitCodes.failed
     if (options.json) printJson({ ok: isOk, nodes })

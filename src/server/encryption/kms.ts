@@ -80,7 +80,6 @@ export async function generateKey(source: KmsKey): Promise<Omit<MasterKey, 'sour
   )
   const key = checkedKey(Plaintext)
   const { key: decrypted, arn } = await decryptKey(source, CiphertextBlob)
-  if (!key.equals(decrypted))
-    throw new MasterKeyError('KMS decrypted its new key to another one')
+  if (!key.equals(decrypted)) throw new MasterKeyError('KMS decrypted its new key to another one')
   return { key, arn, kmsCiphertext: Buffer.from(CiphertextBlob) }
 }

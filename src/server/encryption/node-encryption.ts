@@ -185,7 +185,8 @@ export class NodeEncryption {
     const { method, sealedBy, keys, ring } = this.#keys
     const snapshots = join(this.#folder, 'snapshots')
     const leftBytes = bytesBelow(snapshots)
-    const left = leftBytes > 0 && method !== 'plaintext' && `${snapshots} has plaintext of an earlier release: delete its files`
+    const left =
+      leftBytes > 0 && method !== 'plaintext' && `${snapshots} has plaintext of an earlier release: delete its files`
     return {
       method,
       masterKey: sealedBy === undefined ? null : describeKey(sealedBy),

@@ -1,5 +1,15 @@
 /** A store's folder under each change of its encryption settings, and with keys that are wrong or missing. */
-import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { loadConfig } from '../../../src/server/config/load.js'
@@ -132,6 +142,7 @@ await t.test('a rewrite keeps to its rate, and can be stopped', async t => {
   const { bytes } = (await rewrite(storage, 500_000)).rewrite
   t.ok(bytes > 200_000 && performance.now() - startedMs > (0.95 * bytes) / 500, `${bytes} bytes`)
   await storage.close()
+  t.equal(await withRow(join(root, 'paced'), encrypted(first)), 1, 'a log without records opens after its rewrite')
 })
 
 await t.test('a rewrite leaves no spare or recycled segment with records under an old key', async t => {

@@ -1,6 +1,13 @@
 /** A master key in AWS KMS. `KARST_TEST_MOTO=moto_server npm test -- encryption/kms` runs it against moto 5.2.7. */
 import { join } from 'node:path'
-import { CreateAliasCommand, CreateKeyCommand, DisableKeyCommand, EnableKeyCommand, KMSClient, UpdateAliasCommand } from '@aws-sdk/client-kms'
+import {
+  CreateAliasCommand,
+  CreateKeyCommand,
+  DisableKeyCommand,
+  EnableKeyCommand,
+  KMSClient,
+  UpdateAliasCommand,
+} from '@aws-sdk/client-kms'
 import t from 'tap'
 import type { KmsKey } from '../../../src/server/config/encryption-fields.js'
 import { isolateProcess } from '../../backup/s3-server.js'
@@ -79,18 +86,21 @@ await t.test('the master key moves between KMS keys and a file, at a start and w
   }
 })
 
-await t.test('an alias that names another key is followed at a reload, and a start names the key that it needs', async t => {
-  const [place, AliasName] = [join(root, 'aliased'), 'alias/karst']
-  const settings = encrypted({ ...first, keyId: AliasName })
-  await client.send(new CreateAliasCommand({ AliasName, TargetKeyId: first.keyId }))
-  const storage = await openFolder(place, settings)
-  await addRow(storage)
-  await storage.encryption!.follow(settings)
-  t.match(await storage.encryption!.run({ action: 'status' }), { masterKey: first.keyId, keys: { length: 1 } })
-  await client.send(new UpdateAliasCommand({ AliasName, TargetKeyId: second.keyId }))
-  await storage.encryption!.follow(settings)
-  t.match(await storage.encryption!.run({ action: 'status' }), { masterKey: second.keyId, problem: null })
-  await storage.close()
-  await client.send(new UpdateAliasCommand({ AliasName, TargetKeyId: first.keyId }))
-  await t.rejects(openFolder(place, settings), { message: new RegExp(`sealed by the KMS key .*${second.keyId}`) })
-})
+await t.test(
+  'an alias that names another key is followed at a reload, and a start names the key that it needs',
+  async t => {
+    const [place, AliasName] = [join(root, 'aliased'), 'alias/karst']
+    const settings = encrypted({ ...first, keyId: AliasName })
+    await client.send(new CreateAliasCommand({ AliasName, TargetKeyId: first.keyId }))
+    const storage = await openFolder(place, settings)
+    await addRow(storage)
+    await storage.encryption!.follow(settings)
+    t.match(await storage.encryption!.run({ action: 'status' }), { masterKey: first.keyId, keys: { length: 1 } })
+    await client.send(new UpdateAliasCommand({ AliasName, TargetKeyId: second.keyId }))
+    await storage.encryption!.follow(settings)
+    t.match(await storage.encryption!.run({ action: 'status' }), { masterKey: second.keyId, problem: null })
+    await storage.close()
+    await client.send(new UpdateAliasCommand({ AliasName, TargetKeyId: first.keyId }))
+    await t.rejects(openFolder(place, settings), { message: new RegExp(`sealed by the KMS key .*${second.keyId}`) })
+  },
+)
