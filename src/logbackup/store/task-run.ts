@@ -285,7 +285,7 @@ export class TaskRun {
     try {
       const { logKey } = this.#parts!
       const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
-      if (this.#isStopped()) return
+      write.signal.throwIfAborted()
       await (await this.#openStorage()).write(path, stored, write.signal)
     } finally {
       this.#writes.delete(write)

@@ -20,6 +20,7 @@ import { storeSchema } from '../../../src/server/config/store-schema.js'
 import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import { KeyRing } from '../../../src/engine/key-ring.js'
 import { openNativeRaftLog } from '../../../src/engine/native-raft-log.js'
+import type { NativeRaftLog } from '../../../src/engine/native-raft-log.js'
 import { Rewrite } from '../../../src/server/encryption/rewrite.js'
 import { storeStorages } from '../../../src/server/external/store-storages.js'
 import { redactFields } from '../../../src/server/process/redaction.js'
@@ -159,7 +160,7 @@ await t.test('a rewrite leaves no spare or recycled segment with records under a
   await durable(raftLog, batch => batch.compact(regionId(1), logIndex(49), term(1)))
   await waitFor('the old key to be in spares only', patienceMs, async () => {
     await durable(raftLog, () => {})
-    return (await encryption!.run({ action: 'status' })).keys[0]!.bytes === 0 || undefined
+    return (raftLog as NativeRaftLog).bytesByKey().size === 1 || undefined
   })
   t.match(withOldKey(), [/^spare-/])
   t.match(await rewrite(storage), { keys: { length: 1 }, rewrite: { state: 'done' } })
