@@ -36,7 +36,7 @@ export interface TaskDefinition {
 const invalid = (reason: string): ExternalStorageError => new ExternalStorageError('invalid', reason)
 
 /**
- * TiDB writes every task to its log, even the fields that it does not know, and leaves out only storage credentials. So the key of a
+ * TiDB writes every task to its log, and leaves out only storage credentials. So the key of a
  * continuous backup is kept in a field named `secret_access_key`.
  */
 const securityConfigOf = (logKey: Uint8Array): Sent<StreamBackupTaskSecurityConfig> => ({

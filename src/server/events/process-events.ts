@@ -7,6 +7,7 @@ import { attemptOf } from '../../transport/api.js'
 import type { EventReport } from '../../wire/event-messages.js'
 import type { RpcResult } from '../../wire/messages.js'
 import type { LiveConfig } from '../config/live.js'
+import { redactText } from '../process/redaction.js'
 import { karstVersion } from '../version.js'
 import { error, info } from './draft.js'
 import type { EventService } from './event-service.js'
@@ -22,6 +23,7 @@ export class ProcessEvents {
   readonly #reporter: EventReporter
   readonly #role: 'store' | 'pd'
   readonly #createdAtMs: number
+  readonly #config: LiveConfig | undefined
   #marker: RunMarker | undefined
 
   /** @param send  puts the process's name before each text, and sends the report */
@@ -33,6 +35,7 @@ export class ProcessEvents {
   ) {
     this.#env = env
     this.#role = role
+    this.#config = config
     this.#reporter = new EventReporter(env, send)
     this.#createdAtMs = env.clock.wallMs()
     if (config === undefined) return
@@ -59,7 +62,8 @@ export class ProcessEvents {
   }
 
   onFailure(reason: string): void {
-    this.#marker?.fail(reason, this.#env.clock.wallMs())
+    // The marker file is not encrypted.
+    this.#marker?.fail(this.#config?.log.isRedacted === true ? redactText(reason) : reason, this.#env.clock.wallMs())
   }
 
   onStopped(): void {
