@@ -88,7 +88,12 @@ async function checkTidbLog(source: Testbed, keyFile: string): Promise<void> {
   const { log } = JSON.parse(out) as { log: string }
   const { encryption } = new EncryptedStorage(new DirectoryStorage(location), await readKeyFile(keyFile))
   const tidbLog = (): string => readFileSync(source.servers[0]!.logFile, 'utf8')
-  await waitFor("the task in TiDB's log", patienceMs, async () => /added event.*karst-backup/.test(tidbLog()) || undefined, 500)
+  await waitFor(
+    "the task in TiDB's log",
+    patienceMs,
+    async () => /added event.*karst-backup/.test(tidbLog()) || undefined,
+    500,
+  )
   assert.ok(!tidbLog().includes(Buffer.from(encryption.logKeyOf(log)).toString('hex')))
 }
 
