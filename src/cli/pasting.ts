@@ -1,7 +1,7 @@
 /** Makes the commands that the CLI prints work when they are pasted into a shell. */
 import { shellWord } from '../common/shell.js'
 
-const connectionFlags = ['--pd', '--cluster-secret-file', '--ca-path', '--cert-path', '--key-path']
+const connectionFlags = ['--cluster', '--pd', '--cluster-secret-file', '--ca-path', '--cert-path', '--key-path']
 
 /** Adds the running command's connection flags to each cluster command that a message advises, so that it reaches the same cluster. */
 export function withConnectionFlags(message: string, args: readonly string[] = process.argv): string {
@@ -10,7 +10,7 @@ export function withConnectionFlags(message: string, args: readonly string[] = p
     words.includes(flag) ? [[flag, words[words.lastIndexOf(flag) + 1] ?? ''] as const] : [],
   )
   return message.replace(
-    /(?<=`)karst (?:ctl|backup restore|backup abandon) [^`\n]+(?=`)|(?<=run: )karst ctl [^\n]+/g,
+    /(?<=`)karst (?:ctl|cluster|backup restore|backup abandon) [^`\n]+(?=`)|(?<=run: )karst ctl [^\n]+/g,
     command => {
       const flags = given.filter(([flag]) => !command.includes(`${flag} `) && !command.includes('recover-pd'))
       // Options have to come before a `--`.

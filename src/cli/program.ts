@@ -1,5 +1,6 @@
 import { Command, CommanderError } from 'commander'
 import { karstVersion } from '../server/version.js'
+import { addClusterOption } from './cluster/cluster-option.js'
 import { exitCodes, usageError } from './output.js'
 import { commentExamples } from './pasting.js'
 import { reportFailure } from './failures.js'
@@ -19,6 +20,11 @@ const commands: readonly {
     name: 'playground',
     about: 'run a local cluster: PD and 3 stores',
     load: () => import('./playground/playground-command.js'),
+  },
+  {
+    name: 'cluster',
+    about: 'deploy, restart and upgrade a cluster of hosts over ssh',
+    load: () => import('./cluster/cluster-command.js'),
   },
   {
     name: 'kv',
@@ -98,6 +104,7 @@ function prepare(command: Command, isJson: boolean): void {
   command.configureOutput({ writeOut: text => process.stdout.write(commentExamples(text)) })
   if (isJson) command.configureOutput({ writeErr: () => {} })
   addTlsOptions(command)
+  addClusterOption(command)
   for (const child of command.commands) prepare(child, isJson)
 }
 

@@ -1,0 +1,97 @@
+/** A plan: the steps that a command will take, and how they are shown. */
+import type { Service } from './layout.js'
+import type { Health, LiveNode } from './live-cluster.js'
+import type { Facts } from './probe.js'
+import type { RenderedFile } from './render.js'
+import type { DebianPackage } from './scripts.js'
+import type { State } from './state.js'
+import type { Host } from './topology.js'
+
+export interface Surveyed {
+  readonly host: Host
+  readonly facts: Facts
+}
+
+/** What a plan is made from. */
+export interface Survey {
+  readonly hosts: readonly Surveyed[]
+  /** Undefined if PD does not serve. */
+  readonly live: { readonly members: Health['members']; readonly nodes: readonly LiveNode[] } | undefined
+}
+
+/** A step that stops services. */
+export interface Stop {
+  readonly host: Host
+  readonly services: readonly Service[]
+  /** Those of them that run, and so must be safe to stop. */
+  readonly running: readonly Service[]
+}
+
+export type Step =
+  | { readonly kind: 'install' | 'stage'; readonly host: Host; readonly release: DebianPackage }
+  | {
+      readonly kind: 'configure'
+      readonly host: Host
+      readonly files: readonly RenderedFile[]
+      readonly newDisks: readonly string[]
+      /** The services that need a restart afterwards. */
+      readonly outdates: readonly Service[]
+      /** The lines that are removed and added. */
+      readonly changes: readonly string[]
+    }
+  | { readonly kind: 'start'; readonly host: Host; readonly service: Service }
+  | { readonly kind: 'disable'; readonly host: Host; readonly service: Service }
+  | { readonly kind: 'resume'; readonly host: Pick<Host, 'address'> }
+  | { readonly kind: 'renew'; readonly host: Host; readonly running: readonly Service[] }
+  | (Stop & { readonly kind: 'restart' })
+  | (Stop & { readonly kind: 'switch-pd'; readonly release: DebianPackage })
+  | (Stop & { readonly kind: 'upgrade'; readonly release: DebianPackage; readonly isInstalled: boolean })
+
+export interface Plan {
+  /** Reasons to refuse the plan. */
+  readonly problems: readonly string[]
+  readonly warnings: readonly string[]
+  /** The state to save before the first step. */
+  readonly state: State
+  /** Stages run one after another, and the steps of a stage together. A stage with a `Stop` has no other step. */
+  readonly stages: readonly (readonly Step[])[]
+}
+
+export const serviceNames = { pd: 'PD', node: 'the node' } as const
+const namesOf = (services: readonly Service[]): string => services.map(service => serviceNames[service]).join(' and ')
+
+export function actionText(step: Step): string {
+  switch (step.kind) {
+    case 'install':
+      return `install karst ${step.release.version}`
+    case 'stage':
+      return `unpack karst ${step.release.version}, and check the configuration with it`
+    case 'configure':
+      return [
+        `write ${step.files.map(file => file.path.replace(/.*\//, '')).join(', ')}`,
+        ...step.newDisks.map(disk => `create ${disk}`),
+      ].join('; ')
+    case 'start':
+      return `start ${serviceNames[step.service]}`
+    case 'disable':
+      return `disable ${serviceNames[step.service]}, and keep its data`
+    case 'resume':
+      return 'return to service after an interrupted command'
+    case 'renew':
+      return 'replace the certificate'
+    case 'restart':
+      return `restart ${namesOf(step.services)}`
+    case 'switch-pd':
+      return `restart PD with karst ${step.release.version}`
+    case 'upgrade':
+      return `${step.isInstalled ? 'return to' : 'install'} karst ${step.release.version}, and restart ${namesOf(step.services)}`
+  }
+}
+
+export const planLines = ({ stages }: Plan): string[] =>
+  stages
+    .flat()
+    .flatMap(step => [
+      `${step.host.address}: ${actionText(step)}`,
+      ...(step.kind === 'configure' ? step.changes.map(line => `    ${line}`) : []),
+    ])

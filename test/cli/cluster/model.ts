@@ -1,0 +1,230 @@
+/**
+ * Hosts and a cluster in memory, in virtual time. The model recognises the scripts of src/cli/cluster by their commands, and asserts
+ * the rules of a safe stop. ssh.test.ts and `npm run check:cluster` run the scripts themselves.
+ */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { sha256Of } from '../../../src/cli/cluster/checks.js'
+import type { World } from '../../../src/cli/cluster/executor.js'
+import { ClusterFolder, createFolder, topologyPath } from '../../../src/cli/cluster/folder.js'
+import { configPathOf, instanceOf, services, unitOf } from '../../../src/cli/cluster/layout.js'
+import type { Service } from '../../../src/cli/cluster/layout.js'
+import type { LiveCluster } from '../../../src/cli/cluster/live-cluster.js'
+import type { Session } from '../../../src/cli/cluster/operations.js'
+import type { DebianPackage } from '../../../src/cli/cluster/scripts.js'
+import type { State } from '../../../src/cli/cluster/state.js'
+import { CommandError } from '../../../src/cli/output.js'
+import { readText } from '../../../src/server/data/text-file.js'
+import { X509Certificate } from 'node:crypto'
+
+export const release = (version: string): DebianPackage => ({
+  path: version,
+  version,
+  architecture: 'amd64',
+  sha256: version,
+})
+
+export class ModelHost {
+  version = ''
+  stagedPd = ''
+  stores = 1
+  isInMaintenance = false
+  isReachable = true
+  clockOffsetMs = 0
+  /** Lines of the probe's output that take precedence. */
+  facts: string[] = []
+  disk = 'empty 99000000 /mnt'
+  readonly files = new Map<string, string>()
+  /** The services that have data, and those of them that the cluster counts on. */
+  readonly data = new Set<Service>()
+  readonly joined = new Set<Service>()
+  /** The version and configuration with which each running service has started. */
+  readonly running = new Map<Service, { readonly version: string; readonly config: string }>()
+
+  constructor(readonly address: string) {}
+}
+
+const unquoted = (word: string): string => word.replace(/^'|'$/g, '').replaceAll("'\\''", "'")
+
+export class Model {
+  readonly hosts = new Map<string, ModelHost>()
+  /** Every start of a service, such as `pd 10.0.0.1 0.4.0-1`. */
+  readonly starts: string[] = []
+  plan: readonly string[] = []
+  warnings: readonly string[] = []
+  state: State | undefined
+  /** Problems that `ctl status` reports besides stopped services. */
+  problems: string[] = []
+  /** The command dies after this many more effects, as if it were killed. */
+  effectsLeft = Infinity
+  /** Whether a service with this version and configuration fails to start. */
+  isBroken: (service: Service, version: string, config: string) => boolean = () => false
+  force = false
+  nowMs = Date.now()
+
+  constructor(
+    readonly path: string,
+    count: number,
+    tls = false,
+  ) {
+    createFolder(
+      path,
+      Array.from({ length: count }, (_, at) => `10.0.0.${at + 1}`),
+    )
+    this.edit(text => text.replace('tls = true', `tls = ${tls}`))
+  }
+
+  edit(change: (text: string) => string): void {
+    writeFileSync(topologyPath(this.path), change(readText(topologyPath(this.path))))
+  }
+
+  host(address: string | number): ModelHost {
+    const name = typeof address === 'number' ? `10.0.0.${address}` : address
+    if (!this.hosts.has(name)) this.hosts.set(name, new ModelHost(name))
+    return this.hosts.get(name)!
+  }
+
+  /** A session as a new process would have it. The state stays in memory, which saves thousands of syncs. */
+  get session(): Session {
+    const folder = Object.defineProperties(new ClusterFolder(this.path), {
+      state: { get: () => this.state },
+      save: { value: (state: State) => this.#effect(() => (this.state = state)) },
+      writeClientFiles: { value: () => {} },
+    })
+    const world: World = {
+      remote: {
+        run: async ({ address }, script) => this.#run(this.host(address), script),
+        upload: async () => this.#effect(() => {}),
+      },
+      cluster: this.#cluster,
+      nowMs: () => this.nowMs,
+      sleep: async ms => void (this.nowMs += ms),
+      say: () => {},
+    }
+    const approve: Session['approve'] = async (plan, warnings) => {
+      ;[this.plan, this.warnings] = [plan, warnings]
+      return true
+    }
+    return { folder, world, timeoutMs: 30_000, force: this.force, approve }
+  }
+
+  #effect(apply: () => unknown): void {
+    if (this.effectsLeft > 0) apply()
+    if (--this.effectsLeft <= 0) throw new Error('killed')
+  }
+
+  #run(host: ModelHost, script: string): string {
+    if (!host.isReachable) throw new CommandError('Unreachable', `${host.address}: no route to host`)
+    if (script.includes('echo clock')) return this.#probe(host, script)
+    this.#effect(() => {
+      for (const [, text, path] of script.matchAll(/^printf %s ('(?:[^']|'\\'')*') > (\S+)\.new$/gm))
+        host.files.set(path!, unquoted(text!))
+      const [staged, installed] = [
+        /# version ([\w.-]+)/.exec(script)?.[1],
+        /with_apt install --reinstall \S+\/(\S+)\.deb/.exec(script)?.[1],
+      ]
+      if (staged !== undefined) host.stagedPd = staged
+      if (script.includes('karst-upgrade.conf.old')) host.stagedPd = ''
+      if (installed !== undefined) {
+        host.version = installed
+        for (const service of [...host.running.keys()].sort()) this.#start(host, service)
+      }
+      const [, action, service] = /systemctl (start|restart|disable).* karst-(pd|node)@/.exec(script) ?? []
+      if (action === 'disable') host.running.delete(service as Service)
+      else if (action === 'restart' || (action === 'start' && !host.running.has(service as Service))) {
+        this.#start(host, service as Service)
+        if (!host.running.has(service as Service)) throw new CommandError('HostFailed', `${host.address}: it exited`)
+      }
+    })
+    return ''
+  }
+
+  #start(host: ModelHost, service: Service): void {
+    const others = [...this.hosts.values()].filter(other => other !== host)
+    if (host.running.has(service) && !this.force) {
+      assert.ok(service === 'pd' || host.isInMaintenance, `${host.address} stops outside maintenance`)
+      for (const other of others)
+        assert.ok(other.running.size >= other.joined.size, `${host.address} stops while ${other.address} is down`)
+    }
+    const version = (service === 'pd' && host.stagedPd) || host.version
+    const config = host.files.get(configPathOf(host.address, service))
+    assert.ok(version !== '' && config !== undefined, 'a service starts after its package and its file')
+    host.running.delete(service)
+    host.data.add(service)
+    if (this.isBroken(service, version, config)) return
+    host.running.set(service, { version, config })
+    host.joined.add(service)
+    this.starts.push(`${service} ${host.address} ${version}`)
+  }
+
+  #probe(host: ModelHost, script: string): string {
+    const { address, files } = host
+    const disk = (line: string): string =>
+      `disk ${line.includes('/var/lib') && host.data.has('node') ? 'node 99000000 /' : host.disk}`
+    return [
+      ...host.facts,
+      'systemd yes\narchitecture amd64\nfiles 1024 524288',
+      `own ${address}\nclock ${this.nowMs + host.clockOffsetMs}`,
+      host.version && `package installed ${host.version}`,
+      host.stagedPd && `staged ${host.stagedPd}`,
+      host.data.has('pd') ? 'pd yes' : '',
+      ...[...host.data].map(service => `data ${instanceOf(address, service)}`),
+      ...[...host.running.keys()].map(service => `unit ${unitOf(address, service)} loaded active running`),
+      ...[...files].map(([path, text]) => `hash ${sha256Of(text)} ${path}`),
+      ...[...files].flatMap(([path, text]) => (/\.(toml|conf)$/.test(path) ? `text ${path} ${btoa(text)}` : [])),
+      ...(script.match(/^disk .*/gm) ?? []).map(disk),
+    ].join('\n')
+  }
+
+  #having(service: Service): ModelHost[] {
+    return [...this.hosts.values()].filter(host => host.joined.has(service))
+  }
+
+  readonly #cluster: LiveCluster = {
+    health: async () => {
+      const members = this.#having('pd')
+      const up = members.filter(host => host.running.has('pd'))
+      if (up.length <= members.length / 2) throw new CommandError('CtlFailed', 'PD is unavailable')
+      const down = services.flatMap(service =>
+        this.#having(service).flatMap(host =>
+          host.running.has(service) ? [] : `${service} of ${host.address} is down`,
+        ),
+      )
+      const versions = new Set(this.#having('node').flatMap(host => host.running.get('node')?.version ?? []))
+      const obstacles = [...this.problems, ...down]
+      return {
+        problems: [...obstacles, ...(versions.size > 1 ? ['stores run different versions'] : [])],
+        obstacles,
+        members: members.map(host => ({
+          name: instanceOf(host.address, 'pd'),
+          isLeader: host === up[0],
+          answers: up.includes(host),
+        })),
+      }
+    },
+    nodes: async () =>
+      this.#having('node').map(({ address, isInMaintenance, stores, running }, at) => ({
+        name: address,
+        isInMaintenance,
+        stores: Array.from({ length: stores }, (_, slot) => ({
+          id: 10 * (at + 1) + slot,
+          host: address,
+          isOffline: false,
+          responds: running.has('node'),
+        })),
+      })),
+    beginMaintenance: async name => {
+      if (
+        this.#having('node').some(host => host.address !== name && (host.isInMaintenance || !host.running.has('node')))
+      )
+        throw new CommandError('CtlFailed', 'a region would lose its quorum')
+      this.#effect(() => (this.host(name).isInMaintenance = true))
+    },
+    endMaintenance: async name => this.#effect(() => (this.host(name).isInMaintenance = false)),
+    ready: async (address, service) => {
+      if (!this.host(address).running.has(service)) throw new CommandError('Unreachable', 'connection refused')
+    },
+    fingerprint: async address =>
+      new X509Certificate(this.host(address).files.get('/etc/karst/tls/node.pem')!).fingerprint256,
+  }
+}
