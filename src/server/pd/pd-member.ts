@@ -1,7 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Env, LogLevel } from '../../common/env.js'
 import type { Playground } from '../../dashboard/api.js'
-import { parseInitialCluster } from '../../pd/config.js'
+import { memberIdOf, parseInitialCluster } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
 import { raisedValues } from '../../pd/member-settings.js'
 import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
@@ -317,6 +317,8 @@ export class PdProcess implements PdPageSource {
     await this.#beginIncarnation(identity, keeper)
     this.#goOn()
     const members = this.#membersFor(identity, configured)
+    // With `join`, the configuration names no members, and a founder must not take itself for the only voter.
+    const founderIds = identity.founderIds ?? (isJoining ? identity.members.map(memberIdOf) : [])
     const node = this.#assembly.create({
       name: this.name,
       memberId: this.memberId,
@@ -328,7 +330,7 @@ export class PdProcess implements PdPageSource {
         const isRefused = error instanceof OutdatedPdError || error instanceof RemovedMemberError
         onFatal(isRefused ? new StartupError('memberRefused', error.message, { cause: error }) : error)
       },
-      ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
+      ...(founderIds.length > 0 && { founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
     })
     this.#assembly.serve(this.#servePages(status, storage))

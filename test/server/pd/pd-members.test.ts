@@ -179,6 +179,25 @@ t.test(
   },
 )
 
+t.test('a founder that is restarted with --join is not the only voter', async t => {
+  const members = await Members.create(t, 3)
+  await members.startAll()
+  const { pd } = members.connection(t)
+  await pd.tso(1)
+  await until('all addresses', () =>
+    members.running
+      .get('pd-1')!
+      .node.members()
+      .every(one => one.clientUrls.length > 0),
+  )
+  for (const name of members.peers.keys()) await members.stop(name)
+  const alone = await members.start('pd-1', { 'initial-cluster': '', join: [members.clients.get('pd-2')] })
+  t.equal(alone.node.describe().voters.length, 3)
+  await members.start('pd-2')
+  await until('a leader', () => [...members.running.values()].some(member => member.node.isLeader))
+  t.same(members.fatal, [])
+})
+
 t.test('a new member may have another address and use --join; it waits until it is added', async t => {
   const members = await Members.create(t, 3)
   await members.startAll()
