@@ -12,12 +12,10 @@ import { compareAtEnd, compareAtSyncPoints } from '../ticdc/compare.js'
 import { startMovingCluster, withDisruption } from '../ticdc/disruption.js'
 import { checkImport, checkSafePoint, currentTs } from '../ticdc/gaps.js'
 import { TicdcServer } from '../ticdc/server.js'
-import { createTables, Workload } from '../ticdc/workload.js'
+import { createTables, syncPointSeconds, Workload } from '../ticdc/workload.js'
 
 const parts = ['replicate', 'import', 'gc']
 const changefeed = 'standby'
-/** TiCDC accepts no shorter interval. */
-const syncPointSeconds = 30
 
 /** Lets `tidb_snapshot` read the whole run. It needs a safe point in this table, which TiDB writes only at its first GC. */
 async function keepVersions(sql: Sql): Promise<void> {

@@ -79,6 +79,18 @@ const schemaChanges = [
   'alter table parts drop column tag',
 ]
 
+/** TiCDC accepts no shorter interval. */
+export const syncPointSeconds = 30
+
+/**
+ * TiDB hides a column or partition some steps before the DDL that drops it ends, and TiCDC repeats the DDL only then.
+ * So the two sides differ at a sync point within it, whatever the store does. Sync points are multiples of the interval.
+ */
+async function avoidSyncPoint(): Promise<void> {
+  const leftMs = 1_000 * syncPointSeconds - (Date.now() % (1_000 * syncPointSeconds))
+  if (leftMs < 12_000) await sleep(leftMs + 500)
+}
+
 export class Workload {
   readonly #tidb: TidbProcess
   readonly #errors = new Map<string, number>()
@@ -122,6 +134,7 @@ export class Workload {
     try {
       for (const statement of schemaChanges) {
         await sleep(4_000)
+        await avoidSyncPoint()
         await sql.query(statement)
       }
       const jobs = (await rows(sql, 'admin show ddl jobs 100')).map(job => job.join(' '))
