@@ -50,6 +50,8 @@ interface LogSpace {
     readonly pinnedBytes: number;
     /** Bytes appended since the log was opened, as counted by `LogBatch.bytes`. */
     readonly appendedBytes: number;
+    /** Old segments are to be freed, because they are not under the current encryption key. */
+    readonly isRewriting?: boolean;
 }
 /**
  * The append-only log of all regions of a store. Batches become durable in append order: if batch n survives a crash, so do all earlier
@@ -220,7 +222,7 @@ interface Cluster {
 }
 
 /** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
-type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb' | 'dataDirMissing' | 'storeFailed';
+type StartupCode = 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused' | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb' | 'dataDirMissing' | 'storeFailed' | 'encryptionKey';
 declare class StartupError extends Error {
     readonly code: StartupCode;
     readonly name = "StartupError";

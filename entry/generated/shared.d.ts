@@ -1873,6 +1873,7 @@ interface MaintenanceRequests {
     };
     Configure: {
         readonly changes: string;
+        readonly encryption?: string | undefined;
     };
     GetDigest: {
         readonly regionId: RegionId;
@@ -1901,6 +1902,7 @@ interface MaintenanceResponses {
     Configure: {
         readonly values: string;
         readonly online: string;
+        readonly encryption?: string | undefined;
     };
     /** The replica's digest for a consistency check. `state` is unknown, running, done, unreadable or skipped. */
     GetDigest: {
