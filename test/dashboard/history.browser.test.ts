@@ -152,13 +152,15 @@ await t.test('a host has a page with its stores, disks, version and restarts', a
   await viewer.shows('#history', 'store-crashed')
   await viewer.shows('#host', '2 of 2 respond')
   t.match(await viewer.texts('#host dd b'), ['2', /B$/, karstVersion(), '1'])
+  // The stores get their ids in the order in which they register.
+  const byId = [first, second].toSorted((left, right) => left.storeId - right.storeId)
   t.same(
     (await viewer.rows('host-stores')).map(row => [row[0], row[3], row[5], row[6]]),
-    [first, second].map((one, at) => [`store ${one.storeId}`, karstVersion(), `${at}`, `${at}`]),
+    byId.map(one => [`store ${one.storeId}`, karstVersion(), ...(one === second ? ['1', '1'] : ['0', '0'])]),
   )
   t.match(await viewer.rows('disks'), {
     length: 1,
-    0: { 0: `${first.storeId}, ${second.storeId}`, 2: /iB free of .*iB$/ },
+    0: { 0: byId.map(one => one.storeId).join(', '), 2: /iB free of .*iB$/ },
   })
   t.notMatch((await viewer.texts('#history')).join(), 'pd-crashed')
   await page

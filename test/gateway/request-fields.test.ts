@@ -399,6 +399,8 @@ t.test(
         if (['etcdserverpb.Watch', 'import_sstpb.ImportSST'].includes(service)) continue
         // A node adds this service, and server/diagnostics.test.ts sends its requests.
         if (service === 'diagnosticspb.Diagnostics') continue
+        // This one needs a running task, and logbackup/commands.test.ts sends its requests.
+        if (service === 'logbackup.LogBackup') continue
         if (
           resolvedRequestType!.name === 'UnsupportedRequest' ||
           ['cdcpb.ChangeData', 'backup.Backup'].includes(service)

@@ -55,10 +55,10 @@ t.test("the seed in a bug's file is tried first, unless --from is given", async 
 })
 
 t.test('cluster level: some that are found soon', async t => {
-  // The plan of seed 13 has contended transactions, and faults that let many of them commit.
+  // The plan of seed 16 has contended transactions, and faults that let many of them commit.
   for (const { name, what, status, cleanRule } of hunt(
     'P27',
-    ...(isLong ? ['P10'] : ['--from', '13']),
+    ...(isLong ? ['P10'] : ['--from', '16']),
     '--seeds',
     '20',
   )) {

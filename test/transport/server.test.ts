@@ -212,8 +212,9 @@ t.test('another cluster is refused with a message, and counted', async t => {
 t.test('every server responds to Ping; a request without a handler or codec is Unimplemented', async t => {
   const s = await new Setup().serve({})
   const raw = s.connect()
-  raw.say(requestFrame('Ping', 1, { sentAtMs: 12.5 }), getFrame(2), emptyFrame(127, 3), emptyFrame(125, 4))
-  t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 253 4']])
+  // 127 is the only kind of request that has no meaning yet.
+  raw.say(requestFrame('Ping', 1, { sentAtMs: 12.5 }), getFrame(2), emptyFrame(127, 3), emptyFrame(127, 4))
+  t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 255 4']])
 })
 
 t.test("handlers get the caller's identity and the arrival time", async t => {
