@@ -2,7 +2,7 @@ import type { Env } from '../../common/env.js'
 import { peerId } from '../../common/ids.js'
 import type { LogIndex, RegionId, Term, Ts } from '../../common/ids.js'
 import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
-import { sameEpoch } from '../../common/cluster/region.js'
+import { regionContains, sameEpoch } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Result } from '../../common/result.js'
 import { tsMax, tsPrevious } from '../../common/keys/ts-codec.js'
@@ -193,7 +193,8 @@ export class ResolvedTs implements RegionObserver {
           return
         }
         const { rows, resume } = found.value
-        for (const { key, value } of rows) led.locks.found(key, value)
+        // A split may have given keys away since the scan began, and this region's log would never release their locks.
+        for (const { key, value } of rows) if (regionContains(led.region, key)) led.locks.found(key, value)
         if (resume !== undefined)
           return this.#env.defer(() => {
             this.#read(led, resume)

@@ -8,6 +8,7 @@ import { physicalOf, regionId } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { tsNext, tsPrevious, tsZero } from '../../../src/common/keys/ts-codec.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
+import { err } from '../../../src/common/result.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
 import { userKey } from '../../../src/mvcc/keys.js'
 import { largeLocksMin } from '../../../src/mvcc/lock-index.js'
@@ -211,6 +212,33 @@ scenario('a split, a leader change and a wrong request end a subscription with a
   t.equal(kindOf(received), 'EpochNotMatch')
   t.same([world.metric('subscriptions'), world.stream.list()], [0, []])
 })
+
+for (const how of ['is repeated', 'ends'] as const) {
+  scenario(`a lock that a split gives away holds nothing back if the first lock scan ${how} after it`, (t, world) => {
+    const { cluster } = world
+    const parentId = cluster.region().regionId
+    const startTs = world.prewrite([put('a', '1')], { lockTtl: 600_000n })
+    const late: (() => void)[] = []
+    const restore = cluster.machines.map(({ store }) => {
+      const readReplica = store!.readReplica.bind(store)
+      store!.readReplica = (context, range, index, done) =>
+        readReplica(context, range, index, viewed => {
+          late.push(() => done(how === 'ends' ? viewed : err({ kind: 'StaleCommand' })))
+        })
+      return () => (store!.readReplica = readReplica)
+    })
+    world.transfer()
+    world.run(50)
+    cluster.mustSplit('x\0\0\0m')
+    t.ok(late.length > 0, 'the scan was under way')
+    for (const run of [...restore, ...late]) run()
+    world.run(2_000)
+    const leader = cluster.machines.find(({ store }) => store!.leads(parentId))!
+    const parent = leader.store!.regionAt(encodeBytes(key('z')))!
+    t.equal(parent.regionId, parentId)
+    t.ok(world.txnsOf(leader).safeTs(parent) > startTs)
+  })
+}
 
 scenario('a hibernating leader that is cut off ends its subscriptions, and resolves nothing more', (t, world) => {
   const received = world.subscribe(world.now())
