@@ -1,7 +1,7 @@
 import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { composeTs, peerId } from '../../common/ids.js'
+import { composeTs } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
 import { encodeIngestNote, isOpen } from '../../common/files/ingest-history.js'
 import type { IngestNote, Span } from '../../common/files/ingest-history.js'
@@ -18,6 +18,7 @@ import { ApplyOp } from '../../store/api.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
+import { contextOf } from '../stream/followed-regions.js'
 import type { Timestamps } from '../timestamps.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
@@ -97,7 +98,7 @@ export class IngestRecorder implements RegionObserver {
     const oldestTs = late.reduce((oldest, { commitTs }) => (commitTs < oldest ? commitTs : oldest), tsMax)
     const record = (): void => {
       if (!resolved.isLed(led)) return
-      const context = { regionId: led.region.regionId, epoch: led.region.epoch, peerId: peerId(0), timeoutMs }
+      const context = contextOf(led, timeoutMs)
       const refuse = ({ error }: { error: ServerError }): void => {
         if (error.kind !== 'KeyNotInRegion') env.setTimer(againMs, record)
       }
@@ -212,7 +213,7 @@ export class IngestRecorder implements RegionObserver {
     const led = resolved.get(regionId)
     if (led === undefined) return done(true)
     const { term, region } = led
-    const context = { regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs }
+    const context = contextOf(led, timeoutMs)
     const again = (): void => {
       if (env.clock.monotonicMs() >= untilMs) return done(false)
       env.setTimer(againMs, () => {
