@@ -163,7 +163,7 @@ async function checkSupport(link: ClusterLink): Promise<void> {
     })
 }
 
-/** The owner of the barrier that PD sets for whoever raises the safe point. */
+/** The owner of the barrier that PD sets for a client that raises the safe point. */
 const externalCollector = 'gc_worker'
 
 class PointRestore {
