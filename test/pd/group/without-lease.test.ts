@@ -52,6 +52,31 @@ void t.test('responses to rounds that began before a request do not confirm it',
   for (const { result } of [...requests, stores]) t.match(result, { ok: false, error: { kind: 'NotLeader' } })
 })
 
+for (const [place, delayMs, graceMsMin, graceMsMax] of [
+  ['nearby', 2, 0, 0],
+  ['distant', 100, 100, 1_000],
+] as const) {
+  void t.test(
+    `a ${place} leader that is cut off names itself for at most ${graceMsMax} ms after its lease`,
+    async t => {
+      const world = new World(3)
+      const group = new Group(world, 3)
+      group.delayMs = delayMs
+      group.startAll()
+      world.runFor(10_000)
+      const node = group.awaitLeader().node!
+      for (const { memberId } of group.members) group.cut.add(`${memberId}>${node.memberId}`)
+      t.ok(world.until(() => !node.hasLease))
+      const sinceMs = world.nowMs
+      t.ok(world.until(() => !node.isLeader))
+      const graceMs = world.nowMs - sinceMs
+      t.ok(graceMs >= graceMsMin && graceMs <= graceMsMax, `${graceMs} ms`)
+      t.equal(node.describe().role, 'leader', 'Raft has not noticed yet')
+      t.notOk(node.members().some(member => member.isLeader))
+    },
+  )
+}
+
 void t.test('a timestamp window that is released while it is being saved is never used', async t => {
   const oracle = new TsoOracle({ saveIntervalMs: 3_000, forwardJumpMsMax: 1_000 })
   const now = { wallMs: 1_000_000, monotonicMs: 0 }
