@@ -12,6 +12,7 @@ import { clusterVariable } from './cluster-option.js'
 import { readPackage } from './debian-package.js'
 import type { World } from './executor.js'
 import { ClusterFolder, createFolder, topologyPath } from './folder.js'
+import { withHostLocks } from './host-locks.js'
 import { ports, withPort } from './layout.js'
 import { openLiveCluster } from './live-cluster.js'
 import { deploy, render, renewCertificates, restart, status, upgrade } from './operations.js'
@@ -169,7 +170,9 @@ async function change(
     return !options.dryRun && (!mustAsk || (await isConfirmed()))
   }
   const session = { folder, world: worldOf(folder, timeoutMs), timeoutMs, force: options.force === true, approve }
-  const isApplied = await folder.locked(() => run(session))
+  const isApplied = await folder.locked(() =>
+    options.dryRun ? run(session) : withHostLocks(folder.topology, folder.path, () => run(session)),
+  )
   const ok = isApplied || options.dryRun === true
   if (!ok) process.exitCode = exitCodes.failed
   if (json) printJson({ ok, isApplied, ...shown })

@@ -1,5 +1,6 @@
 /** Runs commands on a host as root, with the system's `ssh`. */
 import { spawn } from 'node:child_process'
+import type { ChildProcessWithoutNullStreams } from 'node:child_process'
 import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
 import { Readable } from 'node:stream'
@@ -26,7 +27,7 @@ const sshFailed = 255
 const asRoot = shellWord('[ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo -n sh -c "$0"')
 
 /** No option here concerns host keys. BatchMode turns a question about an unknown key into a failure. */
-export function sshArguments({ user, port, config }: Topology['ssh'], folder: string, host: Host): string[] {
+function sshArguments({ user, port, config }: Topology['ssh'], folder: string, host: Host): string[] {
   return [
     '-T',
     ...['BatchMode=yes', 'ConnectTimeout=15', 'ServerAliveInterval=15'].flatMap(option => ['-o', option]),
@@ -38,6 +39,15 @@ export function sshArguments({ user, port, config }: Topology['ssh'], folder: st
   ]
 }
 
+/** Starts a one-line command on a host. */
+export const spawnAsRoot = (
+  settings: Topology['ssh'],
+  folder: string,
+  host: Host,
+  command: string,
+): ChildProcessWithoutNullStreams =>
+  spawn('ssh', [...sshArguments(settings, folder, host), `sh -c ${asRoot} ${shellWord(command)}`])
+
 /** @param timeoutMs  the limit for each command */
 export function openSsh(
   settings: Topology['ssh'],
@@ -47,7 +57,7 @@ export function openSsh(
 ): Remote {
   const ssh = (host: Host, command: string, input: Readable): Promise<string> =>
     new Promise((done, fail) => {
-      const child = spawn('ssh', [...sshArguments(settings, folder, host), `sh -c ${asRoot} ${shellWord(command)}`])
+      const child = spawnAsRoot(settings, folder, host, command)
       const text = { stdout: '', stderr: '' }
       for (const name of ['stdout', 'stderr'] as const) {
         child[name].setEncoding('utf8').on('data', (chunk: string) => {

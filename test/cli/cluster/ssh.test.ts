@@ -6,6 +6,7 @@ import { Command } from 'commander'
 import t from 'tap'
 import { addClusterOption } from '../../../src/cli/cluster/cluster-option.js'
 import { ClusterFolder } from '../../../src/cli/cluster/folder.js'
+import { withHostLocks } from '../../../src/cli/cluster/host-locks.js'
 import { render } from '../../../src/cli/cluster/operations.js'
 import { parseFacts, probeScript } from '../../../src/cli/cluster/probe.js'
 import { configureScript, unitScript, uploadCommand } from '../../../src/cli/cluster/scripts.js'
@@ -112,6 +113,25 @@ t.test('a package arrives whole or not at all', async t => {
   t.same(stored(), [])
   await remote.upload(host, uploadCommand(release), path)
   t.same(stored(), [`${release.sha256}.deb`])
+})
+
+t.test('a second operator is refused while the first holds the lock of a PD host', async t => {
+  const withDown = parseTopology(
+    't',
+    ['down', 'db'].map(name => `[[host]]\naddress = "${name}"\nservices = ["pd", "node"]\n`).join(''),
+  )
+  const locked = (work: () => Promise<unknown>): Promise<unknown> => withHostLocks(withDown, root, work)
+  await locked(() =>
+    t.rejects(
+      locked(async () => t.fail('the second command ran')),
+      { code: 'Busy', message: /another karst cluster command is changing db\./ },
+    ),
+  )
+  await t.rejects(
+    locked(() => Promise.reject(new Error('halted'))),
+    /halted/,
+  )
+  t.equal(await locked(async () => 'done'), 'done', 'the locks end with the command, also if it fails')
 })
 
 t.test('init, render and an unreachable host', async t => {

@@ -162,10 +162,17 @@ async function addDisk(): Promise<void> {
 
 async function restart(): Promise<void> {
   const before = await pidsOf(hosts)
-  await type(commandsOf('Restart')[0]!)
+  await operator.must('cp -r karst-cluster copy')
+  let refused: Promise<unknown> | undefined
+  await operator.must(inFolder(commandsOf('Restart')[0]!), text => {
+    echo(text)
+    if (!text.includes('plan:')) return
+    refused ??= mustRefuse('karst cluster restart --cluster copy', /another karst cluster command/).catch(String)
+  })
+  assert.match(String(await refused), /^karst: nothing was changed/)
   const after = await pidsOf(hosts)
   assert.ok(after.every((pid, at) => pid !== before[at] && pid !== '0'))
-  await ok('every service restarts')
+  await ok('every service restarts, and a second operator is refused meanwhile')
 }
 
 async function renew(): Promise<void> {
