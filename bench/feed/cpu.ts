@@ -1,32 +1,19 @@
 /** The servers' CPU time for each transaction, on one cluster with a feed and on another that never had one. */
 import { median } from '../harness/figures.js'
-import { cpuSeconds } from '../harness/processes.js'
-import type { Cell, RunSettings } from '../harness/subject.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
+import { costOf, type Cost } from '../tikv/cost.js'
 import { spreadLeaders } from '../tikv/leaders.js'
 import { GoSide } from '../tikv/sides.js'
 import { findWorkload } from '../workloads/workloads.js'
-import type { FeedResult } from './report.js'
-import { checkRows, inTurn, succeeded, type FeedTrial } from './trial.js'
+import type { Measure } from '../harness/verdicts.js'
+import { checkRows, inTurn, type FeedTrial } from './trial.js'
 
 const required = 1.25
 const work = findWorkload('txn-2')!
 /** Covers the transactional keys of `GoSide`. */
 const ranges = [['bencht', 'benchu']] as const
 
-interface Cost {
-  readonly operations: number
-  readonly cpuUs: number
-}
-
-async function load(side: GoSide, cell: Cell, settings: RunSettings): Promise<Cost> {
-  const spent = (): number => side.serverPids().reduce((sum, pid) => sum + cpuSeconds(pid), 0)
-  const before = spent()
-  const { operations } = succeeded(await side.drivers[0]!.run(cell, settings))
-  return { operations, cpuUs: (1e6 * (spent() - before)) / operations }
-}
-
-async function compare(trial: FeedTrial, followed: KarstCluster, plain: KarstCluster): Promise<FeedResult[]> {
+async function compare(trial: FeedTrial, followed: KarstCluster, plain: KarstCluster): Promise<Measure[]> {
   const { options, settings } = trial
   const sideOf = async (cluster: KarstCluster): Promise<GoSide> => {
     const side = new GoSide('karst', cluster, options.regions)
@@ -35,12 +22,12 @@ async function compare(trial: FeedTrial, followed: KarstCluster, plain: KarstClu
     return side
   }
   const [followedSide, plainSide] = await Promise.all([sideOf(followed), sideOf(plain)])
-  const results: FeedResult[] = []
+  const results: Measure[] = []
   // The highest concurrency runs first, because it warms up the servers' code fastest.
   for (const inFlight of options.inFlight.toSorted((left, right) => right - left)) {
     const cell = { work, inFlight, rate: 0 }
     const withFeed = async (seconds: number): Promise<Cost> => {
-      const run = (): Promise<Cost> => load(followedSide, cell, { ...settings, seconds })
+      const run = (): Promise<Cost> => costOf(followedSide, cell, { ...settings, seconds })
       const { rows, result } = await trial.withConsumer(followed, { ranges }, run)
       // The loader runs one more transaction before it starts to count.
       checkRows(rows, 2 * (result.operations + 1))
@@ -50,7 +37,7 @@ async function compare(trial: FeedTrial, followed: KarstCluster, plain: KarstClu
       inTurn(
         round,
         () => withFeed(seconds),
-        () => load(plainSide, cell, { ...settings, seconds }),
+        () => costOf(plainSide, cell, { ...settings, seconds }),
       )
     if (options.warmUp > 0) await pair(0, options.warmUp)
     const name = `CPU time with a feed, ${inFlight} in flight`
@@ -62,6 +49,6 @@ async function compare(trial: FeedTrial, followed: KarstCluster, plain: KarstClu
   return results
 }
 
-export function measureCpu(trial: FeedTrial): Promise<FeedResult[]> {
+export function measureCpu(trial: FeedTrial): Promise<Measure[]> {
   return trial.onCluster({}, followed => trial.onCluster({}, plain => compare(trial, followed, plain)))
 }

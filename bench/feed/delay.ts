@@ -5,7 +5,7 @@ import { runGo } from '../systems/go-load.js'
 import { untilReady, type KarstCluster } from '../systems/karst-cluster.js'
 import { spreadLeaders } from '../tikv/leaders.js'
 import type { FeedPlan, FeedReport } from './consumer.js'
-import type { FeedResult } from './report.js'
+import type { Measure } from '../harness/verdicts.js'
 import type { FeedTrial } from './trial.js'
 
 const rate = 50
@@ -29,7 +29,7 @@ function delaysOf({ delaysMs }: FeedReport): readonly number[] {
   return delaysMs
 }
 
-export async function measureDelay(trial: FeedTrial): Promise<FeedResult[]> {
+export async function measureDelay(trial: FeedTrial): Promise<Measure[]> {
   const { seconds, warmUp, regions } = trial.options
   const rounds = await trial.onCluster({}, async cluster => {
     const plan = await prepare(trial, cluster)
@@ -53,7 +53,7 @@ async function restartInTurn({ processes }: KarstCluster): Promise<void> {
   }
 }
 
-export async function measureRestart(trial: FeedTrial): Promise<FeedResult[]> {
+export async function measureRestart(trial: FeedTrial): Promise<Measure[]> {
   const reports = await trial.onCluster({ members: 3 }, async cluster => {
     const plan = await prepare(trial, cluster)
     return await trial.rounds('restart', async () => {

@@ -1,11 +1,11 @@
 /** A store's peak memory under the same writes, with a consumer that stops reading and without one. */
 import { defaultStreamSettings } from '../../src/txn/stream/api.js'
-import { median } from '../harness/figures.js'
+import { median, succeeded } from '../harness/figures.js'
 import { pause, residentBytes } from '../harness/processes.js'
 import { runGo, type GoOperation } from '../systems/go-load.js'
 import { figureOf, type KarstCluster } from '../systems/karst-cluster.js'
-import type { FeedResult } from './report.js'
-import { checkRows, inTurn, succeeded, type FeedTrial } from './trial.js'
+import type { Measure } from '../harness/verdicts.js'
+import { checkRows, inTurn, type FeedTrial } from './trial.js'
 
 const tables = 10_000
 const tablesInRegion = 20
@@ -64,7 +64,7 @@ function peaksOf(trial: FeedTrial, hasConsumer: boolean): Promise<Peaks> {
   })
 }
 
-export async function measureMemory(trial: FeedTrial): Promise<FeedResult[]> {
+export async function measureMemory(trial: FeedTrial): Promise<Measure[]> {
   const pairs = await trial.rounds('memory', round =>
     inTurn(
       round,

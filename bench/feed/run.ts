@@ -9,7 +9,7 @@ import { measureCpu } from './cpu.js'
 import { measureDelay, measureRestart } from './delay.js'
 import { measureMemory } from './memory.js'
 import type { FeedPart } from './parts.js'
-import { isMet, sectionOf, type FeedResult } from './report.js'
+import { isMet, sectionOf, type Measure } from '../harness/verdicts.js'
 import { FeedTrial } from './trial.js'
 
 const defaults = { rounds: 9, seconds: 2, warmUp: 10, regions: 16, records: 50_000, inFlight: [1, 64] }
@@ -20,7 +20,7 @@ export async function runFeed(parts: readonly FeedPart[], given: BenchOptions, c
   const facts = describe(machineFacts(resolve(options.dir)))
   await buildGoLoader(context.signal)
   const trial = new FeedTrial(options, context.signal, await buildGoProgram('feed', context.signal))
-  const results: FeedResult[] = []
+  const results: Measure[] = []
   try {
     for (const part of parts) results.push(...(await measures[part](trial)))
   } finally {

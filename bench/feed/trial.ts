@@ -1,5 +1,5 @@
 import { join, resolve } from 'node:path'
-import { BenchError, type LoadFigures } from '../harness/figures.js'
+import { BenchError } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
 import { unsplit } from '../harness/run.js'
 import type { RunSettings } from '../harness/subject.js'
@@ -64,11 +64,6 @@ export async function inTurn<One, Other>(
   if (round % 2 === 0) return [await one(), await other()]
   const second = await other()
   return [await one(), second]
-}
-
-export function succeeded(figures: LoadFigures): LoadFigures {
-  if (figures.failed > 0) throw new BenchError(`${figures.failed} transactions failed: ${figures.firstError}`)
-  return figures
 }
 
 export function checkRows(received: number, written: number): void {

@@ -61,3 +61,9 @@ export function metric(text: string, name: string, label: string): number | unde
     .find(one => one.startsWith(name) && /[{ ]/.test(one.charAt(name.length)) && one.includes(label))
   return line === undefined ? undefined : Number(line.substring(line.lastIndexOf(' ') + 1))
 }
+
+/** @throws BenchError if an operation of the load has failed */
+export function succeeded(figures: LoadFigures): LoadFigures {
+  if (figures.failed > 0) throw new BenchError(`${figures.failed} operations failed: ${figures.firstError}`)
+  return figures
+}

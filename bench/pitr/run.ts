@@ -11,14 +11,15 @@ import { decodeMetadata } from '../../src/logbackup/format/metadata.js'
 import { BenchError, median } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
-import { ratioOf } from '../harness/paired.js'
-import { cpuSeconds, pause, temporaryFolder } from '../harness/processes.js'
+import { pause, temporaryFolder } from '../harness/processes.js'
 import { unsplit } from '../harness/run.js'
 import { withDefaults, type RunContext } from '../harness/run-context.js'
-import { printSection, type Section } from '../harness/section.js'
+import { printSection } from '../harness/section.js'
+import { isMet, sectionOf, type Measure } from '../harness/verdicts.js'
 import { buildGoLoader } from '../systems/go-load.js'
 import { KarstCluster } from '../systems/karst-cluster.js'
 import { run } from '../systems/native-load.js'
+import { costOf, type Cost } from '../tikv/cost.js'
 import { spreadLeaders } from '../tikv/leaders.js'
 import { GoSide } from '../tikv/sides.js'
 import { findWorkload } from '../workloads/workloads.js'
@@ -33,35 +34,6 @@ const commandSecondsMax = 300
 const sampleMs = 50
 /** The length of the load whose log is replayed. */
 const loggedSeconds = 40
-
-export interface PitrResult {
-  readonly name: string
-  readonly unit: 's' | '×'
-  /** One value for each round. Their median must not exceed `required`, or with `isRate` must reach it. */
-  readonly rounds: readonly number[]
-  readonly required: number
-  readonly isRate?: boolean
-  readonly note: string
-}
-
-const isMet = ({ rounds, required, isRate }: PitrResult): boolean =>
-  isRate === true ? median(rounds) >= required : median(rounds) <= required
-
-function sectionOf(results: readonly PitrResult[]): Section {
-  const rows = results.map(result => {
-    const { name, unit, rounds, required } = result
-    const { median: middle, low, high } = ratioOf(rounds)
-    const figures = [middle.toFixed(2), `${low.toFixed(2)}–${high.toFixed(2)}`, String(required)]
-    return [name, unit, String(rounds.length), ...figures, isMet(result) ? 'met' : 'MISSED']
-  })
-  return {
-    heads: ['measure', 'unit', 'rounds', 'median', '95%', 'required', 'verdict'],
-    rows,
-    left: new Set(['measure', 'unit', 'verdict']),
-    notes: results.map(({ name, note }) => `${name}: ${note}`),
-    figures: { results },
-  }
-}
 
 class Trial {
   readonly #folder: string
@@ -104,14 +76,9 @@ class Trial {
     return side
   }
 
-  async load(side: GoSide, seconds: number): Promise<{ readonly operations: number; readonly cpuUs: number }> {
-    const spent = (): number => side.serverPids().reduce((sum, pid) => sum + cpuSeconds(pid), 0)
-    const before = spent()
+  load(side: GoSide, seconds: number): Promise<Cost> {
     const cell = { work, inFlight: this.options.inFlight[0]!, rate: 0 }
-    const settings = { ...this.options, seconds, stamp: '', signal: this.signal }
-    const { operations, failed, firstError } = await side.drivers[0]!.run(cell, settings)
-    if (failed > 0) throw new BenchError(`${failed} transactions failed: ${firstError}`)
-    return { operations, cpuUs: (1e6 * (spent() - before)) / operations }
+    return costOf(side, cell, { ...this.options, seconds, stamp: '', signal: this.signal })
   }
 
   /** The contents of the files in a folder of the log. */
@@ -129,7 +96,7 @@ class Trial {
   }
 }
 
-async function measureCpu(trial: Trial, logged: GoSide, plain: GoSide): Promise<[PitrResult, number]> {
+async function measureCpu(trial: Trial, logged: GoSide, plain: GoSide): Promise<[Measure, number]> {
   const { rounds, seconds, warmUp } = trial.options
   const costs: [number[], number[]] = [[], []]
   let operations = 0
@@ -151,7 +118,7 @@ async function measureCpu(trial: Trial, logged: GoSide, plain: GoSide): Promise<
 }
 
 /** Samples the age during one steady load, and takes the 99th percentile of each round. */
-async function measureAge(trial: Trial, side: GoSide): Promise<[PitrResult, number]> {
+async function measureAge(trial: Trial, side: GoSide): Promise<[Measure, number]> {
   const { rounds, seconds } = trial.options
   process.stderr.write('the age of the restorable point\n')
   const sample = async (): Promise<number[][]> => {
@@ -178,7 +145,7 @@ async function measureAge(trial: Trial, side: GoSide): Promise<[PitrResult, numb
 }
 
 /** Restores the log into an emptied cluster in each round. The rounds alternate with transactions on the source, without a task. */
-async function measureReplay(trial: Trial, source: GoSide, target: KarstCluster, logged: number): Promise<PitrResult> {
+async function measureReplay(trial: Trial, source: GoSide, target: KarstCluster, logged: number): Promise<Measure> {
   const { rounds, seconds, records } = trial.options
   const { client } = target.connection
   const [txnRates, replayRates, wholeSeconds]: [number[], number[], number[]] = [[], [], []]
@@ -222,13 +189,13 @@ export async function runPitr(parts: readonly string[], given: BenchOptions, con
   const facts = describe(machineFacts(resolve(options.dir)))
   await buildGoLoader(context.signal)
   const trial = new Trial(options, context.signal)
-  const results: PitrResult[] = []
+  const results: Measure[] = []
   try {
     await trial.onCluster('logged', async cluster => {
       const logged = await trial.sideOf(cluster)
       await trial.backup(cluster, 'create', trial.location, '--continuous')
       let transactions = 0
-      const take = ([result, operations]: readonly [PitrResult, number]): void => {
+      const take = ([result, operations]: readonly [Measure, number]): void => {
         results.push(result)
         transactions += operations
       }

@@ -1,13 +1,18 @@
 import t from 'tap'
-import { isMet, sectionOf, type FeedResult } from '../../bench/feed/report.js'
+import { isMet, sectionOf, type Measure } from '../../bench/harness/verdicts.js'
 import { inTurn } from '../../bench/feed/trial.js'
 
 t.test('a limit applies to the median, or to the worst round', async t => {
-  const result: FeedResult = { name: 'delay', unit: 'ms', rounds: [100, 300, 120], required: 200, note: '' }
+  const result: Measure = { name: 'delay', unit: 'ms', rounds: [100, 300, 120], required: 200, note: '' }
   t.ok(isMet(result))
   t.notOk(isMet({ ...result, isWorstCase: true }))
   t.notOk(isMet({ ...result, required: 119 }))
   t.notOk(isMet({ ...result, rounds: [], isWorstCase: true }))
+  t.same(
+    [120, 121].map(required => isMet({ ...result, required, isRate: true })),
+    [true, false],
+    'a rate has a lower limit',
+  )
   t.strictSame(sectionOf([result]).rows, [['delay', 'ms', '3', '120', '100–300', '300', '200', 'met']])
 })
 
