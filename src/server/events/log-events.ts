@@ -1,16 +1,16 @@
 /** The log events of stores and nodes that also enter the history. A store's `reason` is left out, because it may quote a key. */
 import type { LogFields } from '../../common/env.js'
+import { redactText } from '../process/redaction.js'
 import { error, info, warn } from './draft.js'
 import type { Draft } from './draft.js'
 
 type Table = Readonly<Partial<Record<string, (fields: LogFields) => Draft>>>
 
-/** The forms in which error messages quote keys and values. */
-const quotedBytes =
-  /".*"|".*$|(?<!\w)'.*'|\bx'[0-9a-f]*'|\b0x[0-9a-f]+|(?<=\bkey:? )(?:[0-9a-f]{2})+\b|\b[0-9a-f]{16,}\b/gi
+/** Also text in single quotes, and after a quote that closes on a later line. */
+const otherQuotes = /".*$|(?<!\w)'.*'/g
 
 /** An error message without its stack, and without the data that it quotes. */
-export const causeText = (reason: string): string => reason.split('\n', 1)[0]!.replace(quotedBytes, '?')
+export const causeText = (reason: string): string => redactText(reason.split('\n', 1)[0]!).replace(otherQuotes, '?')
 
 /** The texts continue `store 4 `. */
 const ofStore: Table = {
