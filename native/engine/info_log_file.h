@@ -7,6 +7,7 @@
 #include <rocksdb/file_system.h>
 #include <unistd.h>
 
+#include <cstdint>
 #include <string>
 #include <utility>
 
@@ -26,19 +27,22 @@ class InfoLogFile final : public rocksdb::FSWritableFile {
   rocksdb::IOStatus Append(const rocksdb::Slice& data, const rocksdb::IOOptions&, rocksdb::IODebugContext*) override {
     if (fd_ < 0) Open();
     if (fd_ >= 0) {
-      [[maybe_unused]] const ssize_t written = write(fd_, data.data(), data.size());
+      const ssize_t written = write(fd_, data.data(), data.size());
+      if (written > 0) size_ += static_cast<uint64_t>(written);
     }
     return rocksdb::IOStatus::OK();
   }
   rocksdb::IOStatus Flush(const rocksdb::IOOptions&, rocksdb::IODebugContext*) override { return rocksdb::IOStatus::OK(); }
   rocksdb::IOStatus Sync(const rocksdb::IOOptions&, rocksdb::IODebugContext*) override { return rocksdb::IOStatus::OK(); }
   rocksdb::IOStatus Close(const rocksdb::IOOptions&, rocksdb::IODebugContext*) override { return rocksdb::IOStatus::OK(); }
+  uint64_t GetFileSize(const rocksdb::IOOptions&, rocksdb::IODebugContext*) override { return size_; }
 
  private:
   void Open() { fd_ = open(path_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644); }
 
   const std::string path_;
   int fd_ = -1;
+  uint64_t size_ = 0;
 };
 
 }  // namespace karst
