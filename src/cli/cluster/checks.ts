@@ -9,8 +9,9 @@ import type { Service } from './layout.js'
 import { nodeOn, storesOn } from './live-cluster.js'
 import { stateOf } from './probe.js'
 import { dataDirsOf } from './render.js'
+import type { Credentials } from './render.js'
 import type { DebianPackage } from './scripts.js'
-import type { HostRecord } from './state.js'
+import type { HostRecord, State } from './state.js'
 import { serviceNames } from './steps.js'
 import type { Survey, Surveyed } from './steps.js'
 
@@ -64,21 +65,37 @@ export function checkSystem(found: Findings, { host, facts }: Surveyed, { archit
 }
 
 /** The secret tells this cluster's hosts from others. A host with another one may only be taken over if it has never run karst. */
-export function checkOwner(found: Findings, { host, facts }: Surveyed, secret: string): void {
+export function checkOwner(found: Findings, { host, facts }: Surveyed, { secret, pem }: Credentials): void {
   const signs = [
     ...facts.dataFolders.map(name => `${hostPaths.data}/${name}`),
     ...[...facts.units].flatMap(([unit, state]) => (state === 'inactive' ? [] : unit)),
     ...facts.enabledUnits,
     ...[...facts.disks].flatMap(([disk, { content }]) => (content === 'node' ? disk : [])),
   ]
-  const known = facts.hashes.get(hostPaths.secret)
-  if (signs.length === 0 || known === sha256Of(secret)) return
+  if (signs.length === 0) return
+  if (facts.hashes.get(hostPaths.secret) === sha256Of(secret)) {
+    if ([undefined, sha256Of(pem('ca'))].includes(facts.hashes.get(hostPaths.ca))) return
+    return found.refuse(
+      host.address,
+      `its ${hostPaths.ca} is not this folder's, and replacing it would lock out all clients: restore the folder tls from your copy`,
+    )
+  }
   found.refuse(
     host.address,
     `it has ${[...new Set(signs)].join(', ')}, but not this cluster's secret in ${hostPaths.secret}, so it may belong to another ` +
       "cluster. Check --cluster. If the host was reinstalled and has this cluster's data, copy cluster-secret there; " +
       'otherwise disable the units and move the data away',
   )
+}
+
+/** An older copy of the folder would bring back old settings and certificates, and clients that were locked out. */
+export function checkSerial(found: Findings, state: State, { hosts }: Survey): void {
+  const ahead = hosts.filter(({ facts }) => facts.dataFolders.length > 0 && facts.serial > (state.serial ?? 0))
+  if (ahead.length > 0)
+    found.problems.push(
+      `another copy of this folder has changed ${ahead.map(({ host }) => host.address).join(', ')} since: use that copy. ` +
+        `If it is lost, delete ${hostPaths.serial} on those hosts, and read the plan carefully`,
+    )
 }
 
 /** A copy of the folder that predates a host would leave that host out of an upgrade or a renewal. */

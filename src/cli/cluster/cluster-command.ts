@@ -15,7 +15,7 @@ import { ClusterFolder, createFolder, topologyPath } from './folder.js'
 import { withHostLocks } from './host-locks.js'
 import { ports, withPort } from './layout.js'
 import { openLiveCluster } from './live-cluster.js'
-import { deploy, render, renewCertificates, restart, status, upgrade } from './operations.js'
+import { deploy, render, renewCertificates, restart, restartAwaitsHealth, status, upgrade } from './operations.js'
 import type { Session } from './operations.js'
 import { openSsh } from './ssh.js'
 import { addressesOf } from './state.js'
@@ -116,7 +116,7 @@ export function register(program: Command): void {
   stopping('restart', 'restart the hosts one at a time, each when it is safe to stop')
     .argument('[addresses...]', 'only these hosts', hostArgument)
     .action((addresses: readonly string[], options: ChangeOptions) =>
-      change(options, session => restart(session, addresses)),
+      change(options, session => restart(session, addresses), restartAwaitsHealth(options.force === true, addresses)),
     )
   stopping('upgrade', 'install another release: first for PD, then for the nodes, one host at a time')
     .argument('<package>', 'the Debian package')
@@ -136,7 +136,12 @@ function init(addresses: readonly string[], { cluster: folder, json }: Options):
   printLine(`wrote ${topologyPath(folder)}\nEdit it, then run: karst cluster deploy PACKAGE${flag}`)
 }
 
-const worldOf = ({ path, topology, state }: ClusterFolder, timeoutMs: number): World => ({
+const worldOf = (
+  { path, topology, state }: ClusterFolder,
+  timeoutMs: number,
+  holdsLocks = (): boolean => false,
+): World => ({
+  holdsLocks,
   remote: openSsh(topology.ssh, path, timeoutMs, printNote),
   cluster: openLiveCluster(path, state?.isFounded ? state.tls : topology.tls, timeoutMs),
   nowMs: Date.now,
@@ -169,9 +174,10 @@ async function change(
     else if (mustAsk) printNote(text)
     return !options.dryRun && (!mustAsk || (await isConfirmed()))
   }
-  const session = { folder, world: worldOf(folder, timeoutMs), timeoutMs, force: options.force === true, approve }
+  const runWith = (holdsLocks?: () => boolean): Promise<boolean> =>
+    run({ folder, world: worldOf(folder, timeoutMs, holdsLocks), timeoutMs, force: options.force === true, approve })
   const isApplied = await folder.locked(() =>
-    options.dryRun ? run(session) : withHostLocks(folder.topology, folder.path, () => run(session)),
+    options.dryRun ? runWith() : withHostLocks(folder.topology, folder.path, runWith),
   )
   const ok = isApplied || options.dryRun === true
   if (!ok) process.exitCode = exitCodes.failed
@@ -179,7 +185,9 @@ async function change(
   else if (!isApplied) printLine('no host was changed')
   else
     printLine(
-      awaitsHealth ? `the cluster is healthy. Dashboard: ${dashboardOf(folder)}` : 'done, except for the skipped hosts',
+      awaitsHealth
+        ? `the cluster is healthy. Dashboard: ${dashboardOf(folder)}`
+        : 'done; the other hosts were not checked',
     )
 }
 

@@ -1,12 +1,12 @@
 /** Carries out a plan. It records in the state what a later command must finish if this one is interrupted. */
 import { X509Certificate } from 'node:crypto'
 import { CommandError } from '../output.js'
-import { instanceOf } from './layout.js'
+import { hostPaths, instanceOf } from './layout.js'
 import type { Service } from './layout.js'
 import { nodeOn } from './live-cluster.js'
 import type { LiveCluster } from './live-cluster.js'
 import { certificateFiles, certificateOf } from './render.js'
-import type { Credentials } from './render.js'
+import type { Credentials, RenderedFile } from './render.js'
 import {
   configureScript,
   disableScript,
@@ -27,6 +27,8 @@ import type { Host } from './topology.js'
 export interface World {
   readonly remote: Remote
   readonly cluster: LiveCluster
+  /** Whether this command still excludes those of other operators (host-locks.ts). */
+  readonly holdsLocks: () => boolean
   readonly nowMs: () => number
   readonly sleep: (ms: number) => Promise<void>
   /** Reports progress. */
@@ -120,7 +122,7 @@ export class Executor {
       case 'configure': {
         const outdated = step.outdates.map(service => instanceOf(address, service))
         this.#update({ pendingRestarts: [...new Set([...this.#state.pendingRestarts, ...outdated])] })
-        return await this.#script(step.host, configureScript(step.files, step.newDisks))
+        return await this.#configure(step.host, step.files, step.newDisks)
       }
       case 'start': {
         // A service that is still starting may have read the old files. Otherwise it continues, as its recovery may be long.
@@ -154,6 +156,12 @@ export class Executor {
       if (line !== '') this.#world.say(`${host.address}: ${line.replace(/^karst: /, '')}`)
   }
 
+  async #configure(host: Host, files: readonly RenderedFile[], newDisks: readonly string[]): Promise<void> {
+    const serial = (this.#state.serial ?? 0) + 1
+    this.#update({ serial })
+    await this.#script(host, configureScript([{ path: hostPaths.serial, text: `${serial}\n` }, ...files], newDisks))
+  }
+
   async #unit(action: 'start' | 'restart', host: Host, service: Service): Promise<void> {
     const { address } = host
     await this.#script(host, unitScript(action, address, service))
@@ -183,6 +191,8 @@ export class Executor {
         return await cluster.beginMaintenance(node.name)
       })
     }
+    if (isChecked && !this.#world.holdsLocks())
+      throw new CommandError('Busy', `${unsafe}: this command has no lock on most PD hosts, as after a lost connection`)
     this.#update({ interrupted: { address, maintenance } })
     await work()
     await this.#returnToService()
@@ -211,7 +221,7 @@ export class Executor {
 
   async #renew(host: Host, running: readonly Service[]): Promise<void> {
     const { credentials } = this.#options
-    await this.#script(host, configureScript(certificateFiles(host.address, credentials), []))
+    await this.#configure(host, certificateFiles(host.address, credentials), [])
     const wanted = new X509Certificate(credentials.pem(certificateOf(host.address))).fingerprint256
     for (const service of running) {
       await this.#until(`${host.address}: ${serviceNames[service]} does not use the new certificate`, async () =>

@@ -10,14 +10,17 @@ const silenceSeconds = 60
 /** Longer than ssh's own limit for connecting. */
 const acquireMsMax = 20_000
 const exitCodeIfTaken = 75
+const confirmation = 'locked\n'
 
-/** Holds the lock while lines arrive. The short wait covers a command that has just been killed. */
+/** Holds the lock while lines arrive, and confirms each. The short wait covers a command that has just been killed. */
 const lockCommand =
   `exec 8>/run/karst-cluster-operator.lock; flock --wait 2 --conflict-exit-code ${exitCodeIfTaken} 8 || exit; ` +
-  `echo locked; while timeout ${silenceSeconds} head -n 1 | grep -q .; do :; done`
+  `echo locked; while timeout ${silenceSeconds} head -n 1 | grep -q .; do echo locked; done`
 
 interface HostLock {
+  /** Another command has it. */
   readonly isTaken: boolean
+  readonly isHeld: () => boolean
   readonly release: () => void
 }
 
@@ -29,35 +32,47 @@ function acquire(settings: Topology['ssh'], folder: string, host: Host): Promise
     child.kill()
     for (const stream of [child.stdin, child.stdout, child.stderr]) stream.destroy()
   }
+  // The wall clock also runs while this machine sleeps.
+  let [confirmedAtMs, output] = [-Infinity, '']
+  const isHeld = (): boolean => Date.now() - confirmedAtMs < silenceSeconds * 1_000 - 2 * heartbeatMs
   return new Promise(resolve => {
     const timer = setTimeout(() => settle(false), acquireMsMax)
     const settle = (isTaken: boolean): void => {
       clearTimeout(timer)
-      resolve({ isTaken, release })
+      resolve({ isTaken, isHeld, release })
     }
-    // A login script may print too.
-    let output = ''
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
-      output = (output + chunk).slice(-100)
-      if (/^locked$/m.test(output)) settle(false)
+      // A login script may print too.
+      output = (output + chunk).slice(-confirmation.length)
+      if (output !== confirmation) return
+      confirmedAtMs = Date.now()
+      settle(false)
     })
     child.stderr.resume()
     child.stdin.on('error', error => ignore(error, 'the host is unreachable, which the command reports if it matters'))
-    child.on('error', () => settle(false)).on('exit', code => settle(code === exitCodeIfTaken))
+    child.on('error', () => settle(false))
+    child.on('close', code => {
+      confirmedAtMs = -Infinity
+      settle(code === exitCodeIfTaken)
+    })
   })
 }
 
 /**
- * Runs `work` while it holds a lock on every PD host that it can reach. A command stops a service only while most PD members
- * respond, so two such commands meet on one of these hosts.
+ * Runs `work` while it holds a lock on every PD host that it can reach. `work` may stop a service only while
+ * `holdsMost` returns true, which it cannot for two commands at once.
  * @throws CommandError if another command holds one of the locks
  */
-export async function withHostLocks<T>({ ssh, hosts }: Topology, folder: string, work: () => Promise<T>): Promise<T> {
+export async function withHostLocks<T>(
+  { ssh, hosts }: Topology,
+  folder: string,
+  work: (holdsMost: () => boolean) => Promise<T>,
+): Promise<T> {
   const members = hosts.filter(host => host.services.includes('pd'))
   const locks = await Promise.all(members.map(host => acquire(ssh, folder, host)))
   try {
     const taken = members.filter((_, at) => locks[at]!.isTaken).map(host => host.address)
-    if (taken.length === 0) return await work()
+    if (taken.length === 0) return await work(() => 2 * locks.filter(lock => lock.isHeld()).length > locks.length)
     throw new CommandError(
       'Busy',
       `nothing was changed: another karst cluster command is changing ${taken.join(', ')}. Wait until it has ended, ` +

@@ -14,6 +14,8 @@ export const hostPaths = {
   ca: '/etc/karst/tls/ca.pem',
   cert: '/etc/karst/tls/node.pem',
   key: '/etc/karst/tls/node-key.pem',
+  /** `State.serial` at the last change of the host's files. */
+  serial: '/etc/karst/cluster-serial',
   data: '/var/lib/karst',
   /** Holds the uploaded package, and during an upgrade the unpacked release. */
   staging: '/opt/karst-staging',

@@ -153,13 +153,19 @@ async function rollingInput(session: Session, skipped: readonly string[] = []): 
   const hosts = folder.topology.hosts.filter(
     host => !skipped.includes(host.address) && state.hosts.some(({ address }) => address === host.address),
   )
-  return { state, survey: await survey(session, hosts), secret: folder.credentials.secret, skipped, force }
+  return { state, survey: await survey(session, hosts), credentials: folder.credentials, skipped, force }
 }
+
+/** A forced restart of some hosts is a repair, and other hosts may stay down. */
+export const restartAwaitsHealth = (force: boolean, addresses: readonly string[]): boolean =>
+  !force || addresses.length === 0
 
 export async function restart(session: Session, addresses: readonly string[]): Promise<boolean> {
   const others = session.folder.topology.hosts.flatMap(({ address }) => (addresses.includes(address) ? [] : address))
   const input = await rollingInput(session, addresses.length === 0 ? [] : others)
-  return await carryOut(session, planRestart(input, addresses), input.survey)
+  return await carryOut(session, planRestart(input, addresses), input.survey, {
+    awaitsHealth: restartAwaitsHealth(session.force, addresses),
+  })
 }
 
 export async function upgrade(session: Session, release: DebianPackage): Promise<boolean> {
@@ -203,7 +209,8 @@ export function render(folder: ClusterFolder, target: string): string[] {
   folder.writeClientFiles()
   return topology.hosts.map(host => {
     const name = slugOf(host.address)
-    const files = hostFiles(topology, state, host, folder.credentials)
+    // The files of an earlier `render` may be in use.
+    const files = hostFiles(topology, { ...state, isFounded: before !== undefined }, host, folder.credentials)
     writeFiles(
       target,
       files.map(file => ({ ...file, path: `${name}${file.path}` })),
@@ -231,7 +238,7 @@ export async function status(folder: ClusterFolder, world: World): Promise<Statu
     )
     if (typeof one === 'string') found.problems.push(one)
     else {
-      checkOwner(found, one, credentials.secret)
+      checkOwner(found, one, credentials)
       for (const [service, now] of states)
         if (now !== 'active') found.refuse(address, `${serviceNames[service]} is ${now}`)
       const isPending = host.services.some(service => state.pendingRestarts.includes(instanceOf(address, service)))

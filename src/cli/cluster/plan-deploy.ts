@@ -5,6 +5,7 @@ import {
   checkLostData,
   checkOwner,
   checkRemoval,
+  checkSerial,
   checkShrinking,
   checkSystem,
   checkUnknownHosts,
@@ -14,7 +15,7 @@ import {
 } from './checks.js'
 import { configPathOf, dataPathOf, instanceOf, services as allServices } from './layout.js'
 import type { Service } from './layout.js'
-import { finishPlan, rollingOrder, runningOf, startStages, stopOf } from './plan-rolling.js'
+import { finishPlan, isOlder, rollingOrder, runningOf, startStages, stopOf } from './plan-rolling.js'
 import { dataDirsOf, hostFiles } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'
@@ -110,8 +111,13 @@ function installSteps(found: Findings, { survey, release }: DeployInput): Step[]
     found.problems.push(
       `the cluster runs karst ${versions.join(' and ')}, not ${version}: pass that package, or run \`karst cluster upgrade PACKAGE\``,
     )
+  const olderPd = inUse
+    .flatMap(({ facts }) => (facts.hasPdData ? facts.stagedPdVersion || facts.version : []))
+    .find(other => release !== undefined && versions.includes(release.version) && isOlder(other, release.version))
   return survey.hosts.flatMap((one): Step[] => {
     if (inUse.includes(one) || (one.facts.isPackageWhole && one.facts.version === version)) return []
+    if (olderPd !== undefined && one.host.services.includes('node'))
+      found.refuse(one.host.address, `its stores must not be newer than PD: pass the package of karst ${olderPd}`)
     if (release !== undefined) return [{ kind: 'install', host: one.host, release }]
     found.refuse(
       one.host.address,
@@ -168,6 +174,7 @@ export function planDeployment(input: DeployInput): Plan {
   const before = isBlank ? undefined : input.state
   found.problems.push(...tlsProblem(topology, before))
   checkDistinct(found, survey.hosts)
+  if (input.state !== undefined) checkSerial(found, input.state, survey)
   checkUnknownHosts(found, [...topology.hosts, ...(before?.hosts ?? [])], survey)
   if (input.state === undefined && survey.hosts.some(({ facts }) => facts.hasPdData))
     found.problems.push(
@@ -175,7 +182,7 @@ export function planDeployment(input: DeployInput): Plan {
     )
   for (const one of survey.hosts) {
     if (release !== undefined) checkSystem(found, one, release)
-    checkOwner(found, one, credentials.secret)
+    checkOwner(found, one, credentials)
     checkHost(found, one)
     checkShrinking(found, one, survey)
     checkLostData(found, one, survey)
@@ -192,6 +199,8 @@ export function planDeployment(input: DeployInput): Plan {
   const instances = next.hosts.flatMap(({ address, services }) => services.map(service => instanceOf(address, service)))
   const state: State = {
     ...next,
+    // A host without data may have files from an earlier attempt.
+    serial: Math.max(input.state?.serial ?? 0, ...survey.hosts.map(({ facts }) => facts.serial)),
     // A skipped host has not got its edits.
     hosts: rejoinLostMembers(found, next, before, survey).map(record =>
       surveyed(record.address) ? record : (before?.hosts.find(({ address }) => address === record.address) ?? record),

@@ -1,9 +1,10 @@
 /** Plans the commands that go from host to host: `restart`, `upgrade` and `renew-certificates`. */
-import { checkClock, checkOwner, checkSystem, checkUnknownHosts, Findings } from './checks.js'
+import { checkClock, checkOwner, checkSerial, checkSystem, checkUnknownHosts, Findings } from './checks.js'
 import { configPathOf, instanceOf, services as allServices } from './layout.js'
 import type { Service } from './layout.js'
 import { storesOn } from './live-cluster.js'
 import { isActive, stateOf } from './probe.js'
+import type { Credentials } from './render.js'
 import type { DebianPackage } from './scripts.js'
 import { addressesOf } from './state.js'
 import type { State } from './state.js'
@@ -16,7 +17,7 @@ const redundantMin = 3
 export interface RollingInput {
   readonly state: State
   readonly survey: Survey
-  readonly secret: string
+  readonly credentials: Credentials
   /** Hosts that were not surveyed, and are left alone. */
   readonly skipped: readonly string[]
   /** Stop services even if that interrupts the cluster. */
@@ -82,12 +83,13 @@ export function finishPlan(
 }
 
 /** These commands need the hosts as the last deployment left them. */
-function checkDeployed({ state, survey, secret, skipped }: RollingInput): Findings {
+function checkDeployed({ state, survey, credentials, skipped }: RollingInput): Findings {
   const found = new Findings()
   checkUnknownHosts(found, state.hosts, survey)
+  checkSerial(found, state, survey)
   for (const { address, services } of state.hosts.filter(host => !skipped.includes(host.address))) {
     const one = survey.hosts.find(({ host }) => host.address === address)
-    if (one !== undefined) checkOwner(found, one, secret)
+    if (one !== undefined) checkOwner(found, one, credentials)
     if (one?.host.services.join() !== services.join())
       found.refuse(
         address,
@@ -142,7 +144,7 @@ export function planRenewal(input: RollingInput): Plan {
 
 /** A package's version without Debian's revision. */
 const releaseOf = (version: string): string => version.replace(/-[^-]*$/, '')
-const isOlder = (left: string, right: string): boolean =>
+export const isOlder = (left: string, right: string): boolean =>
   releaseOf(left).localeCompare(releaseOf(right), 'en', { numeric: true }) < 0
 
 /**

@@ -40,6 +40,7 @@ export interface Facts {
   /** The names in /var/lib/karst. */
   readonly dataFolders: readonly string[]
   readonly hasPdData: boolean
+  readonly serial: number
   readonly listeningPorts: readonly number[]
   readonly openFilesMax: number
   /** The SHA-256 of each file that karst manages, by path. */
@@ -78,6 +79,7 @@ disk() {
 dpkg --print-architecture | each architecture
 dpkg-query --show --showformat '\${db:Status-Status} \${Version}\\n' karst | each package
 sed -n 's/^# version /staged /p' ${shellWord(upgradeDropInOf(address))}
+each serial < ${hostPaths.serial}
 hostname -I | each own
 getent ahosts ${shellWord(address)} | each resolved
 systemctl list-units --all --plain --no-legend 'karst-*@*' | each unit
@@ -111,6 +113,7 @@ export function parseFacts(output: string, disks: readonly string[], sentMs: num
     enabledUnits: all('enabled').flat(),
     dataFolders: all('data').map(words => words.join(' ')),
     hasPdData: one('pd').length > 0,
+    serial: Number(one('serial')[0]) || 0,
     listeningPorts: all('listener').map(([, local = '']) => parseInt(local.split(':')[1] ?? '', 16)),
     openFilesMax: Number(one('files')[1]) || Infinity,
     hashes: new Map(all('hash').map(([hash = '', path = '']) => [path, hash])),

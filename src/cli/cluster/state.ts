@@ -16,6 +16,8 @@ export interface HostRecord {
 
 export interface State {
   readonly format: 1
+  /** Rises before each change of a host's files, so that an older copy of the folder is noticed. */
+  readonly serial?: number
   readonly tls: boolean
   /** Whether PD has served once. From then on, no member may start a new group. */
   readonly isFounded: boolean

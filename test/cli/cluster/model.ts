@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs'
 import { sha256Of } from '../../../src/cli/cluster/checks.js'
 import type { World } from '../../../src/cli/cluster/executor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../../src/cli/cluster/folder.js'
-import { configPathOf, instanceOf, services, unitOf } from '../../../src/cli/cluster/layout.js'
+import { configPathOf, hostPaths, instanceOf, services, unitOf } from '../../../src/cli/cluster/layout.js'
 import type { Service } from '../../../src/cli/cluster/layout.js'
 import type { LiveCluster } from '../../../src/cli/cluster/live-cluster.js'
 import type { Session } from '../../../src/cli/cluster/operations.js'
@@ -60,6 +60,7 @@ export class Model {
   /** Whether a service with this version and configuration fails to start. */
   isBroken: (service: Service, version: string, config: string) => boolean = () => false
   force = false
+  holdsLocks = true
   nowMs = Date.now()
 
   constructor(
@@ -97,6 +98,7 @@ export class Model {
         upload: async () => this.#effect(() => {}),
       },
       cluster: this.#cluster,
+      holdsLocks: () => this.holdsLocks,
       nowMs: () => this.nowMs,
       sleep: async ms => void (this.nowMs += ms),
       say: () => {},
@@ -166,6 +168,7 @@ export class Model {
       'systemd yes\narchitecture amd64\nfiles 1024 524288',
       `own ${address}\nclock ${this.nowMs + host.clockOffsetMs}`,
       host.version && `package installed ${host.version}`,
+      `serial ${files.get(hostPaths.serial) ?? ''}`,
       host.stagedPd && `staged ${host.stagedPd}`,
       host.data.has('pd') ? 'pd yes' : '',
       ...[...host.data].map(service => `data ${instanceOf(address, service)}`),

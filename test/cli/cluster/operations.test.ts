@@ -1,11 +1,11 @@
 /** The commands against modelled hosts: their order, their refusals, and an interruption after every effect. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
-import { rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { configPathOf, founderDropInOf } from '../../../src/cli/cluster/layout.js'
-import { deploy, renewCertificates, restart, status, upgrade } from '../../../src/cli/cluster/operations.js'
+import { configPathOf, founderDropInOf, hostPaths } from '../../../src/cli/cluster/layout.js'
+import { deploy, render, renewCertificates, restart, status, upgrade } from '../../../src/cli/cluster/operations.js'
 import { folder } from '../kit.js'
 import { Model, release } from './model.js'
 
@@ -343,6 +343,53 @@ t.test('a folder that is outdated or has lost its state changes nothing', async 
     upgrade(model.session, next),
     /the PD member pd-10\.0\.0\.9, store 40 on 10\.0\.0\.9, which this folder/,
   )
+})
+
+t.test('an older copy of the folder, or one with another CA, changes nothing', async t => {
+  const model = await deployed(3, true)
+  const older = model.state
+  await renewCertificates(model.session, 7)
+  const newer = model.state
+  model.state = older
+  for (const command of [() => redeploy(model), () => renewCertificates(model.session, 7)])
+    await t.rejects(command(), /another copy of this folder has changed 10\.0\.0\.1, 10\.0\.0\.2, 10\.0\.0\.3/)
+  model.state = newer
+  model.host(2).files.set(hostPaths.ca, 'another CA')
+  for (const command of [() => redeploy(model), () => renewCertificates(model.session, 7)])
+    await t.rejects(command(), /10\.0\.0\.2: its \/etc\/karst\/tls\/ca\.pem is not this folder's/)
+})
+
+t.test('a new node gets the old release while a PD member runs it', async t => {
+  const model = await deployed()
+  model.host(2).stagedPd = next.version
+  addHost(model, '"node"')
+  await t.rejects(deploy(model.session, next, []), /10\.0\.0\.9: its stores must not be newer than PD.* 0\.4\.0-1/)
+  await redeploy(model)
+  t.same(model.starts, ['node 10.0.0.9 0.4.0-1'])
+})
+
+t.test('a command that has lost its locks stops nothing, and a forced restart works beside a dead host', async t => {
+  const model = await deployed()
+  model.holdsLocks = false
+  await t.rejects(restart(model.session, []), /has no lock on most PD hosts/)
+  t.same(model.starts, [])
+  model.holdsLocks = true
+  await restart(model.session, [])
+  await assertSettled(model, old.version)
+  model.host(3).running.clear()
+  model.host(3).isReachable = false
+  model.force = true
+  t.ok(await restart(model.session, ['10.0.0.2']))
+})
+
+t.test('render guards a sole founder that gets other members', async t => {
+  const model = blank(1)
+  const [target, guard] = [join(model.path, 'out'), join(model.path, 'out/10.0.0.1', founderDropInOf('10.0.0.1'))]
+  render(model.session.folder, target)
+  t.notOk(existsSync(guard))
+  addHost(model)
+  render(model.session.folder, target)
+  t.ok(existsSync(guard))
 })
 
 t.test('certificates', async t => {

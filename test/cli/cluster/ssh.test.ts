@@ -131,7 +131,13 @@ t.test('a second operator is refused while the first holds the lock of a PD host
     locked(() => Promise.reject(new Error('halted'))),
     /halted/,
   )
-  t.equal(await locked(async () => 'done'), 'done', 'the locks end with the command, also if it fails')
+  t.equal(await withHostLocks(withDown, root, async holdsMost => holdsMost()), false, 'one host of two is not enough')
+  await withHostLocks(topology, root, async holdsMost => {
+    t.ok(holdsMost(), 'the locks have ended with the earlier commands')
+    const nowMs = Date.now()
+    t.capture(Date, 'now', () => nowMs + 60_000)
+    t.notOk(holdsMost(), 'a machine that has slept has lost them')
+  })
 })
 
 t.test('init, render and an unreachable host', async t => {

@@ -58,9 +58,9 @@ async function ok(text: string): Promise<void> {
   console.log(`ok - ${text} (${Math.round(process.uptime())} s)`)
 }
 
-async function mustRefuse(script: string, reason: RegExp): Promise<string> {
+async function mustRefuse(script: string, reason: RegExp, exitCode = 1): Promise<string> {
   const { code, text } = await operator.shell(inFolder(script), echo)
-  assert.equal(code, 1)
+  assert.equal(code, exitCode)
   assert.match(text, reason)
   return text
 }
@@ -284,7 +284,8 @@ async function expire(): Promise<void> {
     host.write('/etc/karst/tls/node.pem', operator.read(`/root/karst-cluster/tls/node-${host.address}.pem`))
   }
   await sleep(endMs + 1_000 - Date.now())
-  await mustRefuse('karst ctl store --timeout 3s', /expired/)
+  // An unusable certificate is a configuration error.
+  await mustRefuse('karst ctl store --timeout 3s', /expired/, 2)
   assert.notEqual((await second.shell('systemctl restart karst-pd@pd-10.0.0.2 karst-node@node-10.0.0.2')).code, 0)
   await mustRefuse('karst cluster status', /karst cluster renew-certificates/)
   await type(commandsOf('Security')[0]!)
