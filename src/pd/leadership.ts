@@ -274,8 +274,8 @@ export class Leadership {
     const features = this.features.next(state(), memberFeatures())
     if (features === 0n) return
     env.log('info', 'pd.features-on', { features: describeFeatures(features) })
-    // A cluster that already has features was started by an earlier release, which did not record its ingests.
-    const isLate = hasFeature(features, 'ingestHistory') && state().features !== 0n
+    // A cluster that already has features was started by an earlier release, which did not record its ingests. A rebuilt one may have been.
+    const isLate = hasFeature(features, 'ingestHistory') && (state().features !== 0n || state().generation > 0)
     const since = isLate && { historySinceMs: Math.floor(this.timestamps.clockMs) }
     propose({ kind: 'enableFeatures', features, ...since }, result => {
       if (result?.ok !== true) this.features.failed(features)

@@ -297,6 +297,8 @@ export interface StoreSurvey {
   readonly more: boolean
   /** The features enabled in the cluster, as PD last reported them. */
   readonly features: bigint
+  /** Ingests before this time may be missing from the regions' histories. Absent if PD has not responded since this store started. */
+  readonly historySinceMs?: number | undefined
 }
 
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */

@@ -5,6 +5,7 @@ import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
+import { features } from '../../src/wire/features.js'
 import { Model, command } from './model-kit.js'
 import { peer, region, store } from './samples.js'
 
@@ -117,4 +118,19 @@ t.test('its pause can be ended although stores that were started since remember 
   t.match(model.ask('ChangeScheduling', command('add', 'shuffle-leader')), { error: { kind: 'Unimplemented' } })
   model.steer('resume', 'all')
   t.notOk(model.pd.state.scheduling.isPaused)
+})
+
+t.test('a rebuilt PD knows from when ingests were recorded, or trusts nothing before the rebuild', async t => {
+  const stateOf = (...more: Partial<StoreSurvey>[]): ClusterState => {
+    const { parts } = rebuild(...more.map((one, at) => survey(at + 1, [left, right], one)))
+    return ClusterState.decode(ClusterState.rebuild(parts, new Map(), []).encode())
+  }
+  const recording = { features: features.ingestHistory }
+  t.equal(stateOf({}, { ...recording, historySinceMs: 7 }, { historySinceMs: 0 }).historySinceMs, 7)
+  t.equal(stateOf({}, { ...recording, historySinceMs: 0 }).historySinceMs, 0, 'a cluster that has always recorded them')
+  t.ok(
+    stateOf(recording, { historySinceMs: 0 }).historySinceMs >= nowMs,
+    'a store from before the upgrade does not count',
+  )
+  t.equal(stateOf({}, {}).historySinceMs, 0, 'members of an older release can still read the state')
 })

@@ -686,6 +686,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       more: true,
       features: 2n ** 63n,
       safePoint: ts(2n ** 60n),
+      historySinceMs: 0,
     },
     {
       clusterId: 1n,

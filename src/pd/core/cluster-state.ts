@@ -73,6 +73,7 @@ export interface RebuiltParts {
   readonly stores: readonly StoreMeta[]
   readonly incarnations: ReadonlyMap<StoreId, number>
   readonly features: bigint
+  readonly historySinceMs: number
 }
 
 const invalid = (reason: string): CommandResult => err({ kind: 'InvalidArgument', reason })
@@ -133,6 +134,7 @@ export class ClusterState {
     state.#idBound = state.#rebuiltIdBound = parts.idBound
     state.#tsoBoundMs = parts.tsoBoundMs
     if (parts.safePoint > 0n) state.gc.raise(parts.safePoint, physicalOf(parts.safePoint) + 1, 0)
+    state.#historySinceMs = parts.historySinceMs
     state.#bootstrap = parts.bootstrap
     for (const store of parts.stores) state.#stores.set(store.storeId, store)
     for (const [id, incarnation] of parts.incarnations) state.#incarnations.set(id, incarnation)

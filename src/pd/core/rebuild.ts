@@ -4,6 +4,7 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { epochIsStale, sameEpoch, sameRange } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { hasFeature } from '../../wire/features.js'
 import type { StoreMeta, StoreSurvey } from '../../wire/messages.js'
 import type { RebuiltParts } from './cluster-state.js'
 import { idsPerCommandMax } from './cluster-state.js'
@@ -42,6 +43,7 @@ export function rebuildPd(
   const [first = surveys[0]!] = surveys.filter(survey => survey.regions.length > 0)
   const [region] = [...newest.values()].sort((left, right) => left.regionId - right.regionId)
   const idMax = Math.max(...surveys.map(survey => survey.idMax))
+  const tsoBoundMs = Math.ceil(Math.max(clock.wallMs, ...surveys.map(survey => survey.timestampMs))) + tsoMarginMs
   return {
     regionCount: tree.size,
     doubts,
@@ -49,7 +51,8 @@ export function rebuildPd(
       clusterId: surveys[0]!.clusterId,
       generation: clock.generation,
       idBound: idMax + idMargin,
-      tsoBoundMs: Math.ceil(Math.max(clock.wallMs, ...surveys.map(survey => survey.timestampMs))) + tsoMarginMs,
+      tsoBoundMs,
+      historySinceMs: historySinceOf(surveys, tsoBoundMs),
       safePoint: surveys.reduce((highest, survey) => laterTs(highest, survey.safePoint), tsZero),
       bootstrap: region && { storeId: first.store.storeId, region },
       stores: storesOf(surveys, newest.values(), doubts),
@@ -59,6 +62,16 @@ export function rebuildPd(
       ),
     },
   }
+}
+
+/**
+ * The time from which ingests were recorded. If no store knows it, change feeds cannot trust anything before the rebuild.
+ * @returns 0 if no store reports the feature: the leader then sets the time when it enables that
+ */
+function historySinceOf(surveys: readonly StoreSurvey[], tsoBoundMs: number): number {
+  const recording = surveys.filter(survey => hasFeature(survey.features, 'ingestHistory'))
+  const known = recording.flatMap(survey => survey.historySinceMs ?? [])
+  return recording.length > 0 && known.length === 0 ? tsoBoundMs : Math.max(0, ...known)
 }
 
 /** For each region, the version with the highest epoch among the stores' reports. */

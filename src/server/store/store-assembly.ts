@@ -130,7 +130,7 @@ export class StoreAssembly {
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
   /** From PD's responses to heartbeats. */
-  #historySinceMs: number | undefined
+  historySinceMs: number | undefined
   pdContactAtMs = Number.NEGATIVE_INFINITY
 
   /** @throws StartupError if the folder's parts do not belong to one store */
@@ -249,7 +249,7 @@ export class StoreAssembly {
         this.adapter!.route(engineKey, logging(env, done))
       },
       isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
-      historySinceMs: () => this.#historySinceMs,
+      historySinceMs: () => this.historySinceMs,
       watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
@@ -326,7 +326,7 @@ export class StoreAssembly {
   /** Until PD has responded to a heartbeat, a restarted store takes every feature of the cluster for disabled. */
   #afterFirstHeartbeat<N extends 'KvDeleteRange' | 'KvReplay'>(handler: RpcHandler<N>): RpcHandler<N> {
     return (request, respond, context) => {
-      if (this.#historySinceMs !== undefined) handler(request, respond, context)
+      if (this.historySinceMs !== undefined) handler(request, respond, context)
       else respond(err({ kind: 'ServerIsBusy', reason: 'the store has only just started', backoffMs: 100 }))
     }
   }
@@ -416,8 +416,8 @@ export class StoreAssembly {
         this.knownStores = stores
       },
       onResponse: response => {
-        // A PD that was rebuilt from the stores has forgotten it.
-        this.#historySinceMs = Math.max(this.#historySinceMs ?? 0, response.historySinceMs ?? 0)
+        // A PD that was rebuilt without this store may report an earlier time.
+        this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
         topology.learn(response)
         topology.locatePaths(storeId)
         if (response.hasLogTask === true) this.logBackup?.onTaskExists()

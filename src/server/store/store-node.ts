@@ -515,6 +515,7 @@ export class StoreNode implements StorePageSource {
       incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0,
       timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
       features: clusterFeatures,
+      historySinceMs: assembly.historySinceMs,
     }
   }
 

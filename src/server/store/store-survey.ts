@@ -33,6 +33,7 @@ export interface SurveyedStore {
   readonly knownStores: readonly StoreMeta[]
   readonly timestampMs: number
   readonly features: bigint
+  readonly historySinceMs: number | undefined
 }
 
 const rowsPerResponse = 4_096
@@ -71,6 +72,7 @@ export const surveyHandler =
           regions,
           more,
           features: store.features,
+          historySinceMs: store.historySinceMs,
           safePoint: new SafePoint(store.raftLog).ts,
           idMax: Math.max(
             identity.storeId,

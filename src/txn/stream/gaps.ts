@@ -18,8 +18,8 @@ export function safePointGap(position: Ts, safePoint: Ts): StreamError | undefin
 export function upgradeGap(checkpointTs: Ts, recordedSince: Ts): StreamError | undefined {
   if (checkpointTs >= recordedSince) return undefined
   const reason =
-    `the checkpoint ${checkpointTs} is from before the upgrade that ended at ${recordedSince}, and imports and restores of that ` +
-    'time were not recorded: copy the data from a newer snapshot, and follow it from that snapshot'
+    `the checkpoint ${checkpointTs} is from before the upgrade, or the rebuild of PD, at ${recordedSince}, and imports and restores of that ` +
+    'time may not have been recorded: copy the data from a newer snapshot, and follow it from that snapshot'
   return { kind: 'gap', cause: 'upgrade', reason }
 }
 
@@ -39,8 +39,9 @@ export function ingestGap(writes: readonly IngestedRange[], position: Ts): Strea
   if (ingest === undefined) return undefined
   const when = isOpen(ingest) ? 'is adding' : `at ${ingest.ingestedTs} added`
   const reason =
-    `an import or restore ${when} rows to the followed range, after the checkpoint ${position}, and a change feed cannot deliver them: ` +
-    'copy the data again from a snapshot after the import, and follow it from that snapshot'
+    `an import or restore, or a late commit, ${when} rows to the followed range, after the checkpoint ${position}, and a change feed ` +
+    'cannot deliver them: copy the data again from a newer snapshot, and follow it from that snapshot. If a store has logged ' +
+    'txn.late-commit, first correct that client'
   return { kind: 'gap', cause: 'ingest', reason }
 }
 

@@ -3722,20 +3722,22 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   const t = w.table(layouts.surveyStoreResponseLayout)
   w.absent(t, 4)
   w.setBig(t + 4, v.clusterId)
-  w.link(t + 64, writeStoreMeta(w, v.store))
+  w.link(t + 72, writeStoreMeta(w, v.store))
   w.setU64(t + 12, v.incarnation)
   w.setU64(t + 20, v.generation)
-  w.strings(t + 68, v.pdAnswers)
+  w.strings(t + 76, v.pdAnswers)
   {
-    const list = w.offsetVector(t + 72, v.knownStores.length)
+    const list = w.offsetVector(t + 80, v.knownStores.length)
     for (let i = 0; i < v.knownStores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.knownStores[i]!))
   }
   w.setU64(t + 28, v.idMax)
   w.setU64(t + 36, v.timestampMs)
-  blocks.writeRegions(w, t + 76, v.regions)
-  w.setU8(t + 80, v.more ? 1 : 0)
+  blocks.writeRegions(w, t + 84, v.regions)
+  w.setU8(t + 88, v.more ? 1 : 0)
   w.setBig(t + 44, v.features)
   w.setBig(t + 52, v.safePoint)
+  if (v.historySinceMs === undefined) w.absent(t, 30)
+  else w.setU64(t + 60, v.historySinceMs)
   return t
 }
 
@@ -3754,6 +3756,7 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     more: r.fieldU8(t, vt, 24) !== 0,
     features: r.fieldBig(t, vt, 26) as never,
     safePoint: r.fieldBig(t, vt, 28) as never,
+    historySinceMs: r.fieldU64OrNone(t, vt, 30) as never,
   }
 }
 

@@ -2035,7 +2035,7 @@ export const surveyStoreRequestLayout: Layout = {
 }
 
 export const surveyStoreResponseLayout: Layout = {
-  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 84, vtable: [30, 84, 60, 4, 64, 12, 20, 68, 72, 28, 36, 76, 80, 44, 52],
+  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 92, vtable: [32, 92, 68, 4, 72, 12, 20, 76, 80, 28, 36, 84, 88, 44, 52, 60],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2050,6 +2050,7 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'more', slot: 24, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'features', slot: 26, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'safePoint', slot: 28, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'historySinceMs', slot: 30, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
