@@ -2,6 +2,7 @@
 
 #include <rocksdb/convenience.h>
 #include <rocksdb/sst_file_writer.h>
+#include <unistd.h>
 
 #include <utility>
 
