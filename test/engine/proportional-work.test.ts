@@ -148,12 +148,14 @@ t.test('a range compaction', async t => {
     await ingested(shaped.engine, [rawPuts([...rowsIn(19_000, 20_000)]).finish()])
     await shaped.store(deleteRaw(deleteRaw(new BatchWriter(), 500, 1_000), 19_000, 19_500))
     await ingested(shaped.engine, [rawPuts(rowsIn(1_001, 19_000)).finish()])
-    const before = shaped.diskBytes
+    // RocksDB 9 merges these files into the last level by itself, which is the cost of the ingest.
+    await shaped.idle()
+    const [before, written] = [shaped.diskBytes, shaped.bytes.compactionWritten]
     await shaped.compact(Cf.Default, rawKey(19_000), rawKey(19_500))
     t.equal(shaped.count(Cf.Default), rowCount - 1_001)
     t.equal(shaped.engine.stats().rangeCompactions!.failed, 0)
     atMost(t, shaped.engine.approximateBytes(Cf.Default, rawKey(19_000), rawKey(19_500)), 4_096, 'left in the range')
-    atMost(t, shaped.bytes.compactionWritten, before / 10, 'written')
+    atMost(t, shaped.bytes.compactionWritten - written, before / 25, 'written')
   })
 
   await t.test('of a large deleted range does not read its rows, even if it has to wait for a snapshot', async t => {
