@@ -117,8 +117,9 @@ for (const sockets of ['auto', 'ws'] as const) {
       const { server, greeted, accepts, slotsUsed } = await serve(t, sockets, 2)
       const [first, second, third] = [await greeted(), await greeted(), await greeted()]
       t.match(server.metrics(), { transport_large_message_connections: 2, transport_large_message_denials_total: 1 })
+      // Without a binary of uWebSockets.js for this Node, `auto` also warns that it uses ws.
       t.match(
-        server.log.filter(line => line.level === 'warn'),
+        server.log.filter(line => line.level === 'warn' && line.event !== 'transport.sockets'),
         [{ event: 'transport.large-messages-denied' }],
       )
       t.ok(await accepts(third, 16_000))
