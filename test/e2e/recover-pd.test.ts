@@ -44,6 +44,13 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   await split(running, 'key/5')
   const before = { ids: await idsOf(running), ts: await connection.pd.tso(1), clusterId: connection.pd.clusterId }
 
+  const request = { generation: 0, afterRegionId: 0 } as const
+  t.match(
+    await connection.channel(stores[1]!.address).call('SurveyStore', request, { timeoutMs: readyMsMax }),
+    { result: { value: { historySinceMs: 0 } } },
+    'a store reports from when ingests were recorded',
+  )
+
   const alive = await recover(`${folder}/other`, '--force')
   t.equal(alive.code, 1)
   t.match(alive.err, /PD of this cluster is running at .*it is not lost/)

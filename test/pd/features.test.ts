@@ -217,3 +217,15 @@ t.test('a command of a later version says so', async t => {
   )
   t.throws(() => decodeProposal(utf8('x')), /version/)
 })
+
+t.test(
+  'a PD that was rebuilt from stores that knew of no features does not take the cluster for a new one',
+  async t => {
+    const { group, stores } = begin(1, 1, () => ownFeatures)
+    const { state } = group.awaitLeader().node!
+    Object.defineProperty(state, 'generation', { value: 1 })
+    const beforeMs = mustOk(group, 'Tso', { count: 1 }).physicalMs
+    t.equal(stores.on({ [stores.bootstrap(ownFeatures)]: ownFeatures }), ownFeatures)
+    t.ok(state.historySinceMs >= beforeMs)
+  },
+)

@@ -74,10 +74,11 @@ export function checkOwner(found: Findings, { host, facts }: Surveyed, { secret,
   ]
   if (signs.length === 0) return
   if (facts.hashes.get(hostPaths.secret) === sha256Of(secret)) {
-    if ([undefined, sha256Of(pem('ca'))].includes(facts.hashes.get(hostPaths.ca))) return
+    if (pem('ca') === '' || [undefined, sha256Of(pem('ca'))].includes(facts.hashes.get(hostPaths.ca))) return
     return found.refuse(
       host.address,
-      `its ${hostPaths.ca} is not this folder's, and replacing it would lock out all clients: restore the folder tls from your copy`,
+      `its ${hostPaths.ca} is not this folder's, and replacing it would lock out all clients: restore the folder tls from your copy. ` +
+        'If you are changing the CA, copy ca.pem to every host yourself',
     )
   }
   found.refuse(

@@ -31,6 +31,7 @@ interface ChangeOptions extends Options {
   readonly dryRun?: true
   readonly yes?: true
   readonly force?: true
+  readonly skip?: readonly string[]
 }
 
 const defaultFolder = 'karst-cluster'
@@ -95,7 +96,7 @@ export function register(program: Command): void {
   stopping('deploy', 'make the hosts match the topology: install, add hosts, apply settings')
     .argument('[package]', 'the Debian package; needed for hosts that lack karst')
     .option('--skip <address>', 'leave this host alone, as while you replace it; may be repeated', hostArgument)
-    .action((path: string | undefined, options: ChangeOptions & { readonly skip?: readonly string[] }) =>
+    .action((path: string | undefined, options: ChangeOptions) =>
       change(
         options,
         session => deploy(session, path === undefined ? undefined : readPackage(path), options.skip ?? []),
@@ -124,7 +125,7 @@ export function register(program: Command): void {
   changing('renew-certificates', 'issue all certificates anew, and replace those of the hosts without a restart')
     .option('--days <number>', 'how long they are valid', integerOption(1, 3_650), 365)
     .option('--skip <address>', 'leave this host alone, as while it is down; may be repeated', hostArgument)
-    .action((options: ChangeOptions & { readonly days: number; readonly skip?: readonly string[] }) =>
+    .action((options: ChangeOptions & { readonly days: number }) =>
       change(options, session => renewCertificates(session, options.days, options.skip), options.skip === undefined),
     )
 }
@@ -176,8 +177,9 @@ async function change(
   }
   const runWith = (holdsLocks?: () => boolean): Promise<boolean> =>
     run({ folder, world: worldOf(folder, timeoutMs, holdsLocks), timeoutMs, force: options.force === true, approve })
+  const hosts = folder.topology.hosts.filter(({ address }) => !options.skip?.includes(address))
   const isApplied = await folder.locked(() =>
-    options.dryRun ? runWith() : withHostLocks(folder.topology, folder.path, runWith),
+    options.dryRun ? runWith() : withHostLocks({ ...folder.topology, hosts }, folder.path, runWith),
   )
   const ok = isApplied || options.dryRun === true
   if (!ok) process.exitCode = exitCodes.failed

@@ -156,7 +156,13 @@ export class Executor {
       if (line !== '') this.#world.say(`${host.address}: ${line.replace(/^karst: /, '')}`)
   }
 
+  #checkLocks(): void {
+    if (!this.#options.force && !this.#world.holdsLocks())
+      throw new CommandError('Busy', 'this command has no lock on most PD hosts, as after a lost connection')
+  }
+
   async #configure(host: Host, files: readonly RenderedFile[], newDisks: readonly string[]): Promise<void> {
+    this.#checkLocks()
     const serial = (this.#state.serial ?? 0) + 1
     this.#update({ serial })
     await this.#script(host, configureScript([{ path: hostPaths.serial, text: `${serial}\n` }, ...files], newDisks))
@@ -180,6 +186,7 @@ export class Executor {
     const isChecked = running.length > 0 && !this.#options.force
     const [unsafe, before] = [`${address} is not safe to stop`, this.#state.interrupted]
     if (isChecked) await this.#until(unsafe, () => this.#obstacles(address, running, before !== null))
+    this.#checkLocks()
     let maintenance = before?.maintenance ?? false
     if (isChecked && running.includes('node')) {
       await this.#until(unsafe, async () => {
@@ -191,8 +198,7 @@ export class Executor {
         return await cluster.beginMaintenance(node.name)
       })
     }
-    if (isChecked && !this.#world.holdsLocks())
-      throw new CommandError('Busy', `${unsafe}: this command has no lock on most PD hosts, as after a lost connection`)
+    this.#checkLocks()
     this.#update({ interrupted: { address, maintenance } })
     await work()
     await this.#returnToService()

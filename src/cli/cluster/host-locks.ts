@@ -59,7 +59,7 @@ function acquire(settings: Topology['ssh'], folder: string, host: Host): Promise
 }
 
 /**
- * Runs `work` while it holds a lock on every PD host that it can reach. `work` may stop a service only while
+ * Runs `work` while it holds a lock on every PD host that it can reach. `work` may change a host only while
  * `holdsMost` returns true, which it cannot for two commands at once.
  * @throws CommandError if another command holds one of the locks
  */
@@ -72,7 +72,8 @@ export async function withHostLocks<T>(
   const locks = await Promise.all(members.map(host => acquire(ssh, folder, host)))
   try {
     const taken = members.filter((_, at) => locks[at]!.isTaken).map(host => host.address)
-    if (taken.length === 0) return await work(() => 2 * locks.filter(lock => lock.isHeld()).length > locks.length)
+    if (taken.length === 0)
+      return await work(() => locks.length === 0 || 2 * locks.filter(lock => lock.isHeld()).length > locks.length)
     throw new CommandError(
       'Busy',
       `nothing was changed: another karst cluster command is changing ${taken.join(', ')}. Wait until it has ended, ` +

@@ -113,11 +113,12 @@ function installSteps(found: Findings, { survey, release }: DeployInput): Step[]
     )
   const olderPd = inUse
     .flatMap(({ facts }) => (facts.hasPdData ? facts.stagedPdVersion || facts.version : []))
-    .find(other => release !== undefined && versions.includes(release.version) && isOlder(other, release.version))
+    .find(other => version !== undefined && versions.includes(version) && isOlder(other, version))
   return survey.hosts.flatMap((one): Step[] => {
-    if (inUse.includes(one) || (one.facts.isPackageWhole && one.facts.version === version)) return []
+    if (inUse.includes(one)) return []
     if (olderPd !== undefined && one.host.services.includes('node'))
       found.refuse(one.host.address, `its stores must not be newer than PD: pass the package of karst ${olderPd}`)
+    if (one.facts.isPackageWhole && one.facts.version === version) return []
     if (release !== undefined) return [{ kind: 'install', host: one.host, release }]
     found.refuse(
       one.host.address,

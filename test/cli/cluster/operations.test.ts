@@ -357,6 +357,9 @@ t.test('an older copy of the folder, or one with another CA, changes nothing', a
   model.host(2).files.set(hostPaths.ca, 'another CA')
   for (const command of [() => redeploy(model), () => renewCertificates(model.session, 7)])
     await t.rejects(command(), /10\.0\.0\.2: its \/etc\/karst\/tls\/ca\.pem is not this folder's/)
+  const plain = await deployed()
+  plain.host(2).files.set(hostPaths.ca, 'left from an earlier cluster')
+  t.ok(await redeploy(plain), 'without TLS the file does not matter')
 })
 
 t.test('a new node gets the old release while a PD member runs it', async t => {
@@ -364,16 +367,22 @@ t.test('a new node gets the old release while a PD member runs it', async t => {
   model.host(2).stagedPd = next.version
   addHost(model, '"node"')
   await t.rejects(deploy(model.session, next, []), /10\.0\.0\.9: its stores must not be newer than PD.* 0\.4\.0-1/)
+  model.host(9).version = next.version
+  await t.rejects(deploy(model.session, next, []), /newer than PD/, 'also if the host has the package already')
   await redeploy(model)
   t.same(model.starts, ['node 10.0.0.9 0.4.0-1'])
 })
 
-t.test('a command that has lost its locks stops nothing, and a forced restart works beside a dead host', async t => {
+t.test('a command that has lost its locks changes nothing, and a forced restart works beside a dead host', async t => {
   const model = await deployed()
   model.holdsLocks = false
   await t.rejects(restart(model.session, []), /has no lock on most PD hosts/)
+  setLevel(model, 'debug')
+  await t.rejects(redeploy(model), /has no lock on most PD hosts/)
   t.same(model.starts, [])
+  t.notOk([1, 2, 3].some(at => model.host(at).isInMaintenance || configOf(model, at, 'node').includes('debug')))
   model.holdsLocks = true
+  await redeploy(model)
   await restart(model.session, [])
   await assertSettled(model, old.version)
   model.host(3).running.clear()
