@@ -1,7 +1,11 @@
 /** PD's folder is gone: it is made anew from what the stores know. */
 import { cpSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import t from 'tap'
+import { openConnection } from '../../src/server/connection.js'
+import { defaultClusterSecretFile, readClusterSecret } from '../../src/server/network/cluster-secret.js'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { surveyStores } from '../../src/server/pd/pd-rebuild.js'
+import { noLog } from '../../src/server/process/logging.js'
 import { waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { waitFor } from '../../src/verify/waiting.js'
@@ -44,12 +48,16 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   await split(running, 'key/5')
   const before = { ids: await idsOf(running), ts: await connection.pd.tso(1), clusterId: connection.pd.clusterId }
 
-  const request = { generation: 0, afterRegionId: 0 } as const
-  t.match(
-    await connection.channel(stores[1]!.address).call('SurveyStore', request, { timeoutMs: readyMsMax }),
-    { result: { value: { historySinceMs: 0 } } },
-    'a store reports from when ingests were recorded',
-  )
+  const secret = readClusterSecret(defaultClusterSecretFile(folder))
+  const asPd = openConnection({ name: 'test', log: noLog, pdAddresses: [pd.address], secret })
+  t.teardown(() => {
+    asPd.close()
+  })
+  const since = await waitFor('a survey after a heartbeat', readyMsMax, async () => {
+    const { surveys } = await surveyStores([stores[1]!.address], address => asPd.channel(address), 0)
+    return surveys[0]?.historySinceMs
+  })
+  t.equal(since, 0, 'a store reports that ingests were always recorded')
 
   const alive = await recover(`${folder}/other`, '--force')
   t.equal(alive.code, 1)
