@@ -1,11 +1,10 @@
 /** PD's folder is gone: it is made anew from what the stores know. */
 import { cpSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import t from 'tap'
-import { openConnection } from '../../src/server/connection.js'
-import { defaultClusterSecretFile, readClusterSecret } from '../../src/server/network/cluster-secret.js'
+import { openTrusted } from '../../src/cli/ctl/trusted-channels.js'
+import { defaultClusterSecretFile } from '../../src/server/network/cluster-secret.js'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { surveyStores } from '../../src/server/pd/pd-rebuild.js'
-import { noLog } from '../../src/server/process/logging.js'
 import { waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { waitFor } from '../../src/verify/waiting.js'
@@ -48,13 +47,12 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   await split(running, 'key/5')
   const before = { ids: await idsOf(running), ts: await connection.pd.tso(1), clusterId: connection.pd.clusterId }
 
-  const secret = readClusterSecret(defaultClusterSecretFile(folder))
-  const asPd = openConnection({ name: 'test', log: noLog, pdAddresses: [pd.address], secret })
+  const asPd = openTrusted('test', defaultClusterSecretFile(folder), undefined)
   t.teardown(() => {
     asPd.close()
   })
   const since = await waitFor('a survey after a heartbeat', readyMsMax, async () => {
-    const { surveys } = await surveyStores([stores[1]!.address], address => asPd.channel(address), 0)
+    const { surveys } = await surveyStores([stores[1]!.address], asPd.open, 0)
     return surveys[0]?.historySinceMs
   })
   t.equal(since, 0, 'a store reports that ingests were always recorded')

@@ -15,7 +15,7 @@ export const cdcFields: readonly Field[] = [
     min: 1,
     max: 24 * 3_600_000,
     isLive: true,
-    doc: 'Interval at which change feeds and log backups get a resolved timestamp for idle regions. A region with commits advances within milliseconds.',
+    doc: 'Interval at which change feeds and log backups get a resolved timestamp for idle regions. Others advance within milliseconds.',
   },
   {
     key: 'cdc.sink-memory-quota',

@@ -18,8 +18,8 @@ export function safePointGap(position: Ts, safePoint: Ts): StreamError | undefin
 export function upgradeGap(checkpointTs: Ts, recordedSince: Ts): StreamError | undefined {
   if (checkpointTs >= recordedSince) return undefined
   const reason =
-    `the checkpoint ${checkpointTs} is from before the upgrade, or the rebuild of PD, at ${recordedSince}, and imports and restores of that ` +
-    'time may not have been recorded: copy the data from a newer snapshot, and follow it from that snapshot'
+    `the checkpoint ${checkpointTs} is from before the upgrade, or the rebuild of PD, at ${recordedSince}, and imports and ` +
+    'restores of that time may not have been recorded: copy the data from a newer snapshot, and follow it from that snapshot'
   return { kind: 'gap', cause: 'upgrade', reason }
 }
 

@@ -52,7 +52,8 @@ export function ingestRefusal(
   if (missed === undefined) return undefined
   const { oldestTs, ingestedTs } = missed
   const reason =
-    `an import or restore, or a late commit, at ${ingestedTs} added versions to the watched range with commit timestamps from ${oldestTs} on, and the ` +
-    `watch at ${cursor.ts} may have missed them: read the range again, and start a new watch from that read's timestamp`
+    `an import or restore, or a late commit, at ${ingestedTs} added versions to the watched range with commit timestamps from ` +
+    `${oldestTs} on, and the watch at ${cursor.ts} may have missed them: ` +
+    `read the range again, and start a new watch from that read's timestamp`
   return { kind: 'InvalidArgument', code: 'MissedIngest', reason }
 }
