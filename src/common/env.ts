@@ -5,6 +5,7 @@
  *
  * When a node is killed, its timers and deferred calls never run, and its connections close.
  */
+import type { Knobs } from './knobs.js'
 import type { Identity } from './roles.js'
 
 export interface Env {
@@ -13,6 +14,8 @@ export interface Env {
   readonly clock: Clock
   readonly random: Random
   readonly network: Network
+  /** Replaces internal sizes and counts in tests and in the simulator. Absent in production. */
+  readonly knobs?: Knobs | undefined
   /**
    * Calls `run` after `delayMs`, or later if the event loop is busy.
    * @param isRough  the timer may fire slightly early or late, so that an idle process wakes once for all such timers

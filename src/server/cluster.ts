@@ -3,6 +3,7 @@ import { ignore } from '../common/assert.js'
 import type { ReadFrom } from '../client/arguments.js'
 import type { KarstClient } from '../client/client.js'
 import type { Labels } from '../common/cluster/labels.js'
+import type { Knobs } from '../common/knobs.js'
 import type { Playground } from '../dashboard/api.js'
 import { pdSchema, pdSettings } from './config/pd-schema.js'
 import { drawClusterSecret, openClusterSecret } from './network/cluster-secret.js'
@@ -111,9 +112,14 @@ const timerMsMax = 2 ** 31 - 1
 const preferred = (ports: readonly number[] | undefined, count: number): number[] =>
   Array.from({ length: count }, (_, at) => ports?.[at] ?? 0)
 
-/** Starts PD and stores on loopback from the same code as `karst pd` and `karst store`; resolves when the cluster serves. */
-export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  const cluster = new LocalCluster(options)
+type KnobsOfNode = (node: string) => Knobs
+
+/**
+ * Starts PD and stores on loopback from the same code as `karst pd` and `karst store`; resolves when the cluster serves.
+ * @param knobsOf  for karst's own tests; the package's `startCluster` does not have this parameter
+ */
+export async function startCluster(options: ClusterOptions = {}, knobsOf?: KnobsOfNode): Promise<Cluster> {
+  const cluster = new LocalCluster(options, knobsOf)
   try {
     await cluster.start()
     return cluster
@@ -128,6 +134,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
 
 class LocalCluster implements Cluster {
   readonly #options: ClusterOptions
+  readonly #knobsOf: KnobsOfNode | undefined
   readonly #log: LogSink
   readonly #connections = new Set<Connection>()
   readonly #secret = drawClusterSecret()
@@ -135,7 +142,8 @@ class LocalCluster implements Cluster {
   readonly #stores: StoreSlot[] = []
   #closing: Promise<void> | undefined
 
-  constructor(options: ClusterOptions) {
+  constructor(options: ClusterOptions, knobsOf: KnobsOfNode | undefined) {
+    this.#knobsOf = knobsOf
     this.#options = options
     this.#log = options.log ?? noLog
   }
@@ -220,6 +228,7 @@ class LocalCluster implements Cluster {
           this.#folder(`store-${at + 1}`),
           this.#secret,
           this.#options.playground?.faults[at],
+          this.#knobsOf?.(`store-${at + 1}`),
         ),
       )
     }
@@ -253,6 +262,7 @@ class LocalCluster implements Cluster {
             this.#folder(`pd-${at + 1}`),
             this.#secret,
             this.#options.playground?.control,
+            this.#knobsOf?.(`pd-${at + 1}`),
           ),
       )
       try {
@@ -375,6 +385,7 @@ class StoreSlot implements ClusterStore {
     readonly folder: string | undefined,
     readonly secret: ClusterSecret,
     readonly faults: StoreFaults | undefined,
+    readonly knobs: Knobs | undefined,
   ) {}
 
   get isUp(): boolean {
@@ -415,6 +426,7 @@ class StoreSlot implements ClusterStore {
       secret: secretOf(settings, this.secret),
       config: new LiveConfig(values),
       faults: this.faults,
+      knobs: this.knobs,
       tls: tlsSettings(values),
       openStorage: async (env, onDiskError) =>
         this.folder === undefined
@@ -466,6 +478,7 @@ class PdSlot {
     readonly folder: string | undefined,
     readonly secret: ClusterSecret,
     readonly playground: Playground | undefined,
+    readonly knobs: Knobs | undefined,
   ) {}
 
   get clientAddress(): string {
@@ -486,6 +499,7 @@ class PdSlot {
       secret: secretOf(settings, this.secret),
       config: new LiveConfig(values),
       playground: this.playground,
+      knobs: this.knobs,
       tls: tlsSettings(values),
       openStorage: async env =>
         this.folder === undefined

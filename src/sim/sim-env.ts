@@ -1,4 +1,6 @@
 import type { Clock, Env, LogFields, LogLevel, Network, Timer } from '../common/env.js'
+import type { Knobs } from '../common/knobs.js'
+import type { DrawnKnobs } from './drawn-knobs.js'
 import { NodeKilled } from './failure.js'
 import type { SimRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
@@ -9,6 +11,8 @@ export interface SimWorld {
   readonly scheduler: Scheduler
   readonly trace: Trace
   readonly random: SimRandom
+  /** Absent if all knobs have their usual values. */
+  readonly knobs?: DrawnKnobs | undefined
   /** An exception escaped the node's code, which would end a real process. */
   onCrash(node: SimNode, error: unknown): void
   /** The node exited by itself, at a fail-point or on a disk error. */
@@ -200,6 +204,7 @@ export class SimEnv implements Env {
   readonly clock: Clock
   readonly random: SimRandom
   readonly network: Network
+  readonly knobs: Knobs | undefined
   #isDead = false
   #deferred: (() => void)[] = []
   readonly #endings: (() => void)[] = []
@@ -211,6 +216,7 @@ export class SimEnv implements Env {
     this.name = node.name
     this.clock = node.clock
     this.random = node.random.fork(`life-${incarnation}`)
+    this.knobs = node.world.knobs?.forNode(node.name)
     this.network = node.world.networkOf(this)
   }
 

@@ -31,6 +31,7 @@ import type { NodeTls } from '../network/node-tls.js'
 import { PdPorts } from '../network/pd-ports.js'
 import { ProcessEvents, sendAsMember } from '../events/process-events.js'
 import { GcWorker } from './gc-worker.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
 import { openNodeEnv } from '../process/node-env.js'
@@ -54,6 +55,8 @@ import type { LogStorage } from '../data/storage.js'
 export interface PdMemberOptions {
   readonly settings: PdSettings
   readonly log: LogSink
+  /** For tests only. */
+  readonly knobs?: Knobs | undefined
   readonly secret: ClusterSecret
   /** The TLS settings. Absent: plaintext. */
   readonly tls?: TlsSettings | undefined

@@ -1,4 +1,5 @@
 import type { Env } from '../../common/env.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { ListenerLimits } from '../../transport/incoming/admission.js'
 import { createWsNetwork } from '../../transport/sockets/ws-network.js'
 import type { TlsSettings } from '../config/security-fields.js'
@@ -28,6 +29,7 @@ export interface NodeEnvOptions {
   /** The values of `--failpoint`. */
   readonly failpoints?: readonly string[]
   readonly faults?: StoreFaults | undefined
+  readonly knobs?: Knobs | undefined
 }
 
 /** The production Env for one node, with its own sockets, timers and randomness. @throws StartupError('config') */
@@ -42,6 +44,7 @@ export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
     name: options.name,
     log: options.log,
     clock: bootClock(),
+    knobs: options.knobs,
     failpoint: createFailpoints(options.failpoints ?? []),
     network: real => {
       network = createWsNetwork(real, options.connections, tls)

@@ -2,6 +2,7 @@ import { InFlightSet } from '../../common/flow/in-flight.js'
 import { randomBytes } from 'node:crypto'
 import { createHistogram } from 'node:perf_hooks'
 import type { Clock, Env, LogFields, LogLevel, Network, Random, Timer } from '../../common/env.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from './logging.js'
 
 export interface RealEnvOptions {
@@ -12,6 +13,7 @@ export interface RealEnvOptions {
   /** Creates the network for this Env. */
   readonly network: (env: Env) => Network
   readonly failpoint?: ((name: string) => void) | undefined
+  readonly knobs?: Knobs | undefined
 }
 
 /** How late this process's timers have fired, in ns. */
@@ -36,6 +38,7 @@ export class RealEnv implements Env {
   readonly clock: Clock
   readonly random: Random
   readonly network: Network
+  readonly knobs: Knobs | undefined
   readonly #log: LogSink
   readonly #failpoint: ((name: string) => void) | undefined
   readonly #timers = new InFlightSet<NodeJS.Timeout>()
@@ -51,6 +54,7 @@ export class RealEnv implements Env {
       activeMs: () => performance.eventLoopUtilization().active,
     }
     this.random = new SeededRandom()
+    this.knobs = options.knobs
     this.#log = options.log
     this.#failpoint = options.failpoint
     this.network = options.network(this)

@@ -66,6 +66,7 @@ export function containedEnv(env: Env): Env {
     name: env.name,
     clock: env.clock,
     random: env.random,
+    knobs: env.knobs,
     get network() {
       return env.network
     },

@@ -36,6 +36,7 @@ import type { NodeTls } from '../network/node-tls.js'
 import { StoreGrpc } from '../network/store-grpc.js'
 import { zstd } from '../network/zstd.js'
 import { IdentityKeeper } from './identity.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from '../process/logging.js'
 import { NodeMetrics } from '../metrics/metrics.js'
 import { coprocessorLoad, processLoad } from '../metrics/node-load.js'
@@ -80,6 +81,8 @@ export interface StoreNodeOptions {
   readonly faults?: StoreFaults | undefined
   /** The features to announce, for tests of mixed-version clusters. Default: all that this build supports. */
   readonly features?: bigint
+  /** For tests only. */
+  readonly knobs?: Knobs | undefined
   /** Where `settings` came from. Absent: they cannot be shown or changed. */
   readonly config?: LiveConfig
   /** Aborts a start that is still waiting for PD. */
