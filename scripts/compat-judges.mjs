@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import grpc from '@grpc/grpc-js'
 import { encodeBytes } from '../dist/src/common/encoding/memcomparable.js'
-import { codecOf } from '../dist/src/gateway/grpc/proto-codec.js'
+import { codecOf } from '../dist/src/kvproto/proto-codec.js'
 import { defaultClients } from './compat/default-clients.mjs'
 
 const compat = join(dirname(fileURLToPath(import.meta.url)), '..', 'test', 'compat')

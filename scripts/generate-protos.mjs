@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// src/gateway/protos/*.proto → src/gateway/generated/: a type for each message, the definitions that the codec works by, and
+// src/kvproto/protos/*.proto → src/kvproto/generated/: a type for each message, the definitions that the codec works by, and
 // the field numbers that the fast path reads and writes.
 //   node scripts/generate-protos.mjs            writes them
 //   node scripts/generate-protos.mjs --check    fails when they are not what the texts give
@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import protobuf from 'protobufjs'
 
-const home = join(dirname(fileURLToPath(import.meta.url)), '..', 'src', 'gateway')
+const home = join(dirname(fileURLToPath(import.meta.url)), '..', 'src', 'kvproto')
 const target = join(home, 'generated')
 
 const root = new protobuf.Root()
@@ -84,7 +84,7 @@ if (process.argv.includes('--check')) {
   const wrong = [...files].filter(([name, text]) => !existsSync(join(target, name)) || readFileSync(join(target, name), 'utf8') !== text)
   const extra = readdirSync(target).filter(name => !files.has(name))
   if (wrong.length + extra.length > 0) {
-    console.error(`src/gateway/generated is not what protos/ gives: ${[...wrong.map(([name]) => name), ...extra].join(', ')}. `
+    console.error(`src/kvproto/generated is not what protos/ gives: ${[...wrong.map(([name]) => name), ...extra].join(', ')}. `
       + 'Run: node scripts/generate-protos.mjs')
     process.exit(1)
   }
@@ -93,5 +93,5 @@ if (process.argv.includes('--check')) {
   rmSync(target, { recursive: true, force: true })
   mkdirSync(target, { recursive: true })
   for (const [name, text] of files) writeFileSync(join(target, name), text)
-  console.log(`protos: wrote ${files.size} files to src/gateway/generated`)
+  console.log(`protos: wrote ${files.size} files to src/kvproto/generated`)
 }

@@ -2,12 +2,14 @@
 // The house rules that a machine can read: who may import whom, and never in a circle, what pure rooms never
 // touch, how long a file and a function may be. The import table is read from ARCHITECTURE.md, so that page and code cannot drift apart.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
+import { findCycles, moduleImports } from './lint/module-cycles.mjs'
 import { ownPlants, readPlants } from './plants.mjs'
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..')
+/** The checkout to check: this one, unless an argument names another. */
+const root = resolve(process.argv[2] ?? join(dirname(fileURLToPath(import.meta.url)), '..'))
 const fileLinesMax = 750
 const nativeLinesMax = 500
 /** The formatter wraps code at 120 columns. These limits are for comments and strings, which it leaves alone. */
@@ -53,7 +55,9 @@ function rule(text) {
   }
   if (text === 'anything') return () => true
   const allowed = text.replace(/\([^)]*\)/g, '').split(',').map(word => word.trim())
-  return (target, path) => allowed.some(word => word === target || (word.includes('/') && path.startsWith(word)) || word === `types of ${target}`)
+  // Without a path, the result says whether any file of the target may be imported.
+  const covers = (word, target, path) => path === undefined ? word.startsWith(`${target}/`) : word.includes('/') && path.startsWith(word)
+  return (target, path) => allowed.some(word => word === target || covers(word, target, path) || word === `types of ${target}`)
 }
 
 function tsFiles(folder) {
@@ -123,6 +127,18 @@ function checkCircles(imports) {
     order.set(file, Infinity)
   }
   for (const file of imports.keys()) visit(file, [])
+}
+
+/** The table is checked too, so that a row which would allow a cycle fails before the first import uses it. */
+function checkModuleCycles(table) {
+  const modules = [...table.keys()]
+  const allowed = new Map(modules.map(name => [name, modules.filter(other => other !== name && (other === 'common' || table.get(name)(other)))]))
+  for (const cycle of findCycles(allowed)) find(join(root, 'ARCHITECTURE.md'), 1, `the import table allows a cycle of modules: ${cycle.join(' → ')}`)
+  const actual = moduleImports(join(root, 'src'))
+  for (const cycle of findCycles(new Map([...actual].map(([name, targets]) => [name, [...targets.keys()]])))) {
+    const files = cycle.slice(1).map((target, at) => actual.get(cycle[at]).get(target))
+    find(join(root, 'src', files[0]), 1, `a cycle of modules: ${cycle.join(' → ')}, through the imports of ${files.join(', ')}`)
+  }
 }
 
 /** Words are looked for in code only: comments and strings may speak of clocks. */
@@ -206,6 +222,7 @@ for (const folder of ['src', 'test', 'bench']) {
   }
 }
 checkCircles(imports)
+checkModuleCycles(table)
 checkReadmes()
 checkNative()
 // Whoever changes a line that a plant replaces gives the plant its new text.

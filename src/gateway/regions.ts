@@ -1,7 +1,7 @@
 import type { PeerRef, PeerRole, Region } from '../common/cluster/region.js'
-import { PeerRole as RoleNumber } from './generated/metapb.js'
-import type * as metapb from './generated/metapb.js'
-import type { Sent } from './grpc/proto-codec.js'
+import { PeerRole as RoleNumber } from '../kvproto/generated/metapb.js'
+import type * as metapb from '../kvproto/generated/metapb.js'
+import type { Sent } from '../kvproto/proto-codec.js'
 
 const roles: Readonly<Record<PeerRole, number>> = {
   voter: RoleNumber.Voter,

@@ -3,18 +3,18 @@ import { fromHex, toHex } from '../common/encoding/bytes.js'
 import { ExternalStorageError } from '../common/files/external-storage.js'
 import type { StorageLocation } from '../common/files/external-storage.js'
 import type { Ts } from '../common/ids.js'
-import { locationOf } from '../gateway/backup/locations.js'
-import { writingKeysOf } from '../gateway/backup/log-keys.js'
-import type { WritingKeys } from '../gateway/backup/log-keys.js'
-import { CompressionType } from '../gateway/generated/backup.js'
+import { locationOf } from '../kvproto/backup/locations.js'
+import { writingKeysOf } from '../kvproto/backup/log-keys.js'
+import type { WritingKeys } from '../kvproto/backup/log-keys.js'
+import { CompressionType } from '../kvproto/generated/backup.js'
 import type {
   StorageBackend,
   StreamBackupError,
   StreamBackupTaskInfo,
   StreamBackupTaskSecurityConfig,
-} from '../gateway/generated/backup.js'
-import { codecOf } from '../gateway/grpc/proto-codec.js'
-import type { Sent } from '../gateway/grpc/proto-codec.js'
+} from '../kvproto/generated/backup.js'
+import { codecOf } from '../kvproto/proto-codec.js'
+import type { Sent } from '../kvproto/proto-codec.js'
 import { continuousTaskName } from './etcd-keys.js'
 import { isLogFolder } from './format/continuous.js'
 

@@ -1,9 +1,9 @@
 /** Follower and stale reads of both protocols, on the in-memory engine. */
 import t from 'tap'
 import { RequestType } from '../../src/coprocessor/tipb/request.js'
-import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
-import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
-import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
+import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
+import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { openTable, startCluster } from '../../src/index.js'
 import { eventually } from '../client/table/kit.js'

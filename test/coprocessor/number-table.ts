@@ -1,7 +1,7 @@
 /** TiDB tables in keyspace 0 whose first column holds the handle. */
 import { inspect } from 'node:util'
 import type { Step } from '../../src/coprocessor/plan/plan.js'
-import type { KeyRange } from '../../src/gateway/generated/coprocessor.js'
+import type { KeyRange } from '../../src/kvproto/generated/coprocessor.js'
 import type { KarstClient } from '../../src/index.js'
 import { types } from './evaluate.js'
 import { dagRequest, Fields } from './plans/kit.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gateway/generated/tikvpb.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { commandsOf, encodeResponses } from '../../src/gateway/kv/batch-message.js'
 import { rawRead, rawWritten } from '../../src/gateway/kv/fast-responses.js'
 

@@ -1,10 +1,10 @@
 import protobuf from 'protobufjs/light.js'
 import t from 'tap'
 import { crc64 } from '../../src/common/encoding/crc64.js'
-import { definitions } from '../../src/gateway/generated/definitions.js'
-import type * as kvrpcpb from '../../src/gateway/generated/kvrpcpb.js'
-import type { Timestamp } from '../../src/gateway/generated/pdpb.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import { definitions } from '../../src/kvproto/generated/definitions.js'
+import type * as kvrpcpb from '../../src/kvproto/generated/kvrpcpb.js'
+import type { Timestamp } from '../../src/kvproto/generated/pdpb.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
 
 const scans = codecOf<kvrpcpb.ScanRequest>('kvrpcpb.ScanRequest')
 const times = codecOf<Timestamp>('pdpb.Timestamp')

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { PDService } from '../../src/gateway/generated/pdpb.js'
+import type { PDService } from '../../src/kvproto/generated/pdpb.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { limits } from '../../src/common/flow/limits.js'
 import type { Expression } from '../../src/coprocessor/plan/expression.js'
-import { Op } from '../../src/gateway/generated/kvrpcpb.js'
+import { Op } from '../../src/kvproto/generated/kvrpcpb.js'
 import { call, column, int, types } from '../coprocessor/evaluate.js'
 import { dagRequest, Fields } from '../coprocessor/plans/kit.js'
 import { rowKey } from '../coprocessor/tidb-rows.js'

@@ -13,18 +13,18 @@ import { limits } from '../../src/common/flow/limits.js'
 import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { messageCommandsMax } from '../../src/gateway/kv/batch-message.js'
-import type { RawBatchScanRequest, ScanRequest } from '../../src/gateway/generated/kvrpcpb.js'
+import type { RawBatchScanRequest, ScanRequest } from '../../src/kvproto/generated/kvrpcpb.js'
 import type {
   BatchCommandsRequest,
   BatchCommandsResponse,
   BatchedRequest,
   BatchedResponse,
   TikvService,
-} from '../../src/gateway/generated/tikvpb.js'
+} from '../../src/kvproto/generated/tikvpb.js'
 import type { MessageStream } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
-import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
+import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { counting } from '../../src/gateway/grpc/value-count.js'
 import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'

@@ -1,6 +1,6 @@
 /** Three members of PD, each with a gRPC endpoint. */
 import t from 'tap'
-import type { PDService } from '../../src/gateway/generated/pdpb.js'
+import type { PDService } from '../../src/kvproto/generated/pdpb.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'

@@ -1,11 +1,11 @@
 /** When memory runs out, a gRPC client on a slow link keeps its share as long as it sends and reads at the minimum rate. */
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
-import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
+import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import type { StreamCalls, UnaryCalls } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { ResponseBudget } from '../../src/gateway/grpc/response-budget.js'
 import { FakeWorld } from '../transport/fake.js'
 import { RawGrpc, framed, listen, outcomeOf, testEnv, until } from './raw-grpc.js'

@@ -1,10 +1,10 @@
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
-import type { Store } from '../../src/gateway/generated/metapb.js'
-import type { GetMembersResponse, PDService, TsoRequest, TsoResponse } from '../../src/gateway/generated/pdpb.js'
-import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
-import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
+import type { Store } from '../../src/kvproto/generated/metapb.js'
+import type { GetMembersResponse, PDService, TsoRequest, TsoResponse } from '../../src/kvproto/generated/pdpb.js'
+import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
+import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 
 /** A key of a transaction, as clients of TiKV send it. */

@@ -1,8 +1,8 @@
 /** Draws well-formed gRPC requests from the .proto definitions, over so few keys and transactions that they collide all the time. */
 import protobuf from 'protobufjs/light.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { definitions } from '../../src/gateway/generated/definitions.js'
-import { Op } from '../../src/gateway/generated/kvrpcpb.js'
+import { definitions } from '../../src/kvproto/generated/definitions.js'
+import { Op } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { GrpcCluster, KeyMode } from './grpc-cluster.js'
 
 export type Message = Record<string, unknown>

@@ -1,6 +1,6 @@
 /** Transactions through the gRPC gateway: what has gone wrong elsewhere when requests came late, twice, or with nonsense in them. */
 import t from 'tap'
-import type { PrewriteResponse } from '../../src/gateway/generated/kvrpcpb.js'
+import type { PrewriteResponse } from '../../src/kvproto/generated/kvrpcpb.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { key, OpenEndpoint } from './open-endpoint.js'

@@ -1,7 +1,7 @@
 // The hand-written codec of the Tso stream agrees with the general one.
 import t from 'tap'
-import type { TsoRequest, TsoResponse } from '../../src/gateway/generated/pdpb.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
+import type { TsoRequest, TsoResponse } from '../../src/kvproto/generated/pdpb.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { readTsoRequest, tsoResponse } from '../../src/gateway/pd/tso-messages.js'
 
 const requests = codecOf<TsoRequest>('pdpb.TsoRequest')

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import t from 'tap'
-import type { PDService } from '../../src/gateway/generated/pdpb.js'
+import type { PDService } from '../../src/kvproto/generated/pdpb.js'
 import { readTsOf } from '../../src/gateway/keys/txn-keys.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { GrpcClient } from './grpc-client.js'

@@ -8,10 +8,10 @@ import type {
   SSTMeta,
   WriteRequest,
   WriteResponse,
-} from '../../src/gateway/generated/import_sstpb.js'
-import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
-import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+} from '../../src/kvproto/generated/import_sstpb.js'
+import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
+import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, text } from '../gateway/etcd/etcd-client.js'
 import { answersOf, GrpcClient } from '../gateway/grpc-client.js'

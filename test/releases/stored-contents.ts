@@ -1,7 +1,7 @@
 /** Reads everything that a recorded cluster holds, as its clients would, into a value that can be stored as JSON and compared. */
 import { createHash } from 'node:crypto'
 import { decodeBytes, encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import type { KvPair } from '../../src/gateway/generated/kvrpcpb.js'
+import type { KvPair } from '../../src/kvproto/generated/kvrpcpb.js'
 import type * as karst from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, text } from '../gateway/etcd/etcd-client.js'

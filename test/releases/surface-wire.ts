@@ -4,7 +4,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { connect } from 'node:http2'
 import type { IncomingHttpHeaders } from 'node:http2'
 import { join } from 'node:path'
-import { definitions } from '../../src/gateway/generated/definitions.js'
+import { definitions } from '../../src/kvproto/generated/definitions.js'
 
 /** The id, name and type of every table field, and the number of every enum value. */
 export function schemaLines(root: string): string[] {

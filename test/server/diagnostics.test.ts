@@ -3,17 +3,17 @@ import { mkdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { LogLevel, ServerInfoType } from '../../src/gateway/generated/diagnosticspb.js'
+import { LogLevel, ServerInfoType } from '../../src/kvproto/generated/diagnosticspb.js'
 import type {
   DiagnosticsService,
   LogMessage,
   SearchLogRequest,
   SearchLogResponse,
-} from '../../src/gateway/generated/diagnosticspb.js'
+} from '../../src/kvproto/generated/diagnosticspb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
-import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
+import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { addDiagnostics } from '../../src/server/diagnostics/service.js'
 import { usableCores } from '../../src/server/process/cpu-limit.js'

@@ -1,6 +1,6 @@
 /** Reads the files of one log of a continuous backup. It uses no Node API, so the simulator can run it. */
 import type { Ts } from '../../common/ids.js'
-import type { Metadata } from '../../gateway/generated/backup.js'
+import type { Metadata } from '../../kvproto/generated/backup.js'
 import { LogFormatError } from '../../logbackup/format/codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
 import {

@@ -3,10 +3,15 @@ import type { RegionId } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import type { FlushedCheckpoints } from '../../logbackup/store/api.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
-import type { FlushEvent, LogBackupService, RegionCheckpoint, RegionIdentity } from '../generated/logbackup.js'
+import type {
+  FlushEvent,
+  LogBackupService,
+  RegionCheckpoint,
+  RegionIdentity,
+} from '../../kvproto/generated/logbackup.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { GrpcServer } from '../grpc/grpc-server.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { callErrorOf } from '../pd/pd-calls.js'
 

@@ -13,11 +13,11 @@ import type {
   SubscribeRequest,
   Subscription,
 } from '../../txn/stream/api.js'
-import { KvAPI, LogType, OpType } from '../generated/cdcpb.js'
-import type { ChangeDataRequest } from '../generated/cdcpb.js'
+import { KvAPI, LogType, OpType } from '../../kvproto/generated/cdcpb.js'
+import type { ChangeDataRequest } from '../../kvproto/generated/cdcpb.js'
 import { CallError, decoded, Status } from '../grpc/call.js'
 import type { MessageReceiver, MessageStream } from '../grpc/call.js'
-import { codecOf } from '../grpc/proto-codec.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
 import type { FeedConsumers } from './feed-consumers.js'
 import { busyError, feedErrorOut, finalError } from './feed-errors.js'
 import type { FeedError } from './feed-errors.js'

@@ -1,7 +1,7 @@
 /** The errors of the store's change stream as those of `cdcpb`. */
 import type { StreamError } from '../../txn/stream/api.js'
-import type * as cdcpb from '../generated/cdcpb.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type * as cdcpb from '../../kvproto/generated/cdcpb.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { regionErrorOut } from '../kv/region-errors.js'
 
 export type FeedError = Sent<cdcpb.Error>

@@ -1,10 +1,10 @@
 /** The responses of one change feed stream: batches of rows, paced resolved timestamps, and backpressure. */
 import type { Env, Timer } from '../../common/env.js'
-import type { ChangeDataEvent, Event, Row } from '../generated/cdcpb.js'
+import type { ChangeDataEvent, Event, Row } from '../../kvproto/generated/cdcpb.js'
 import { messageOverheadBytes } from '../grpc/call.js'
 import type { MessageStream } from '../grpc/call.js'
-import { codecOf } from '../grpc/proto-codec.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import type { FeedConnection, FeedConsumers, FeedFlow } from './feed-consumers.js'
 import type { FeedError } from './feed-errors.js'
 

@@ -1,7 +1,7 @@
 /** `cdcpb.ChangeData`, the change feed that TiCDC and Flink follow. */
 import type { Env } from '../../common/env.js'
 import { overQuota } from '../../common/flow/quota.js'
-import type { ChangeDataService } from '../generated/cdcpb.js'
+import type { ChangeDataService } from '../../kvproto/generated/cdcpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { EncodedHandler, MessageStream } from '../grpc/call.js'
 import type { MethodTable } from '../grpc/method-table.js'

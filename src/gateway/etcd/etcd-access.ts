@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { EtcdError, etcdFailures } from '../../pd/api.js'
 import type { EtcdMember, PdClient, RequestOp } from '../../pd/api.js'
-import type { ResponseHeader } from '../generated/etcdserverpb.js'
+import type { ResponseHeader } from '../../kvproto/generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { CallContext } from '../grpc/call.js'
 import type { MetadataStore } from '../pd/metadata-store.js'

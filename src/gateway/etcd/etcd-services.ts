@@ -4,12 +4,12 @@ import type {
   LeaseService,
   MaintenanceService,
   WatchService,
-} from '../generated/etcdserverpb.js'
-import type { MetaStorageService } from '../generated/meta_storagepb.js'
-import type { ResourceManagerService } from '../generated/resource_manager.js'
+} from '../../kvproto/generated/etcdserverpb.js'
+import type { MetaStorageService } from '../../kvproto/generated/meta_storagepb.js'
+import type { ResourceManagerService } from '../../kvproto/generated/resource_manager.js'
 import type { GrpcServer } from '../grpc/grpc-server.js'
-import type * as pdpb from '../generated/pdpb.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type * as pdpb from '../../kvproto/generated/pdpb.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { etcdFailures } from '../../pd/api.js'
 import { etcdCallError } from './etcd-access.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'

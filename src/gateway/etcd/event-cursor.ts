@@ -1,6 +1,6 @@
 import { isInSpan, liveOf, sizeOf } from '../../pd/api.js'
 import type { EtcdMember, KeyValue, Span } from '../../pd/api.js'
-import { EventType } from '../generated/etcdserverpb.js'
+import { EventType } from '../../kvproto/generated/etcdserverpb.js'
 import type { CallContext } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'
 import { withoutCredentials } from './log-tasks.js'

@@ -1,7 +1,7 @@
 import { equalBytes, utf8 } from '../../common/encoding/bytes.js'
 import { deleteKeys, putKey, putOp, readKeys, sizeOf } from '../../pd/api.js'
 import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/api.js'
-import type { KVService, RangeRequest, TxnRequest } from '../generated/etcdserverpb.js'
+import type { KVService, RangeRequest, TxnRequest } from '../../kvproto/generated/etcdserverpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
 import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'

@@ -1,5 +1,5 @@
 import { EtcdError, etcdFailures, etcdLimits } from '../../pd/api.js'
-import type { LeaseService } from '../generated/etcdserverpb.js'
+import type { LeaseService } from '../../kvproto/generated/etcdserverpb.js'
 import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'
 

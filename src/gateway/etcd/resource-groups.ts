@@ -1,17 +1,17 @@
 /** TiDB's resource groups. They are stored under the keys that its controller watches, and are not enforced. */
 import { prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { deleteKeys, putKey, putKeyIfPresent, readKeys } from '../../pd/api.js'
-import { GroupMode } from '../generated/resource_manager.js'
+import { GroupMode } from '../../kvproto/generated/resource_manager.js'
 import type {
   ResourceGroup,
   ResourceManagerService,
   TokenBucketRequest,
   TokenBucketResponse,
-} from '../generated/resource_manager.js'
+} from '../../kvproto/generated/resource_manager.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
-import { codecOf } from '../grpc/proto-codec.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import type { EtcdAccess } from './etcd-access.js'
 
 const prefix = 'resource_group/settings/'

@@ -1,9 +1,14 @@
 import { overQuota, Quota } from '../../common/flow/quota.js'
 import { spanOf } from '../../pd/api.js'
-import { EventType, FilterType } from '../generated/etcdserverpb.js'
-import type { WatchCreateRequest, WatchRequest, WatchResponse, WatchService } from '../generated/etcdserverpb.js'
+import { EventType, FilterType } from '../../kvproto/generated/etcdserverpb.js'
+import type {
+  WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+  WatchService,
+} from '../../kvproto/generated/etcdserverpb.js'
 import type { BidiStream, StreamCalls } from '../grpc/call.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { requiresLeader } from './etcd-access.js'
 import type { EtcdAccess } from './etcd-access.js'
 import { batchBytes, EventCursor, eventBytes } from './event-cursor.js'

@@ -1,7 +1,7 @@
 /** What a gRPC service sees of a call. Nothing here depends on the HTTP/2 implementation. */
 import type { Env } from '../../common/env.js'
 import type { Identity } from '../../common/roles.js'
-import type { MethodKind, Sent } from './proto-codec.js'
+import type { MethodKind, Sent } from '../../kvproto/proto-codec.js'
 import type { ResponseClaim } from './response-budget.js'
 
 export const Status = {

@@ -2,7 +2,7 @@
 import type { Clock } from '../../common/env.js'
 import { CallError, decoded, messageOverheadBytes, Status } from './call.js'
 import type { BidiStream, Caller, MessageReceiver, MessageStream } from './call.js'
-import type { Method, Sent } from './proto-codec.js'
+import type { Method, Sent } from '../../kvproto/proto-codec.js'
 
 export type UnaryHandler = (request: unknown, caller: Caller) => Promise<Sent<unknown>>
 export type StreamHandler = (...args: unknown[]) => Promise<unknown> | undefined

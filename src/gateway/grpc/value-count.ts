@@ -1,7 +1,7 @@
 /** Decoding makes an object of every value, so a request above 16 MiB is accepted only if it consists of few, large values. */
 import protobuf from 'protobufjs/light.js'
 import { limits } from '../../common/flow/limits.js'
-import { definitions } from '../generated/definitions.js'
+import { definitions } from '../../kvproto/generated/definitions.js'
 
 export const valuesMax = 1 << 20
 

@@ -1,7 +1,7 @@
 /** What Download needs to know about a request and the backup's other files before it stages one. */
 import { ExternalStorageError } from '../../common/files/external-storage.js'
-import type { ExternalStorage } from '../backup/storage.js'
-import type { DownloadRequest } from '../generated/import_sstpb.js'
+import type { ExternalStorage } from '../../kvproto/backup/storage.js'
+import type { DownloadRequest } from '../../kvproto/generated/import_sstpb.js'
 
 /** @returns why the store cannot honour a request; undefined if it can */
 export function unsupportedIn({ ssts, resolvedTs, requestType }: DownloadRequest): string | undefined {

@@ -5,7 +5,7 @@ import type { Row } from '../../common/encoding/rows.js'
 import { replayedRow, ReplayKind } from '../../common/files/replayed-rows.js'
 import { damaged } from '../../logbackup/format/codec.js'
 import { decodeCommitRecord, splitVersionKey } from '../../logbackup/format/entries.js'
-import type { KVMeta, RewriteRule } from '../generated/import_sstpb.js'
+import type { KVMeta, RewriteRule } from '../../kvproto/generated/import_sstpb.js'
 import { importCodecOf } from '../keys/import-keys.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 

@@ -5,7 +5,7 @@ import type { RegionId } from '../../common/ids.js'
 import type { Result } from '../../common/result.js'
 import type { WriteBatches, WrittenRows } from '../../common/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../common/files/tikv-file.js'
-import type { ExternalStorages } from '../backup/storage.js'
+import type { ExternalStorages } from '../../kvproto/backup/storage.js'
 import { CallError, Status } from '../grpc/call.js'
 import { reasonOf, Refused } from '../kv/region-errors.js'
 

@@ -1,9 +1,9 @@
 /** The batches of a Write stream, on their way to the native thread that decodes, checks and stages their rows. */
 import type { KeyCodec } from '../../common/keys/key-codec.js'
 import type { WrittenRows } from '../../common/files/staged-rows.js'
-import type * as pb from '../generated/import_sstpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
-import { codecOf } from '../grpc/proto-codec.js'
+import type * as pb from '../../kvproto/generated/import_sstpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
 import { importCodecOf } from '../keys/import-keys.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'

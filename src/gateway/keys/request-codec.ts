@@ -1,8 +1,8 @@
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 import type { V1Keys } from './v1-keys.js'
-import { APIVersion } from '../generated/kvrpcpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import { refuse } from '../kv/region-errors.js'
 
 /**

@@ -4,8 +4,8 @@ import type { KeyError } from '../../common/keys/key-error.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
-import { APIVersion } from '../generated/kvrpcpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 
 const txnMode = 0x78

@@ -1,14 +1,14 @@
-import { APIVersion } from '../generated/kvrpcpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
-import type { TikvService } from '../generated/tikvpb.js'
+import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
+import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { V1Api, V1Keys } from './v1-keys.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { useV2Advice } from './key-view.js'
 import { closedRanges } from '../kv/raw-commands.js'
 import { inRegionError } from '../kv/store-calls.js'
-import type * as errorpb from '../generated/errorpb.js'
-import type * as metapb from '../generated/metapb.js'
+import type * as errorpb from '../../kvproto/generated/errorpb.js'
+import type * as metapb from '../../kvproto/generated/metapb.js'
 
 /** Serves API V1 clients. Their messages differ from those of V2 only in the keys, which are translated in requests and responses. */
 type Message = Readonly<Record<string, unknown>>

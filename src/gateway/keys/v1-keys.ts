@@ -1,8 +1,8 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { ceilWireKey, keyspaceMax, sharedSpace, spaceEnd, wireKey } from '../../rawkv/codec.js'
-import type * as metapb from '../generated/metapb.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type * as metapb from '../../kvproto/generated/metapb.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 
 /** The store label value of a cluster that uses API V1. V2 has no label. With TTL, the cluster has only raw keys. */
 export type V1Api = '1' | '1ttl'

@@ -7,7 +7,7 @@ import type { Ts } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { CoprocessorData, CoprocessorRequest, CoprocessorResponse } from '../../coprocessor/api.js'
-import type { KeyRange } from '../generated/coprocessor.js'
+import type { KeyRange } from '../../kvproto/generated/coprocessor.js'
 import {
   BatchCommandsResponse,
   BatchedResponse,
@@ -15,9 +15,9 @@ import {
   ScanDetailV2,
   TimeDetail,
   TimeDetailV2,
-} from '../generated/field-numbers.js'
-import { APIVersion } from '../generated/kvrpcpb.js'
-import { BackwardWriter } from '../grpc/backward-writer.js'
+} from '../../kvproto/generated/field-numbers.js'
+import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
+import { BackwardWriter } from '../../kvproto/backward-writer.js'
 import type { Caller } from '../grpc/call.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { readTsOf } from '../keys/txn-keys.js'

@@ -2,7 +2,7 @@
  * The protobuf reader of the fast path. It reports all malformed input as `unusual`, so any other exception from parsing
  * is a bug. The library's reader throws plain Errors and RangeErrors, which cannot be told from bugs.
  */
-import { readUint64 } from '../grpc/proto-codec.js'
+import { readUint64 } from '../../kvproto/proto-codec.js'
 
 /** Thrown to leave a command to the general path. There is one instance, because a stack trace is expensive. */
 export const unusual = new Error('not a command for the fast path')

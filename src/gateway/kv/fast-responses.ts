@@ -18,9 +18,9 @@ import {
   RawGetResponse,
   ScanDetailV2,
   TimeDetailV2,
-} from '../generated/field-numbers.js'
-import { LockResult } from '../generated/kvrpcpb.js'
-import { BackwardWriter } from '../grpc/backward-writer.js'
+} from '../../kvproto/generated/field-numbers.js'
+import { LockResult } from '../../kvproto/generated/kvrpcpb.js'
+import { BackwardWriter } from '../../kvproto/backward-writer.js'
 
 /** Upper bounds of the encoding overhead, beyond keys and values: per response, and per key. */
 const [responseBytes, itemBytes] = [96, 32]

@@ -1,8 +1,8 @@
 import { unreachable } from '../../common/assert.js'
 import type { Assertion, KeyError, LockInfo, WriteConflictReason } from '../../common/keys/key-error.js'
-import { Assertion as AssertionNumber, ConflictReason, Op } from '../generated/kvrpcpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import { Assertion as AssertionNumber, ConflictReason, Op } from '../../kvproto/generated/kvrpcpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 
 const lockTypes: Readonly<Record<LockInfo['lockType'], number>> = {
   Put: Op.Put,

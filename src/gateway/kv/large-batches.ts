@@ -1,6 +1,6 @@
 /** client-rust sends all keys of a region in one request, however many. Commands that need not be atomic are run in parts. */
 import { limits } from '../../common/flow/limits.js'
-import type { TikvService } from '../generated/tikvpb.js'
+import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import { refuse } from './region-errors.js'
 import { withRefusals, inText } from './store-calls.js'

@@ -15,8 +15,8 @@ import {
   RawGetRequest,
   RawPutRequest,
   RegionEpoch,
-} from '../generated/field-numbers.js'
-import { CommandPri } from '../generated/kvrpcpb.js'
+} from '../../kvproto/generated/field-numbers.js'
+import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
 import { delimited, giveUp, varint } from './fast-reader.js'
 import type { FastReader } from './fast-reader.js'
 import { timeoutMsOf } from './store-calls.js'

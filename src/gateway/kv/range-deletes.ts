@@ -1,6 +1,6 @@
 import { KarstError } from '../../client/errors.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import type { TikvService } from '../generated/tikvpb.js'
+import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { refuse } from './region-errors.js'
 import { withRefusals, inText } from './store-calls.js'

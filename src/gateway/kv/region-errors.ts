@@ -1,8 +1,8 @@
 import { unreachable } from '../../common/assert.js'
 import type { RegionError, RequestError, ServerError } from '../../common/errors.js'
 import type { KeyError } from '../../common/keys/key-error.js'
-import type * as errorpb from '../generated/errorpb.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type * as errorpb from '../../kvproto/generated/errorpb.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'
 
 /** Ends a command with an error. `withRefusals` in store-calls.ts turns it into the response. */

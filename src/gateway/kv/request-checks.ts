@@ -1,5 +1,5 @@
-import { APIVersion, ChecksumAlgorithm } from '../generated/kvrpcpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { APIVersion, ChecksumAlgorithm } from '../../kvproto/generated/kvrpcpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
 import { refuse, Refused } from './region-errors.js'
 import { wrongApiVersion } from '../keys/txn-keys.js'

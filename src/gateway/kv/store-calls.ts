@@ -18,11 +18,11 @@ import type {
   RpcResult,
 } from '../../wire/messages.js'
 import type { V1Keys } from '../keys/v1-keys.js'
-import { CommandPri } from '../generated/kvrpcpb.js'
-import type * as kvrpcpb from '../generated/kvrpcpb.js'
+import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { Caller } from '../grpc/call.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import {
   checkTimestamp,
   finalOut,
@@ -32,7 +32,7 @@ import {
   Refused,
   regionErrorOut,
 } from './region-errors.js'
-import type * as errorpb from '../generated/errorpb.js'
+import type * as errorpb from '../../kvproto/generated/errorpb.js'
 
 /** The limit on one response, which clients cannot page. It covers one region, and by default a region splits at 384 MiB. */
 export const responseBytesMax = 1 << 30

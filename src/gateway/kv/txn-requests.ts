@@ -16,8 +16,8 @@ import {
   Mutation as MutationFields,
   PessimisticLockRequest as Lock,
   PrewriteRequest as Prewrite,
-} from '../generated/field-numbers.js'
-import { Op } from '../generated/kvrpcpb.js'
+} from '../../kvproto/generated/field-numbers.js'
+import { Op } from '../../kvproto/generated/kvrpcpb.js'
 import { fitsOneBatch } from '../keys/txn-keys.js'
 import { delimited, giveUp, varint } from './fast-reader.js'
 import type { FastReader } from './fast-reader.js'

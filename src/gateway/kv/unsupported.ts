@@ -2,7 +2,7 @@
  * Calls that karst does not implement, and that clients would retry after a gRPC status: client-go takes any status for a network
  * failure. These are refused inside a response instead.
  */
-import type { TikvService } from '../generated/tikvpb.js'
+import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import { inRegionError } from './store-calls.js'
 

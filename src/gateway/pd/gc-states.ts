@@ -7,10 +7,16 @@ import type { Identity } from '../../common/roles.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { GcBarrier, GcStatus } from '../../wire/messages.js'
-import type { GCBarrierInfo, GCState, KeyspaceScope, PDService, SetGlobalGCBarrierRequest } from '../generated/pdpb.js'
+import type {
+  GCBarrierInfo,
+  GCState,
+  KeyspaceScope,
+  PDService,
+  SetGlobalGCBarrierRequest,
+} from '../../kvproto/generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { UnaryCalls } from '../grpc/call.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
 import { collector, ttlMsOf, ttlSecondsOf } from './pd-safe-points.js'

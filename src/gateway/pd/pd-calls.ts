@@ -1,11 +1,11 @@
 import { InvalidArgumentError, KarstError } from '../../client/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
-import { ErrorType } from '../generated/pdpb.js'
-import type * as pdpb from '../generated/pdpb.js'
+import { ErrorType } from '../../kvproto/generated/pdpb.js'
+import type * as pdpb from '../../kvproto/generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { Caller } from '../grpc/call.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 
 export type Header = Sent<pdpb.ResponseHeader>
 

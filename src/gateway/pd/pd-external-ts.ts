@@ -1,5 +1,5 @@
 import type { PdClient } from '../../pd/api.js'
-import type { PDService } from '../generated/pdpb.js'
+import type { PDService } from '../../kvproto/generated/pdpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import type { MetadataStore } from './metadata-store.js'
 import { pdCall, refusedHeader } from './pd-calls.js'

@@ -4,7 +4,7 @@ import type { Region } from '../../common/cluster/region.js'
 import type { KarstClient } from '../../client/client.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
-import type * as pdpb from '../generated/pdpb.js'
+import type * as pdpb from '../../kvproto/generated/pdpb.js'
 
 interface SplitPlace {
   readonly env: Env

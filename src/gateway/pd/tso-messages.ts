@@ -1,9 +1,15 @@
 /** The messages of the Tso stream. Nearly every SQL statement needs a timestamp, so the usual ones do without the general codec. */
-import { RequestHeader, ResponseHeader, Timestamp, TsoRequest, TsoResponse } from '../generated/field-numbers.js'
-import type * as pdpb from '../generated/pdpb.js'
-import { BackwardWriter } from '../grpc/backward-writer.js'
+import {
+  RequestHeader,
+  ResponseHeader,
+  Timestamp,
+  TsoRequest,
+  TsoResponse,
+} from '../../kvproto/generated/field-numbers.js'
+import type * as pdpb from '../../kvproto/generated/pdpb.js'
+import { BackwardWriter } from '../../kvproto/backward-writer.js'
 import { decoded } from '../grpc/call.js'
-import { codecOf } from '../grpc/proto-codec.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
 import { delimited, FastReader, giveUp, unusual, varint } from '../kv/fast-reader.js'
 
 export interface TsoCall {

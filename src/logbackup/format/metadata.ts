@@ -1,9 +1,9 @@
 /** TiKV's `.meta` files, and the stored form of the parts that they describe. */
 import { equalBytes } from '../../common/encoding/bytes.js'
-import { CompressionType, MetaVersion } from '../../gateway/generated/backup.js'
-import type { DataFileInfo, Metadata } from '../../gateway/generated/backup.js'
-import { codecOf } from '../../gateway/grpc/proto-codec.js'
-import type { Sent } from '../../gateway/grpc/proto-codec.js'
+import { CompressionType, MetaVersion } from '../../kvproto/generated/backup.js'
+import type { DataFileInfo, Metadata } from '../../kvproto/generated/backup.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { damaged, LogFormatError } from './codec.js'
 import type { LogCodec } from './codec.js'
 import { changesOf } from './entries.js'

@@ -2,8 +2,8 @@
 import type { Env } from '../../common/env.js'
 import type { StorageLocation } from '../../common/files/external-storage.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import type { LogCiphers } from '../../gateway/backup/log-keys.js'
-import type { ExternalStorage } from '../../gateway/backup/storage.js'
+import type { LogCiphers } from '../../kvproto/backup/log-keys.js'
+import type { ExternalStorage } from '../../kvproto/backup/storage.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 import type { LogCodec } from '../format/codec.js'
 

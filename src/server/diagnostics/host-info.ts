@@ -3,7 +3,7 @@ import { readdir, readFile, realpath, statfs } from 'node:fs/promises'
 import { arch, cpus, freemem, loadavg, networkInterfaces, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ServerInfoItem } from '../../gateway/generated/diagnosticspb.js'
+import type { ServerInfoItem } from '../../kvproto/generated/diagnosticspb.js'
 import { usableCores } from '../process/cpu-limit.js'
 import { usableMemoryBytes } from '../process/memory-limit.js'
 

@@ -1,13 +1,13 @@
 /** `diagnosticspb`, from which TiDB fills CLUSTER_LOG, CLUSTER_LOAD, CLUSTER_HARDWARE and CLUSTER_SYSTEMINFO. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { LogLevel, LogTarget, ServerInfoType } from '../../gateway/generated/diagnosticspb.js'
+import { LogLevel, LogTarget, ServerInfoType } from '../../kvproto/generated/diagnosticspb.js'
 import type {
   DiagnosticsService,
   LogMessage,
   SearchLogRequest,
   SearchLogResponse,
   ServerInfoItem,
-} from '../../gateway/generated/diagnosticspb.js'
+} from '../../kvproto/generated/diagnosticspb.js'
 import { CallError, Status } from '../../gateway/grpc/call.js'
 import type { CallContext, ResponseStream } from '../../gateway/grpc/call.js'
 import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'

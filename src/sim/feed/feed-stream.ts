@@ -1,8 +1,8 @@
 /** A consumer's side of one `EventFeed` call. */
-import type { ChangeDataEvent, ChangeDataRequest, Error as FeedError, Event } from '../../gateway/generated/cdcpb.js'
+import type { ChangeDataEvent, ChangeDataRequest, Error as FeedError, Event } from '../../kvproto/generated/cdcpb.js'
 import { Status } from '../../gateway/grpc/call.js'
-import { codecOf } from '../../gateway/grpc/proto-codec.js'
-import type { Sent } from '../../gateway/grpc/proto-codec.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import type { ConsumerStyle } from '../cluster/plan.js'
 import { OracleFailure } from '../failure.js'
 import type { GrpcConnection } from '../gateway/grpc-client.js'

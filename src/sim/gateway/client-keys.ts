@@ -4,7 +4,7 @@
  */
 import { concatBytes, emptyBytes, startsWith, toHex, utf8 } from '../../common/encoding/bytes.js'
 import { ceilDecoded, decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
-import { APIVersion } from '../../gateway/generated/kvrpcpb.js'
+import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
 import { OracleFailure } from '../failure.js'
 
 const file = 'sim/gateway/client-keys.ts'

@@ -1,14 +1,14 @@
 /** The two long-lived streams of TiKV's clients: `BatchCommands` to a store, and `Tso` to PD. */
 import type { Env } from '../../common/env.js'
-import type { TsoRequest, TsoResponse } from '../../gateway/generated/pdpb.js'
+import type { TsoRequest, TsoResponse } from '../../kvproto/generated/pdpb.js'
 import type {
   BatchCommandsRequest,
   BatchCommandsResponse,
   BatchedRequest,
   BatchedResponse,
-} from '../../gateway/generated/tikvpb.js'
-import { codecOf } from '../../gateway/grpc/proto-codec.js'
-import type { Sent } from '../../gateway/grpc/proto-codec.js'
+} from '../../kvproto/generated/tikvpb.js'
+import { codecOf } from '../../kvproto/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import { OracleFailure } from '../failure.js'
 import type { CallFailed, GrpcConnection } from './grpc-client.js'
 

@@ -1,6 +1,6 @@
 import { createPdClient } from '../../client/pd-client.js'
 import type { StoreId } from '../../common/ids.js'
-import type { PDService } from '../../gateway/generated/pdpb.js'
+import type { PDService } from '../../kvproto/generated/pdpb.js'
 import type { StreamCalls, UnaryCalls } from '../../gateway/grpc/call.js'
 import { MethodTable } from '../../gateway/grpc/method-table.js'
 import { ResponseBudget } from '../../gateway/grpc/response-budget.js'

@@ -1,7 +1,7 @@
 /** Sends a client's timestamp and region requests to one PD member as kvproto calls. Discovery stays on karst's protocol. */
 import { equalBytes } from '../../common/encoding/bytes.js'
-import type { GetRegionResponse } from '../../gateway/generated/pdpb.js'
-import { methodsOf } from '../../gateway/grpc/proto-codec.js'
+import type { GetRegionResponse } from '../../kvproto/generated/pdpb.js'
+import { methodsOf } from '../../kvproto/proto-codec.js'
 import type { Requests, Responses, RpcName } from '../../wire/messages.js'
 import type { ClientKeys } from './client-keys.js'
 import { TsoStream } from './client-streams.js'

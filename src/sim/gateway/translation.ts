@@ -1,8 +1,8 @@
 /** How a request of karst's client becomes kvproto calls. */
-import type * as kvrpcpb from '../../gateway/generated/kvrpcpb.js'
-import type { TikvService } from '../../gateway/generated/tikvpb.js'
+import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
+import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../../gateway/grpc/call.js'
-import type { Sent } from '../../gateway/grpc/proto-codec.js'
+import type { Sent } from '../../kvproto/proto-codec.js'
 import type { Requests, Responses, RpcName } from '../../wire/messages.js'
 import type { ClientKeys } from './client-keys.js'
 

@@ -8,9 +8,9 @@ import type {
   WatchRequest,
   WatchResponse,
   WatchService,
-} from '../../../src/gateway/generated/etcdserverpb.js'
-import { codecOf } from '../../../src/gateway/grpc/proto-codec.js'
-import type { Sent } from '../../../src/gateway/grpc/proto-codec.js'
+} from '../../../src/kvproto/generated/etcdserverpb.js'
+import { codecOf } from '../../../src/kvproto/proto-codec.js'
+import type { Sent } from '../../../src/kvproto/proto-codec.js'
 import { answersOf, GrpcClient } from '../grpc-client.js'
 
 export const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')

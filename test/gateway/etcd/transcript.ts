@@ -7,8 +7,8 @@ import type {
   RangeRequest,
   RequestOp,
   TxnRequest,
-} from '../../../src/gateway/generated/etcdserverpb.js'
-import type { Sent } from '../../../src/gateway/grpc/proto-codec.js'
+} from '../../../src/kvproto/generated/etcdserverpb.js'
+import type { Sent } from '../../../src/kvproto/proto-codec.js'
 import { seededRandom } from '../../../src/verify/random.js'
 import { bytes, Contender, prefixed, text } from './etcd-client.js'
 import type { EtcdClient } from './etcd-client.js'

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { barrierTtlMsMax, Identity, listedRole, routeEntries } from '../../../src/common/roles.js'
 import type { Denial, Role } from '../../../src/common/roles.js'
-import { definitions } from '../../../src/gateway/generated/definitions.js'
+import { definitions } from '../../../src/kvproto/generated/definitions.js'
 import { routes } from '../../../src/server/http/pd-api/routes.js'
 import { rpcNameOf } from '../../../src/wire/codec.js'
 import { FrameKind } from '../../../src/wire/messages.js'

@@ -1,4 +1,4 @@
-import { ResponseSlabs } from '../../common/encoding/byte-slab.js'
+import { ResponseSlabs } from '../common/encoding/byte-slab.js'
 
 const slab = new ResponseSlabs()
 const word = new BigUint64Array(1)

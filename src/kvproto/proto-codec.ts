@@ -1,6 +1,6 @@
 import protobuf from 'protobufjs/light.js'
-import { emptyBytes } from '../../common/encoding/bytes.js'
-import { definitions } from '../generated/definitions.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
+import { definitions } from './generated/definitions.js'
 import { encoderOf } from './message-encoder.js'
 
 /**

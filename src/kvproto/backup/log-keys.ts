@@ -2,7 +2,7 @@
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import type { StreamBackupTaskSecurityConfig } from '../generated/backup.js'
 import type { FileEncryptionInfo, MasterKey } from '../generated/encryptionpb.js'
-import type { Sent } from '../grpc/proto-codec.js'
+import type { Sent } from '../proto-codec.js'
 import { cipherKeyOf, keyBytesOf } from './cipher.js'
 
 /** A master key in a file on the store's machine, or in AWS KMS. */
