@@ -90,6 +90,8 @@ export interface CoprocessorSettings {
   readonly planBytesMax?: number
   /** The capacity of the column cache. 0 turns the cache off. */
   readonly cacheBytes: number
+  /** Whether a worker keeps the plans that it has decoded. Default true. */
+  readonly cachesPlans?: boolean
 }
 
 export const planBytesDefault = 128 << 20

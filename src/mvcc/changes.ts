@@ -126,7 +126,6 @@ export function firstPart(changes: readonly Change[], end: Cursor, bytesMax: num
  * transaction can commit before it. The oldest changes are evicted first, and those up to `floor` are not in the buffer.
  */
 export class ChangeLog {
-  readonly #bytesMax: number
   /** Changes that are not final yet. Indexed by key and timestamp, because a commit record may be written twice. */
   #waiting = new Map<string, Change>()
   #waitingBytes = 0
@@ -136,9 +135,7 @@ export class ChangeLog {
   #floor: Cursor | undefined
   #mark = tsZero
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
-  }
+  constructor(readonly bytesMax: number) {}
 
   get hasBegun(): boolean {
     return this.#floor !== undefined
@@ -161,7 +158,7 @@ export class ChangeLog {
   }
   /** Whether the changes that are not final exceed the size limit. The caller must then start a new buffer. */
   get isOverfull(): boolean {
-    return this.#waitingBytes > this.#bytesMax
+    return this.#waitingBytes > this.bytesMax
   }
 
   add(changes: readonly Change[]): void {
@@ -188,7 +185,7 @@ export class ChangeLog {
     }
     if (ts > this.#mark) this.#mark = ts
     let gone = 0
-    while (this.#finalBytes > this.#bytesMax && gone < this.#final.length)
+    while (this.#finalBytes > this.bytesMax && gone < this.#final.length)
       this.#finalBytes -= changeBytes(this.#final[gone++]!)
     if (gone === 0) return due
     const { commitTs, engineKey } = this.#final[gone - 1]!

@@ -2,6 +2,7 @@ import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { limits } from '../common/flow/limits.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
+import { knob } from '../common/knobs.js'
 import { Cf } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { versionKey } from './keys.js'
@@ -10,7 +11,7 @@ import { missingValue } from './reader.js'
 import type { RecordSource } from './source.js'
 
 /** Maximum keys read for one response, because keys that miss the cache are read from disk one at a time. */
-const keysMax = 256
+export const flushedKeys = knob('mvcc.flushed.keys', { usual: 256, least: 1 })
 
 export interface FlushedRows {
   readonly rows: readonly Row[]
@@ -22,7 +23,12 @@ export interface FlushedRows {
  * Reads the writes that a large transaction has flushed and no longer buffers (TiKV's BufferBatchGet). Keys that it has not
  * written are omitted, and a deleted key has an empty value. A key that is requested several times is returned each time.
  */
-export function readFlushed(source: RecordSource, keys: readonly Uint8Array[], startTs: Ts): FlushedRows {
+export function readFlushed(
+  source: RecordSource,
+  keys: readonly Uint8Array[],
+  startTs: Ts,
+  keysMax = flushedKeys.usual,
+): FlushedRows {
   const rows: Row[] = []
   let [keysRead, bytes] = [0, 0]
   for (; keysRead < Math.min(keys.length, keysMax); keysRead++) {

@@ -4,6 +4,7 @@ import { unlessBadRecord } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, readTs, tsNext, tsPrevious, tsZero } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
+import { knob } from '../common/knobs.js'
 import { BatchOp, Cf } from '../engine/api.js'
 import { asyncMinCommitTsOf, decodeLock, lockStartTsAt, LockType } from './lock.js'
 import type { Lock } from './lock.js'
@@ -11,7 +12,7 @@ import { userKey } from './keys.js'
 import { typeOf } from './record-bytes.js'
 
 /** A transaction with this many locks in one region is large, and its further locks are not tracked individually. */
-export const largeLocksMin = 1_024
+export const largeLocks = knob('mvcc.lock-index.large-locks', { usual: 1_024, least: 1 })
 const recordHeaderBytes = 12
 /** The slab is small, because an abandoned transaction keeps its sample lock, and so the whole slab, alive for a long time. */
 const slab = new ByteSlab(4 << 10)
@@ -46,6 +47,8 @@ export class LockIndex {
   #goneRanges: { readonly start: string; readonly end: string }[] = []
 
   #issuedTs = tsZero
+
+  constructor(readonly largeLocksMin = largeLocks.usual) {}
 
   /** Whether the initial scan of existing locks has finished. */
   get isComplete(): boolean {
@@ -143,7 +146,7 @@ export class LockIndex {
     txn.more++
     if (txn.isLarge) return
     this.#byKey.set(name, txn)
-    txn.isLarge = ++txn.locks >= largeLocksMin
+    txn.isLarge = ++txn.locks >= this.largeLocksMin
   }
 
   #forget(name: string): void {

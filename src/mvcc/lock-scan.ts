@@ -3,6 +3,8 @@ import { compareBytes, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { limits } from '../common/flow/limits.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
+import { knob, knobValues } from '../common/knobs.js'
+import type { KnobValues } from '../common/knobs.js'
 import { Cf } from '../engine/api.js'
 import { userKey } from './keys.js'
 import { decodeLock, LockType } from './lock.js'
@@ -36,15 +38,21 @@ export interface LockPage {
   readonly resume: Uint8Array | undefined
 }
 
-const pageRows = 256
+export const lockScanKnobs = {
+  /** The locks that one call to the engine returns. */
+  pageRows: knob('mvcc.lock-scan.engine-rows', { usual: 256, least: 1 }),
+  /** Maximum locks examined for one page, matching or not. A selective scan may get an empty page and continue. */
+  scannedMax: knob('mvcc.lock-scan.examined', { usual: 4_096, least: 1 }),
+}
+export type LockScanLimits = KnobValues<typeof lockScanKnobs>
+const usualLimits = knobValues(lockScanKnobs, undefined)
+
 const pageBytes = 1 << 20
-/** Maximum locks examined for one page, matching or not. A selective scan may get an empty page and continue. */
-const scannedMax = 4_096
 /** Maximum bytes of lock records in one page. One async commit lock may list thousands of secondary keys. */
 const lockBytesMax = limits.responseBytesMax
 
 /** Scans the locks in the engine. The caller adds those that exist only in memory (`withUnwritten`). */
-export function scanLocks(source: RecordSource, scan: LockScan): LockPage {
+export function scanLocks(source: RecordSource, scan: LockScan, { pageRows, scannedMax } = usualLimits): LockPage {
   assert(scan.locksMax >= 1, 'a scan asks for at least one lock')
   const isWanted = lockFilter(scan)
   const locks: FoundLock[] = []

@@ -5,8 +5,6 @@ import { afterAll, changeBytes, isAfter, neededTs } from './changes.js'
 import type { Change, Cursor, Part } from './changes.js'
 import type { NewerPage, NewerScan } from './packed-changes.js'
 
-/** Records read in one event-loop iteration. */
-const pageRows = 4_096
 /** Memory of a string and its array slot, without the characters. */
 const entryOverheadBytes = 32
 /** The size of an entry's tail, which follows the key: the start timestamp, then the inline value's length, `deleted` or `longValue`. */
@@ -145,8 +143,8 @@ export class PastChanges {
   }
 
   /** The next page to read. Pass the result to `take`. */
-  get nextScan(): NewerScan {
-    return { start: this.#start!, end: this.#end, afterTs: neededTs(this.#cursor), rowsMax: pageRows }
+  nextScan(rowsMax: number): NewerScan {
+    return { start: this.#start!, end: this.#end, afterTs: neededTs(this.#cursor), rowsMax }
   }
 
   take({ changes, resume }: NewerPage): void {

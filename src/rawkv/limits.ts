@@ -3,6 +3,8 @@ import type { RequestError } from '../common/errors.js'
 import { limits } from '../common/flow/limits.js'
 import { keyHeaderBytes, keyLengthAt } from '../common/encoding/packed-keys.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
+import { knob } from '../common/knobs.js'
+import type { KnobValues } from '../common/knobs.js'
 import { keyspaceMax, keyspaceOf, rawMode, spaceEnd, wirePrefixBytes } from './codec.js'
 
 /** The longest TTL: about 68 years, so that expiry times fit into every language's integers. */
@@ -15,9 +17,12 @@ export const boundBytesMax = limits.keyBytesMax + 1
  * The work that one request may do in one event-loop iteration, about a millisecond. A scan's response ends there and sets
  * `more`. A batch with more keys is read on a read thread.
  */
-export const turnRowsMax = 1024
-export const turnBytesMax = 1 << 20
-export const turnKeysMax = 256
+export const turnKnobs = {
+  rowsMax: knob('rawkv.scan.rows', { usual: 1_024, least: 1 }),
+  bytesMax: knob('rawkv.scan.bytes', { usual: 1 << 20, least: 1 }),
+  keysMax: knob('rawkv.batch-get.inline-keys', { usual: 256, least: 0 }),
+}
+export type TurnLimits = KnobValues<typeof turnKnobs>
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 

@@ -11,7 +11,8 @@ import { readFailure, readLater } from '../store/api.js'
 import type { RegionView } from '../store/api.js'
 import type { RpcResult } from '../wire/messages.js'
 import { isWellFormed, liveValue, storedTailBytes, ttlLeft, wireKeyOf } from './codec.js'
-import { responseTooLarge, turnKeysMax } from './limits.js'
+import { responseTooLarge } from './limits.js'
+import type { TurnLimits } from './limits.js'
 
 /*
  * Raw reads of a region view. Cached data is read at once. The rest is read on a read thread, from the engine's state when the view was
@@ -68,6 +69,7 @@ export function readBatch(
   view: RegionView,
   keys: PackedKeys,
   isPrefixWelcome: boolean,
+  turn: TurnLimits,
   respond: (result: RpcResult<'RawBatchGet'>) => void,
 ): void {
   // Allow one flags byte per value. Values with an expiry take more, so the prefix may be slightly shorter than necessary.
@@ -82,7 +84,7 @@ export function readBatch(
   }
   let page: Hot<ValuesPage> = 'cold'
   try {
-    if (keys.length <= turnKeysMax) page = view.reader.tryMultiGet(Cf.Default, keys, bytesMax)
+    if (keys.length <= turn.keysMax) page = view.reader.tryMultiGet(Cf.Default, keys, bytesMax)
   } catch (error) {
     return respond(err(readFailure(view, error)))
   }

@@ -5,13 +5,15 @@ import type { RequestError, ServerError } from '../common/errors.js'
 import { rangeOfKeys, rangeOfPackedKeys, singleKey } from '../common/keys/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import { knobValues } from '../common/knobs.js'
 import { allocateRecords, localTtlClock } from '../store/api.js'
 import type { RegionStore, TtlClock } from '../store/api.js'
 import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
 import type { RawPair, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import { engineKeyOf, engineKeysOf, entryTtlMax, roundedDown } from './codec.js'
 import { decodeCasResult, foundMalformed } from './evaluator.js'
-import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl } from './limits.js'
+import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl, turnKnobs } from './limits.js'
+import type { TurnLimits } from './limits.js'
 import { deleteRawRange } from './range-delete.js'
 import { malformedValue, readBatch, readTtl, readValue } from './raw-reads.js'
 import { casBytes, deleteBytes, putBytes, recordKey, writeCas, writeDelete, writePut } from './records.js'
@@ -55,12 +57,14 @@ export function createRawHandlers(store: RegionStore, env: Env, ttlClock = local
 class RawService {
   readonly #store: RegionStore
   readonly #env: Env
+  readonly #turn: TurnLimits
   readonly #ttlClock: TtlClock
   readonly #slab = new ByteSlab()
 
   constructor(store: RegionStore, env: Env, ttlClock: TtlClock) {
     this.#store = store
     this.#env = env
+    this.#turn = knobValues(turnKnobs, env.knobs)
     this.#ttlClock = ttlClock
   }
 
@@ -136,7 +140,7 @@ class RawService {
     if (this.#isLate(request.context, rpc)) return respond(late)
     const keys = engineKeysOf(request.keys)
     this.#store.read(request.context, rangeOfPackedKeys(keys), result => {
-      if (result.ok) readBatch(result.value, keys, request.prefixWelcome, respond)
+      if (result.ok) readBatch(result.value, keys, request.prefixWelcome, this.#turn, respond)
       else respond(result)
     })
   }
@@ -176,7 +180,11 @@ class RawService {
   scan(request: Requests['RawScan'], respond: Respond<'RawScan'>, rpc: RpcHandlerContext): void {
     const refusal = checkRange(request.start, request.end) ?? checkRows(request.rowsMax)
     if (refusal) return respond(err(refusal))
-    const caller = { isLate: () => this.#isLate(request.context, rpc), isWrittenAtOnce: rpc.isWrittenAtOnce === true }
+    const caller = {
+      isLate: () => this.#isLate(request.context, rpc),
+      isWrittenAtOnce: rpc.isWrittenAtOnce === true,
+      turn: this.#turn,
+    }
     new RawScanJob(this.#store, this.#env, request, respond, caller).run()
   }
 

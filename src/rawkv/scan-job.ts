@@ -11,7 +11,7 @@ import { readFailure, readLater } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RawScanRequest, RpcResult } from '../wire/messages.js'
 import { engineKeyOf, isExpired, liveLength, storedTailBytes, wireKeyLength, writeWireKey } from './codec.js'
-import { turnBytesMax, turnRowsMax } from './limits.js'
+import type { TurnLimits } from './limits.js'
 import { clipEnd, rangeEnd } from './ranges.js'
 
 const noRows = new PackedRows(emptyBytes, 0)
@@ -21,6 +21,7 @@ const skipRows = { min: 4, factor: 4, max: 8_192 } as const
 interface ScanCaller {
   readonly isLate: () => boolean
   readonly isWrittenAtOnce: boolean
+  readonly turn: TurnLimits
 }
 
 /**
@@ -74,20 +75,21 @@ export class RawScanJob {
     const { rowsMax, reverse, keysOnly } = this.#request
     const end = clipEnd(this.#end, view.region)
     if (compareBytes(this.#start, end) >= 0) return this.#respond(ok({ rows: noRows, more: false }))
+    const { turn } = this.#caller
     const isSkipping = this.#skipping > 0
     const options: ScanOptions = {
       cf: Cf.Default,
       start: this.#start,
       end,
-      rowsMax: isSkipping ? this.#skipping : Math.min(rowsMax, turnRowsMax),
-      bytesMax: turnBytesMax,
+      rowsMax: isSkipping ? this.#skipping : Math.min(rowsMax, turn.rowsMax),
+      bytesMax: turn.bytesMax,
       reverse,
       isBorrowed: this.#caller.isWrittenAtOnce,
       ...((keysOnly || isSkipping) && { valueTailBytes: storedTailBytes }),
     }
     let page: Hot<ScanPage> = 'cold'
     try {
-      if (options.rowsMax <= turnRowsMax) page = view.reader.tryScan(options)
+      if (options.rowsMax <= turn.rowsMax) page = view.reader.tryScan(options)
     } catch (error) {
       return this.#respond(err(readFailure(view, error)))
     }

@@ -10,10 +10,9 @@ const boundBytesMax = Math.ceil(keyBytesMax / 8 + 1) * 9
 
 /** The most keys in one command of a TiKV client. That many of TiDB's keys exceed one Raft entry, which is also TiKV's limit. */
 export const unpagedKeysMax = 131_072
-export const scanKeysMax = 512
-export const scanBytesMax = 1 << 20
-export const locksPageMax = 256
+/** Limits of one KvInspect response. */
 export const versionsMax = 1_024
+export const versionsBytesMax = 1 << 20
 /** Limits of one ListLockWaits response. */
 export const queuesPageMax = 1_024
 export const queueWaitersMax = 16

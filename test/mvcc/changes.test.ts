@@ -101,7 +101,7 @@ t.test('old changes are found among versions, in the same order and with the sam
     const reported: string[] = []
     for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0; ) {
       const past = new PastChanges(cursor, tsAt(59), engineKey('a'), engineKey('e'), bytesMax)
-      while (!past.isDone) past.take(packedNewer(past.nextScan).reference(engine))
+      while (!past.isDone) past.take(packedNewer(past.nextScan(4_096)).reference(engine))
       for (const backlog = past.result; backlog.covers(cursor); ) {
         const { changes, next } = backlog.after(cursor, 200)
         const keyOf = (change: Change): Uint8Array => versionKey(change.engineKey, change.commitTs)

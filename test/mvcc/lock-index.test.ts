@@ -7,7 +7,7 @@ import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
-import { largeLocksMin, LockIndex, sampleOf } from '../../src/mvcc/lock-index.js'
+import { largeLocks, LockIndex, sampleOf } from '../../src/mvcc/lock-index.js'
 import { encodeLock, LockType } from '../../src/mvcc/lock.js'
 import { tsAt } from '../txn/action-store.js'
 
@@ -86,9 +86,9 @@ t.test("the initial lock scan runs beside changes, and the log's changes win", t
 t.test("the index keeps a bounded number of a large transaction's keys, and learns of its end from the engine", t => {
   const index = new LockIndex()
   index.complete()
-  for (let at = 0; at < 3 * largeLocksMin; at++) index.apply(lock(`k${at}`, one))
-  t.equal(index.size, largeLocksMin)
-  for (let at = 0; at < 3 * largeLocksMin; at++) index.apply(unlock(`k${at}`))
+  for (let at = 0; at < 3 * largeLocks.usual; at++) index.apply(lock(`k${at}`, one))
+  t.equal(index.size, largeLocks.usual)
+  for (let at = 0; at < 3 * largeLocks.usual; at++) index.apply(unlock(`k${at}`))
   t.equal(index.oldest?.startTs, one)
   t.equal(index.large.length, 1)
   index.isOver(index.large[0]!)

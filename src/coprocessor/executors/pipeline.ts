@@ -66,7 +66,7 @@ export class Pipeline {
   ) {
     if (plan.steps.length > stepsMax)
       throw new PlanError(`a plan has ${plan.steps.length} steps, more than the limit of ${stepsMax}`)
-    this.#memory = new TaskMemory(environment.memoryBytesMax, sizeOf(plan, environment.memoryBytesMax))
+    this.#memory = new TaskMemory(environment.memoryBytesMax, sizeOf(plan, environment))
     this.context = newContext(plan.session, environment, this.#memory)
     this.#compiler = new Compiler(this.context, signatures)
     this.#scan = new ScanExecutor(
@@ -125,7 +125,7 @@ export class Pipeline {
         return new FilterExecutor(
           input,
           step.conditions.map(condition => {
-            const list = tupleListOf(condition)
+            const list = tupleListOf(condition, this.environment.limits.tuplesMin)
             return list === undefined
               ? compiler.compileCondition(condition, schema)
               : compileTupleList(list, schema, compiler)

@@ -1,8 +1,8 @@
 /** Each call and constant of a plan owns a vector with a slot for every row of a batch. A large plan therefore gets smaller batches. */
 import { expressionDepthMax } from '../expr/compile.js'
-import { batchRowsMax } from '../expr/vector.js'
 import type { Expression } from '../plan/expression.js'
 import type { Plan, Step } from '../plan/plan.js'
+import type { TaskEnvironment } from '../plan/task.js'
 import type { PlanSize } from './memory.js'
 import { tupleListOf } from './tuple-list.js'
 
@@ -31,7 +31,7 @@ function outputsOf(step: Step): readonly Expression[] {
 }
 
 /** The vectors get a quarter of `memoryBytesMax`, if that suffices for the smallest batches. */
-export function sizeOf({ steps, outputOffsets }: Plan, memoryBytesMax: number): PlanSize {
+export function sizeOf({ steps, outputOffsets }: Plan, { memoryBytesMax, limits }: TaskEnvironment): PlanSize {
   let [nodes, vectors] = [outputOffsets.length, 0]
   const count = (expression: Expression, depth: number, isListed = false): void => {
     nodes++
@@ -48,14 +48,14 @@ export function sizeOf({ steps, outputOffsets }: Plan, memoryBytesMax: number): 
       count(output, 1)
     }
     for (const condition of step.step === 'filter' ? step.conditions : []) {
-      const list = tupleListOf(condition)
+      const list = tupleListOf(condition, limits.tuplesMin)
       if (list === undefined) count(condition, 1)
       else nodes += 3 * list.tuples.length * list.columns.length
     }
   }
-  const batchRows = Math.max(
-    batchRowsMin,
-    Math.min(batchRowsMax, Math.floor(memoryBytesMax / 4 / (vectors * slotBytes))),
+  const batchRows = Math.min(
+    limits.batchRows,
+    Math.max(batchRowsMin, Math.floor(memoryBytesMax / 4 / (vectors * slotBytes))),
   )
   return { batchRows, bytes: nodes * nodeBytes + vectors * (vectorBytes + batchRows * slotBytes) }
 }

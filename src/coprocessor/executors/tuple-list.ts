@@ -8,9 +8,6 @@ import { hashKeyOf } from '../types/order.js'
 import type { HashKey } from '../types/order.js'
 import type { Value } from '../types/values.js'
 
-/** The fewest tuples for which a hash lookup is used. A shorter list is as fast as an ordinary expression. */
-const tuplesMin = 16
-
 /** The equality functions that a tuple list may use. JSON's is excluded, because it has no hash key. */
 const equalities: ReadonlyMap<string, Kind> = new Map([
   ['EQInt', 'int'],
@@ -59,7 +56,7 @@ const areAlike = (left: ComparedColumn, right: ComparedColumn): boolean =>
   left.column.offset === right.column.offset && left.kind === right.kind && left.type.collation === right.type.collation
 
 /** @returns undefined unless every term compares the same columns, in the same way, with constants that are not NULL */
-export function tupleListOf(condition: Expression): TupleList | undefined {
+export function tupleListOf(condition: Expression, tuplesMin: number): TupleList | undefined {
   const terms = operandsOf(condition, 'LogicalOr')
   if (terms.length < tuplesMin) return undefined
   let columns: readonly Equality[] | undefined

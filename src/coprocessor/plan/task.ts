@@ -1,9 +1,26 @@
+import { knob } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
+import { batchRowsMax } from '../expr/vector.js'
 import type { Host } from '../types/context.js'
 import type { OpenSource } from './scan.js'
+
+export const taskKnobs = {
+  /** The most rows in a batch. A large plan gets fewer. */
+  batchRows: knob('coprocessor.batch-rows', { usual: batchRowsMax, least: 1 }),
+  /** The fewest tuples of an `IN` list for which a hash lookup is used. A shorter list is as fast as an ordinary expression. */
+  tuplesMin: knob('coprocessor.tuple-list.tuples', { usual: 16, least: 2 }),
+  /** The largest plan for the short lane. Decoding a larger one would use up that lane's time budget. */
+  shortPlanBytesMax: knob('coprocessor.short-lane.plan-bytes', { usual: 512 << 10, least: 0 }),
+  /** A buffer of a response to TiDB takes no further chunks beyond this size. */
+  responsePartBytes: knob('coprocessor.response-part-bytes', { usual: 32 << 10, least: 1 }),
+  /** A page of a typed table's query ends when its result has this size. */
+  queryPageBytes: knob('coprocessor.query-page-bytes', { usual: 1 << 20, least: 1 }),
+}
 
 /** What a task gets from the worker that runs it. */
 export interface TaskEnvironment {
   readonly openSource: OpenSource
+  readonly limits: KnobValues<typeof taskKnobs>
   /** The task supplies `allocate` itself, from `memoryBytesMax`. */
   readonly host: Omit<Host, 'allocate'>
   /** A monotonic clock, for execution summaries. */

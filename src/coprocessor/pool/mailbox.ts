@@ -5,16 +5,12 @@
  */
 import { ResponseSlabs } from '../../common/encoding/byte-slab.js'
 import type { Ts } from '../../common/ids.js'
+import { workerKnobs } from './limits.js'
+import type { WorkerLimits } from './limits.js'
 import type { TaskData, TaskSpec } from './messages.js'
 
-/** A worker interleaves up to this many tasks. */
-export const slotsPerWorker = 16
 /** Stands for a slot in `post`: a message is waiting at the worker's port. */
-export const portSlot = slotsPerWorker
-
-/** A slot's capacity for a plan with its ranges, and for a response with its resume key. */
-export const requestBytesMax = 12 << 10
-export const responseBytesMax = 32 << 10
+export const portSlot = workerKnobs.slots.usual
 
 /** The words at the start of the memory. `posted` and `finished` have a bit for each slot. `running` is 1 + a slot, or 0. */
 const Word = { posted: 0, finished: 1, running: 2 } as const
@@ -22,7 +18,37 @@ const flagsAt = 16
 const slotsAt = 64
 /** A slot starts with numbers: those of the task, and later those of its result. */
 const numbersMax = 24
-const slotBytes = 8 * numbersMax + requestBytesMax + responseBytesMax
+/** The positions of a task's numbers. `resolvedLocks` and `committedLocks` are counts, and `snapshot` is an id, or -1 for none. */
+const TaskField = {
+  format: 0,
+  type: 1,
+  planBytes: 2,
+  isolation: 3,
+  resolvedLocks: 4,
+  committedLocks: 5,
+  isReplicaRead: 6,
+  needCommitTs: 7,
+  layout: 8,
+  prefixBytes: 9,
+  isEncoded: 10,
+  rangesBytes: 11,
+  snapshot: 12,
+  pagingSize: 13,
+  partsMax: 14,
+  memoryBytesMax: 15,
+  cache: 16,
+} as const
+/** The positions of a result's numbers. `resumeBytes` is -1 if there is no resume key. */
+const ResultField = {
+  dataBytes: 0,
+  resumeBytes: 1,
+  isDescending: 2,
+  isCacheable: 3,
+  rows: 4,
+  bytes: 5,
+  versions: 6,
+  processMs: 7,
+} as const
 
 const slab = new ResponseSlabs()
 
@@ -33,6 +59,9 @@ const layouts = ['unprefixed', 'keyspace', 'v1'] as const
 /** V8 copies to and from shared memory a word at a time only if both sides are aligned alike. */
 const aligned = (at: number): number => (at + 7) & ~7
 
+const slotBytesOf = (limits: WorkerLimits): number =>
+  8 * numbersMax + aligned(limits.slotRequestBytes) + aligned(limits.slotResponseBytes)
+
 // Hot path: measure changes with bench sql.
 class Slot {
   readonly #numbers: Float64Array
@@ -42,13 +71,14 @@ class Slot {
   /** One byte, which the store's thread sets to 1 to cancel the task. */
   readonly cancelled: Uint8Array
 
-  constructor(memory: SharedArrayBuffer, index: number) {
-    const at = slotsAt + index * slotBytes
+  constructor(memory: SharedArrayBuffer, index: number, limits: WorkerLimits) {
+    const requestBytes = aligned(limits.slotRequestBytes)
+    const at = slotsAt + index * slotBytesOf(limits)
     const requestAt = at + 8 * numbersMax
     this.#numbers = new Float64Array(memory, at, numbersMax)
-    this.#timestamps = new BigUint64Array(memory, requestAt, requestBytesMax / 8)
-    this.#request = Buffer.from(memory, requestAt, requestBytesMax)
-    this.response = Buffer.from(memory, requestAt + requestBytesMax, responseBytesMax)
+    this.#timestamps = new BigUint64Array(memory, requestAt, requestBytes / 8)
+    this.#request = Buffer.from(memory, requestAt, requestBytes)
+    this.response = Buffer.from(memory, requestAt + requestBytes, limits.slotResponseBytes)
     this.cancelled = new Uint8Array(memory, flagsAt + index, 1)
   }
 
@@ -59,25 +89,25 @@ class Slot {
     const rangesAt = 8 * (1 + resolvedLocks.length + committedLocks.length)
     const planAt = aligned(rangesAt + ranges.length)
     const prefixAt = planAt + program.bytes.length
-    if (prefixAt + layout.prefix.length > requestBytesMax || spec.scanned !== undefined) return false
+    if (prefixAt + layout.prefix.length > this.#request.length || spec.scanned !== undefined) return false
     const [numbers, timestamps, request] = [this.#numbers, this.#timestamps, this.#request]
-    numbers[0] = formats.indexOf(program.format)
-    numbers[1] = program.type
-    numbers[2] = program.bytes.length
-    numbers[3] = isolations.indexOf(at.isolation)
-    numbers[4] = resolvedLocks.length
-    numbers[5] = committedLocks.length
-    numbers[6] = +at.isReplicaRead
-    numbers[7] = +at.needCommitTs
-    numbers[8] = layouts.indexOf(layout.kind)
-    numbers[9] = layout.prefix.length
-    numbers[10] = +layout.isEncoded
-    numbers[11] = ranges.length
-    numbers[12] = spec.snapshot?.id ?? -1
-    numbers[13] = spec.pagingSize
-    numbers[14] = spec.partsMax ?? 1
-    numbers[15] = spec.memoryBytesMax
-    numbers[16] = spec.cache ?? 0
+    numbers[TaskField.format] = formats.indexOf(program.format)
+    numbers[TaskField.type] = program.type
+    numbers[TaskField.planBytes] = program.bytes.length
+    numbers[TaskField.isolation] = isolations.indexOf(at.isolation)
+    numbers[TaskField.resolvedLocks] = resolvedLocks.length
+    numbers[TaskField.committedLocks] = committedLocks.length
+    numbers[TaskField.isReplicaRead] = +at.isReplicaRead
+    numbers[TaskField.needCommitTs] = +at.needCommitTs
+    numbers[TaskField.layout] = layouts.indexOf(layout.kind)
+    numbers[TaskField.prefixBytes] = layout.prefix.length
+    numbers[TaskField.isEncoded] = +layout.isEncoded
+    numbers[TaskField.rangesBytes] = ranges.length
+    numbers[TaskField.snapshot] = spec.snapshot?.id ?? -1
+    numbers[TaskField.pagingSize] = spec.pagingSize
+    numbers[TaskField.partsMax] = spec.partsMax ?? 1
+    numbers[TaskField.memoryBytesMax] = spec.memoryBytesMax
+    numbers[TaskField.cache] = spec.cache ?? 0
     let count = 0
     timestamps[count++] = at.ts
     for (const ts of resolvedLocks) timestamps[count++] = ts
@@ -91,31 +121,35 @@ class Slot {
   /** @param path  the engine's folder @returns a task whose byte arrays are views of this slot */
   readTask(path: string): TaskSpec {
     const [numbers, request] = [this.#numbers, this.#request]
-    const committedAt = 1 + numbers[4]!
-    const rangesAt = 8 * (committedAt + numbers[5]!)
-    const planAt = aligned(rangesAt + numbers[11]!)
-    const prefixAt = planAt + numbers[2]!
+    const committedAt = 1 + numbers[TaskField.resolvedLocks]!
+    const rangesAt = 8 * (committedAt + numbers[TaskField.committedLocks]!)
+    const planAt = aligned(rangesAt + numbers[TaskField.rangesBytes]!)
+    const prefixAt = planAt + numbers[TaskField.planBytes]!
     return {
-      program: { format: formats[numbers[0]!]!, type: numbers[1]!, bytes: request.subarray(planAt, prefixAt) },
+      program: {
+        format: formats[numbers[TaskField.format]!]!,
+        type: numbers[TaskField.type]!,
+        bytes: request.subarray(planAt, prefixAt),
+      },
       at: {
         ts: this.#timestamps[0] as Ts,
-        isolation: isolations[numbers[3]!]!,
+        isolation: isolations[numbers[TaskField.isolation]!]!,
         resolvedLocks: this.#readTimestamps(1, committedAt),
         committedLocks: this.#readTimestamps(committedAt, rangesAt / 8),
-        isReplicaRead: numbers[6] === 1,
-        needCommitTs: numbers[7] === 1,
+        isReplicaRead: numbers[TaskField.isReplicaRead] === 1,
+        needCommitTs: numbers[TaskField.needCommitTs] === 1,
       },
       layout: {
-        kind: layouts[numbers[8]!]!,
-        prefix: this.#view(prefixAt, numbers[9]!),
-        isEncoded: numbers[10] === 1,
+        kind: layouts[numbers[TaskField.layout]!]!,
+        prefix: this.#view(prefixAt, numbers[TaskField.prefixBytes]!),
+        isEncoded: numbers[TaskField.isEncoded] === 1,
       },
-      ranges: this.#view(rangesAt, numbers[11]!),
-      snapshot: numbers[12] === -1 ? undefined : { path, id: numbers[12]! },
-      cache: numbers[16]!,
-      pagingSize: numbers[13]!,
-      partsMax: numbers[14]!,
-      memoryBytesMax: numbers[15]!,
+      ranges: this.#view(rangesAt, numbers[TaskField.rangesBytes]!),
+      snapshot: numbers[TaskField.snapshot] === -1 ? undefined : { path, id: numbers[TaskField.snapshot]! },
+      cache: numbers[TaskField.cache]!,
+      pagingSize: numbers[TaskField.pagingSize]!,
+      partsMax: numbers[TaskField.partsMax]!,
+      memoryBytesMax: numbers[TaskField.memoryBytesMax]!,
     }
   }
 
@@ -123,34 +157,37 @@ class Slot {
   writeResult(result: TaskData): boolean {
     const { data, resume } = result
     const { response } = this
-    if (data.length + (resume?.key.length ?? 0) > responseBytesMax) return false
+    if (data.length + (resume?.key.length ?? 0) > response.length) return false
     if (data.buffer !== response.buffer) response.set(data)
     if (resume !== undefined) response.set(resume.key, data.length)
     const numbers = this.#numbers
-    numbers[0] = data.length
-    numbers[1] = resume?.key.length ?? -1
-    numbers[2] = +(resume?.descending === true)
-    numbers[3] = +result.isCacheable
-    numbers[4] = result.rows
-    numbers[5] = result.bytes
-    numbers[6] = result.versions
-    numbers[7] = result.processMs
+    numbers[ResultField.dataBytes] = data.length
+    numbers[ResultField.resumeBytes] = resume?.key.length ?? -1
+    numbers[ResultField.isDescending] = +(resume?.descending === true)
+    numbers[ResultField.isCacheable] = +result.isCacheable
+    numbers[ResultField.rows] = result.rows
+    numbers[ResultField.bytes] = result.bytes
+    numbers[ResultField.versions] = result.versions
+    numbers[ResultField.processMs] = result.processMs
     return true
   }
 
   /** @returns a copy */
   readResult(): TaskData {
     const numbers = this.#numbers
-    const [length, keyLength] = [numbers[0]!, numbers[1]!]
+    const [length, keyLength] = [numbers[ResultField.dataBytes]!, numbers[ResultField.resumeBytes]!]
     return {
       kind: 'data',
       data: this.#copy(0, length),
-      resume: keyLength < 0 ? undefined : { key: this.#copy(length, keyLength), descending: numbers[2] === 1 },
-      isCacheable: numbers[3] === 1,
-      rows: numbers[4]!,
-      bytes: numbers[5]!,
-      versions: numbers[6]!,
-      processMs: numbers[7]!,
+      resume:
+        keyLength < 0
+          ? undefined
+          : { key: this.#copy(length, keyLength), descending: numbers[ResultField.isDescending] === 1 },
+      isCacheable: numbers[ResultField.isCacheable] === 1,
+      rows: numbers[ResultField.rows]!,
+      bytes: numbers[ResultField.bytes]!,
+      versions: numbers[ResultField.versions]!,
+      processMs: numbers[ResultField.processMs]!,
     }
   }
 
@@ -179,9 +216,12 @@ export class Mailbox {
   readonly slots: readonly Slot[]
   readonly #words: Int32Array
 
-  constructor(readonly memory = new SharedArrayBuffer(slotsAt + slotsPerWorker * slotBytes)) {
+  constructor(
+    limits: WorkerLimits,
+    readonly memory = new SharedArrayBuffer(slotsAt + limits.slots * slotBytesOf(limits)),
+  ) {
     this.#words = new Int32Array(memory, 0, flagsAt / 4)
-    this.slots = Array.from({ length: slotsPerWorker }, (_, index) => new Slot(memory, index))
+    this.slots = Array.from({ length: limits.slots }, (_, index) => new Slot(memory, index, limits))
   }
 
   /** The slot of the task that is executing, or -1. */

@@ -7,12 +7,14 @@ import type { ReadAt } from '../../mvcc/read.js'
 import type { Program, Resume } from '../api.js'
 import type { PageRequest, RowPage } from '../scan/row-pages.js'
 import type { ScannedBatch } from '../scan/scan-log.js'
+import type { WorkerLimits } from './limits.js'
 
 export type LaneName = 'short' | 'long'
 
 export interface WorkerData {
   readonly lane: LaneName
-  /** The URL of a module that exports `programs`. */
+  readonly limits: WorkerLimits
+  /** The URL of a module that exports `createPrograms`. */
   readonly programsUrl: string
   /** The memory of the worker's `Mailbox`. */
   readonly memory: SharedArrayBuffer

@@ -4,7 +4,8 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
 import { ignore } from '../../common/assert.js'
 import type { PageRequest, RowPage } from '../scan/row-pages.js'
-import { firstSlotOf, Mailbox, portSlot, slotsPerWorker } from './mailbox.js'
+import type { WorkerLimits } from './limits.js'
+import { firstSlotOf, Mailbox, portSlot } from './mailbox.js'
 import type { FromWorker, LaneName, TaskOutcome, TaskSpec, ToWorker, WorkerData } from './messages.js'
 
 const settled = Promise.resolve()
@@ -30,9 +31,9 @@ export interface WorkerEvents<Task> {
 export class PoolWorker<Task extends WorkerTask> {
   readonly #piscina: Piscina<MessagePort | undefined, undefined>
   readonly #events: WorkerEvents<Task>
-  readonly #mailbox = new Mailbox()
+  readonly #mailbox: Mailbox
   readonly #port: MessagePort
-  readonly #slots = new Array<Task | undefined>(slotsPerWorker).fill(undefined)
+  readonly #slots: (Task | undefined)[]
   readonly #exited: Promise<unknown>
   /** The engine folder that the thread has been told of. */
   #enginePath: string | undefined
@@ -43,13 +44,15 @@ export class PoolWorker<Task extends WorkerTask> {
   /** Set by each task. The pool clears it to find idle workers. */
   wasUsed = false
 
-  constructor(lane: LaneName, programsUrl: string, events: WorkerEvents<Task>) {
+  constructor(lane: LaneName, programsUrl: string, limits: WorkerLimits, events: WorkerEvents<Task>) {
     // Loaded here so that a store without coprocessor requests does not pay for it.
     const library = createRequire(import.meta.url)('piscina') as typeof Piscina
     this.#events = events
+    this.#mailbox = new Mailbox(limits)
+    this.#slots = this.#mailbox.slots.map(() => undefined)
     this.#piscina = new library<MessagePort | undefined, undefined>({
       filename: new URL('./worker.js', import.meta.url).href,
-      workerData: { lane, programsUrl, memory: this.#mailbox.memory } satisfies WorkerData,
+      workerData: { lane, limits, programsUrl, memory: this.#mailbox.memory } satisfies WorkerData,
       minThreads: 0,
       maxThreads: 1,
       idleTimeout: Infinity,
@@ -74,7 +77,7 @@ export class PoolWorker<Task extends WorkerTask> {
   }
 
   get isFull(): boolean {
-    return this.load === slotsPerWorker
+    return this.load === this.#slots.length
   }
   get running(): Task | undefined {
     return this.#slots[this.#mailbox.running]

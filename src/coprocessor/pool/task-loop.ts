@@ -5,6 +5,7 @@ import { openRocksEngine } from '../../engine/rocks-engine.js'
 import type { RocksEngine } from '../../engine/rocks-engine.js'
 import { BatchMemoryPool } from '../scan/batch-memory.js'
 import type { PageRequest, RowPage } from '../scan/row-pages.js'
+import type { WorkerLimits } from './limits.js'
 import { firstSlotOf, Mailbox, portSlot } from './mailbox.js'
 import type { FromWorker, LaneName, TaskOutcome, TaskSpec, ToWorker, WorkerData } from './messages.js'
 import type { Programs } from './programs.js'
@@ -25,6 +26,7 @@ const gatherMs = 0.5
  */
 export class TaskLoop implements WorkerState {
   readonly lane: LaneName
+  readonly limits: WorkerLimits
   readonly mailbox: Mailbox
   readonly memory = new BatchMemoryPool()
   readonly #port: MessagePort
@@ -41,12 +43,13 @@ export class TaskLoop implements WorkerState {
   #housekeepingAtMs = 0
 
   constructor(
-    { lane, memory }: WorkerData,
+    { lane, limits, memory }: WorkerData,
     readonly programs: Programs,
     port: MessagePort,
   ) {
     this.lane = lane
-    this.mailbox = new Mailbox(memory)
+    this.limits = limits
+    this.mailbox = new Mailbox(limits, memory)
     this.#port = port
   }
 

@@ -16,19 +16,19 @@ import { ContinuingReader, LoggingReader } from '../scan/scan-log.js'
 import { SnapshotReader } from '../scan/snapshot-reader.js'
 import type { Context } from '../types/context.js'
 import { DecodeError, MemoryLimitError, PlanError } from '../types/errors.js'
+import type { WorkerLimits } from './limits.js'
 import type { Mailbox } from './mailbox.js'
 import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import type { Programs } from './programs.js'
 import { TimeBudget } from './time-budget.js'
 
-const sliceMs = 4
-/** A task's budget in the short lane. The scan steps normally run out first; the time limit catches costly expressions and slow disks. */
-const shortStepsMax = 4_096
+/** A task's time in the short lane. Its scan steps normally run out first; this limit catches costly expressions and slow disks. */
 const shortMsMax = 25
 
 /** What the tasks of one worker share. */
 export interface WorkerState {
   readonly lane: LaneName
+  readonly limits: WorkerLimits
   readonly programs: Programs
   readonly mailbox: Mailbox
   readonly memory: BatchMemoryPool
@@ -69,6 +69,7 @@ export class TaskRun {
     this.#task = worker.programs[program.format](program.type, program.bytes, {
       openSource: (scan, context) => this.#open(scan, context),
       host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
+      limits: worker.limits,
       nowMs,
       memoryBytesMax,
       pagingSize,
@@ -97,7 +98,7 @@ export class TaskRun {
       do {
         const step = this.#task.next()
         if (step.done === true) return this.#finished(step.value)
-      } while (!this.isWaiting && this.#sliceMs < sliceMs)
+      } while (!this.isWaiting && this.#sliceMs < this.#worker.limits.sliceMs)
       this.processMs += this.#sliceMs
       return undefined
     } catch (thrown) {
@@ -124,7 +125,9 @@ export class TaskRun {
     const now = performance.now()
     this.#worker.onCheckpoint(now)
     const hasReadMuch =
-      source !== undefined && source.statistics.steps >= shortStepsMax && source.reader.resume !== undefined
+      source !== undefined &&
+      source.statistics.steps >= this.#worker.limits.shortStepsMax &&
+      source.reader.resume !== undefined
     if (hasReadMuch || this.#shortTime.isSpent(this.processMs + now - this.#sliceStartMs)) throw tooLong
   }
 

@@ -3,9 +3,12 @@ import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
 import { Quota } from '../../common/flow/quota.js'
 import type { Client, Share } from '../../common/flow/quota.js'
+import { knob, knobValue, knobValues } from '../../common/knobs.js'
 import { planBytesDefault } from '../api.js'
 import type { CoprocessorSettings } from '../api.js'
 import type { ScannedBatch } from '../scan/scan-log.js'
+import { workerKnobs } from './limits.js'
+import type { WorkerLimits } from './limits.js'
 import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import { PoolWorker } from './pool-worker.js'
 import type { WorkerTask } from './pool-worker.js'
@@ -20,7 +23,7 @@ const crashesMax = 3
 /** The memory of an oversized task, as a multiple of the usual limit. */
 const oversizedFactor = 4
 /** The limit on the batches that all tasks together take along to the long lane. A task beyond it reads them again. */
-const carriedBytesMax = 32 << 20
+const carriedBytes = knob('coprocessor.carried-bytes', { usual: 32 << 20, least: 0 })
 
 export type PoolOutcome = Exclude<TaskOutcome, { readonly kind: 'tooLong' | 'tooLarge' | 'cancelled' }>
 
@@ -70,6 +73,8 @@ const insider: Client = { remote: '', role: 'store' }
  */
 export class WorkerPool {
   readonly #env: Env
+  readonly #limits: WorkerLimits
+  readonly #carriedBytesMax: number
   readonly #tasks: Quota
   readonly #bytes: Quota
   readonly #oversizedBytesMax: number
@@ -87,11 +92,19 @@ export class WorkerPool {
 
   constructor(
     env: Env,
-    { workers, tasksMax, planBytesMax = planBytesDefault, oversizedBytesMax = 0 }: CoprocessorSettings,
+    {
+      workers,
+      tasksMax,
+      planBytesMax = planBytesDefault,
+      oversizedBytesMax = 0,
+      cachesPlans = true,
+    }: CoprocessorSettings,
     readonly programsUrl = new URL('./programs.js', import.meta.url).href,
   ) {
     const workersMax = workers || Math.min(availableParallelism(), defaultWorkersMax)
     this.#env = env
+    this.#limits = { ...knobValues(workerKnobs, env.knobs), ...(!cachesPlans && { cachedBytesMax: 0 }) }
+    this.#carriedBytesMax = knobValue(carriedBytes, env.knobs)
     this.#tasks = new Quota(tasksMax)
     this.#bytes = new Quota(planBytesMax)
     this.#oversizedBytesMax = oversizedBytesMax
@@ -187,7 +200,7 @@ export class WorkerPool {
   }
 
   #start(lane: Lane): PoolWorker<Job> {
-    const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, this.programsUrl, {
+    const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, this.programsUrl, this.#limits, {
       finished: (job, outcome) => {
         this.#finished(job, outcome)
       },
@@ -225,7 +238,7 @@ export class WorkerPool {
 
   #carry(job: Job, scanned: readonly ScannedBatch[]): void {
     const bytes = scanned.reduce((sum, { summary, cells }) => sum + summary.length + cells.length, 0)
-    if (bytes === 0 || this.#carriedBytes + bytes > carriedBytesMax) return
+    if (bytes === 0 || this.#carriedBytes + bytes > this.#carriedBytesMax) return
     this.#carriedBytes += job.carriedBytes = bytes
     job.spec = { ...job.spec, scanned }
   }

@@ -3,16 +3,16 @@ import type { MessagePort } from 'node:worker_threads'
 import { workerData } from 'piscina'
 import { addon } from '../../engine/native.js'
 import type { WorkerData } from './messages.js'
-import type { Programs } from './programs.js'
+import type * as programs from './programs.js'
 import { TaskLoop } from './task-loop.js'
 
 const data = workerData as WorkerData
-const { programs } = (await import(data.programsUrl)) as { readonly programs: Programs }
+const { createPrograms } = (await import(data.programsUrl)) as typeof programs
 let loop: TaskLoop | undefined
 
 if (data.lane === 'long') addon.lowerThreadPriority()
 
 /** One Piscina task, which runs plans until the worker is idle. @param port  comes with the first one */
 export default function serve(port: MessagePort | undefined): Promise<void> {
-  return (loop ??= new TaskLoop(data, programs, port!)).serve()
+  return (loop ??= new TaskLoop(data, createPrograms(data.limits), port!)).serve()
 }

@@ -8,7 +8,6 @@ import { PlanError, SqlError } from '../types/errors.js'
 import { planOf } from './plan-reader.js'
 import { ResultWriter } from './result-writer.js'
 
-const pageBytes = 1 << 20
 /** The time budget of a page: well below a request's timeout, so that a slow scan still makes progress. */
 const pageMs = 1_000
 
@@ -71,7 +70,7 @@ export function* runQuery(_type: number, bytes: Uint8Array, environment: TaskEnv
     const run = new Pipeline(plan, { ...environment, openSource: page.openSource }).run(rows => {
       const before = writer.bytes
       fits = writer.add(rows)
-      page.isFull = writer.bytes >= pageBytes
+      page.isFull = writer.bytes >= environment.limits.queryPageBytes
       return writer.bytes - before
     })
     for (;;) {

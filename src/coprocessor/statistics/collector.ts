@@ -1,7 +1,7 @@
 import type { Rows } from '../executors/executor.js'
 import { HeldValues } from '../executors/held-values.js'
 import { TaskMemory, newContext } from '../executors/memory.js'
-import { batchRowsMax, firstRows } from '../expr/vector.js'
+import { firstRows } from '../expr/vector.js'
 import type { Scan } from '../plan/scan.js'
 import type { Task, TaskEnvironment } from '../plan/task.js'
 import { MessageWriter } from '../tipb/message-writer.js'
@@ -27,7 +27,8 @@ export function* collect(environment: TaskEnvironment, create: (resources: Resou
   const collector = create({ held: new HeldValues(memory), host: context.host })
   const source = environment.openSource(collector.scan, context)
   // Hashing is slow per row, so small batches keep the time slices short.
-  for (let batch; (batch = source.next(batchRowsMax / 4)) !== undefined; memory.startBatch()) {
+  const batchRows = Math.ceil(environment.limits.batchRows / 4)
+  for (let batch; (batch = source.next(batchRows)) !== undefined; memory.startBatch()) {
     context.host.checkpoint()
     if (batch.count > 0) collector.add({ batch, selection: firstRows(batch.count) })
     yield

@@ -23,12 +23,11 @@ const Field = {
 /** Fields of `tipb.IntermediateOutput`, and the field of `tipb.Chunk` that holds the rows. */
 const OutputField = { encodeType: 1, chunks: 2 } as const
 const rowsDataField = 3
-/** The largest plan for the worker pool's short lane. Decoding a larger one would use up that lane's time budget. */
-const shortPlanBytesMax = 512 << 10
 
 /** Runs a `tipb.DAGRequest`. */
 // Hot path: measure changes with bench sql.
 export function* runDag(data: Uint8Array, environment: TaskEnvironment, plans?: PlanCache): Task {
+  const { shortPlanBytesMax, responsePartBytes } = environment.limits
   try {
     if (data.length > shortPlanBytesMax) environment.expectLongScan?.()
     const request = plans?.decode(data) ?? decodeDagRequest(data)
@@ -37,7 +36,7 @@ export function* runDag(data: Uint8Array, environment: TaskEnvironment, plans?: 
     const encode = usesChunks
       ? chunkEncoder(pipeline.outputTypes)
       : datumEncoder(pipeline.outputTypes, zoneOf(plan.session))
-    const response = new ResponseWriter(pipeline.context.host.allocate, environment.responseMemory)
+    const response = new ResponseWriter(pipeline.context.host.allocate, environment.responseMemory, responsePartBytes)
     const output = isIndexSide ? response.open(Field.intermediateOutputs) : undefined
     if (isIndexSide) response.int(OutputField.encodeType, +usesChunks)
     const isComplete = yield* pipeline.run(rows => {
@@ -53,7 +52,7 @@ export function* runDag(data: Uint8Array, environment: TaskEnvironment, plans?: 
     return { data: response.finish(), isComplete, isCacheable: !pipeline.isVolatile }
   } catch (error) {
     if (!(error instanceof SqlError)) throw error
-    const response = new ResponseWriter(() => undefined, undefined)
+    const response = new ResponseWriter(() => undefined, undefined, responsePartBytes)
     writeProblem(response, Field.error, error)
     return { data: response.finish(), isComplete: true, isCacheable: false }
   }

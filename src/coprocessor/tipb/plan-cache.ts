@@ -2,6 +2,7 @@ import type { IndexScan, TableScan } from '../plan/scan.js'
 import { decodeDagRequest } from './dag-request.js'
 import type { DagRequest } from './dag-request.js'
 import { DecodedCache } from './decoded-cache.js'
+import type { DecodedCacheLimits } from './decoded-cache.js'
 
 /**
  * The decoded plans of one worker. TiDB sends a statement's key ranges and timestamp beside its plan, so most executions of a statement
@@ -11,8 +12,13 @@ import { DecodedCache } from './decoded-cache.js'
  * Compiled expressions and executors hold the state of one execution, and are not kept.
  */
 export class PlanCache {
-  readonly #requests = new DecodedCache<DagRequest>()
-  readonly #scans = new DecodedCache<TableScan | IndexScan>()
+  readonly #requests: DecodedCache<DagRequest>
+  readonly #scans: DecodedCache<TableScan | IndexScan>
+
+  constructor(limits: DecodedCacheLimits) {
+    this.#requests = new DecodedCache(limits)
+    this.#scans = new DecodedCache(limits)
+  }
 
   /** @throws PlanError */
   decode(data: Uint8Array): DagRequest {

@@ -2,8 +2,6 @@ import { ByteWriter } from './byte-writer.js'
 
 /** The width of a length that is written after its content. Protobuf allows a varint to be padded. */
 const lengthBytes = 5
-/** A buffer takes no further chunks beyond this size, so that a large response is not copied again and again as it grows. */
-const partBytes = 32 << 10
 
 /** Writes a protobuf response front to back. A small one stays in the buffer in which it was started. */
 export class ResponseWriter {
@@ -14,10 +12,14 @@ export class ResponseWriter {
   #partsMemory = 0
   #reported = 0
 
-  /** @param lent  memory to start in, which `finish` may return a view of */
+  /**
+   * @param lent  memory to start in, which `finish` may return a view of
+   * @param partBytes  a buffer takes no further chunks beyond this size, so that a large response is not copied each time it grows
+   */
   constructor(
     readonly allocate: (bytes: number) => void,
     readonly lent: Buffer | undefined,
+    readonly partBytes: number,
   ) {
     this.out = new ByteWriter(allocate, lent)
   }
@@ -58,7 +60,7 @@ export class ResponseWriter {
     const memory = this.#partsMemory + (buffer === this.lent ? length : buffer.length)
     const added = memory - this.#reported
     this.#reported = memory
-    if (length < partBytes) return added
+    if (length < this.partBytes) return added
     this.#parts.push(this.out.written)
     this.#partsBytes += length
     this.#partsMemory = memory

@@ -59,6 +59,12 @@ export const coprocessorFields: readonly Field[] = [
     mayBeZero: true,
     doc: 'Memory for the decoded columns of rows that have not changed since a push-down scan read them. 0: no cache.',
   },
+  {
+    key: 'coprocessor.plan-cache',
+    kind: 'boolean',
+    default: true,
+    doc: "Whether each worker keeps the plans from TiDB that it has decoded. If false, it decodes every request's plan.",
+  },
 ]
 
 export const coprocessorSettings = (values: ConfigValues): CoprocessorSettings => ({
@@ -68,4 +74,5 @@ export const coprocessorSettings = (values: ConfigValues): CoprocessorSettings =
   oversizedBytesMax: values.number('coprocessor.oversized-task-memory-limit'),
   planBytesMax: values.number('coprocessor.plan-memory-limit'),
   cacheBytes: values.number('coprocessor.column-cache-capacity'),
+  cachesPlans: values.boolean('coprocessor.plan-cache'),
 })

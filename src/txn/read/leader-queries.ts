@@ -6,6 +6,7 @@ import type { KeyError } from '../../common/keys/key-error.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
@@ -35,7 +36,7 @@ interface QueuedRead {
 
 /** The timeout of a query to the leader. The client can retry on another replica or with the next leader. */
 const requestMsMax = 1_000
-const readsPerQuestion = 1_024
+const readsPerRequest = knob('txn.read-index.reads', { usual: 1_024, least: 1 })
 
 /**
  * Sends the KvReadIndex query that a follower or learner needs before it serves a read. The leader raises its max_ts, so that
@@ -44,12 +45,14 @@ const readsPerQuestion = 1_024
  */
 export class LeaderQueries {
   readonly #env: Env
+  readonly #readsMax: number
   readonly #store: RegionStore
   readonly #channelTo: ChannelTo
   #queued: QueuedRead[] = []
 
   constructor(env: Env, store: RegionStore, channelTo: ChannelTo) {
     this.#env = env
+    this.#readsMax = knobValue(readsPerRequest, env.knobs)
     this.#store = store
     this.#channelTo = channelTo
   }
@@ -70,7 +73,7 @@ export class LeaderQueries {
     for (const one of this.#queued) {
       const { regionId } = one.context
       const together = questions.get(regionId)
-      if (together !== undefined && together.length < readsPerQuestion) together.push(one)
+      if (together !== undefined && together.length < this.#readsMax) together.push(one)
       else {
         if (together !== undefined) this.#send(together)
         questions.set(regionId, [one])

@@ -3,7 +3,6 @@ import type { ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import { rangeOfKeys, singleKey, wholeRegion } from '../../common/keys/key-range.js'
-import { limits } from '../../common/flow/limits.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { endWithin } from '../../common/cluster/region.js'
 import { Stage } from '../../common/metrics/request-trace.js'
@@ -148,7 +147,7 @@ export class ReplicaReads {
         else respond(ok(extend(nothingRead, { errors, keysRead: 1 })))
       },
       serve: (view, seenAt) => {
-        serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond)
+        serveRows(view, packedRows(getRead(seenAt, keys, this.#reads.pageLimits.getBytesMax)), respond)
       },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).get(request, reply)
@@ -168,7 +167,11 @@ export class ReplicaReads {
         respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start })))
       },
       serve: (view, seenAt) => {
-        serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond)
+        serveRows(
+          view,
+          packedRows(scanRead(request, seenAt, endWithin(end, view.region), this.#reads.pageLimits)),
+          respond,
+        )
       },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).scan(request, reply)

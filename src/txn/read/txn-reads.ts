@@ -12,11 +12,13 @@ import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { Knobs, KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
-import { readFlushed } from '../../mvcc/flushed.js'
+import { flushedKeys, readFlushed } from '../../mvcc/flushed.js'
 import { afterVersions, versionKey } from '../../mvcc/keys.js'
-import { scanLocks, withUnwritten } from '../../mvcc/lock-scan.js'
+import { lockScanKnobs, scanLocks, withUnwritten } from '../../mvcc/lock-scan.js'
 import type { FoundLock, LockPage, LockScan } from '../../mvcc/lock-scan.js'
 import { encodeLock, lockInfo } from '../../mvcc/lock.js'
 import { packedRows } from '../../mvcc/packed-read.js'
@@ -28,10 +30,23 @@ import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/me
 import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { ReplicaRead } from './leader-queries.js'
-import { checkBounds, checkKeys, checkRows, locksPageMax, scanBytesMax, scanKeysMax, versionsMax } from '../limits.js'
+import { checkBounds, checkKeys, checkRows, versionsBytesMax, versionsMax } from '../limits.js'
 import { readRecords, serveRows } from './records.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
+
+/** Where a response ends. The client then requests the rest. */
+const pageKnobs = {
+  /** The keys that a scan examines, visible or not, and the size of its rows. */
+  scanKeysMax: knob('txn.scan.keys', { usual: 512, least: 1 }),
+  scanBytesMax: knob('txn.scan.bytes', { usual: 1 << 20, least: 1 }),
+  /** The size of the rows of a batch get. */
+  getBytesMax: knob('txn.get.bytes', { usual: limits.responseBytesMax, least: 1 }),
+  locksMax: knob('txn.lock-page.locks', { usual: 256, least: 1 }),
+  flushedKeysMax: flushedKeys,
+  ...lockScanKnobs,
+}
+type PageLimits = KnobValues<typeof pageKnobs>
 
 const noErrors: readonly KeyError[] = []
 const noRows = PackedRows.of([])
@@ -53,11 +68,13 @@ export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & {
 export class TxnReads {
   readonly #store: RegionStore
   readonly #concurrency: ConcurrencyManager
+  readonly pageLimits: PageLimits
 
   /** Returns the in-memory pessimistic locks that match a scan. */
   unwritten: (view: RegionView, scan: LockScan) => readonly FoundLock[] = () => []
 
-  constructor(store: RegionStore, concurrency: ConcurrencyManager) {
+  constructor(store: RegionStore, concurrency: ConcurrencyManager, knobs?: Knobs) {
+    this.pageLimits = knobValues(pageKnobs, knobs)
     this.#store = store
     this.#concurrency = concurrency
   }
@@ -81,7 +98,7 @@ export class TxnReads {
       if (blocked.length > 0) {
         return respond(ok(extend(nothingRead, { errors: blocked, keysRead: 1 })))
       }
-      serveRows(viewed.value, packedRows(getRead(at, keys, limits.responseBytesMax)), respond)
+      serveRows(viewed.value, packedRows(getRead(at, keys, this.pageLimits.getBytesMax)), respond)
     })
   }
 
@@ -97,7 +114,7 @@ export class TxnReads {
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
       if (blocked.length > 0)
         return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
-      serveRows(viewed.value, packedRows(scanRead(request, at, end)), respond)
+      serveRows(viewed.value, packedRows(scanRead(request, at, end, this.pageLimits)), respond)
     })
   }
 
@@ -195,10 +212,15 @@ export class TxnReads {
     this.#store.read(context, start === undefined ? wholeRegion : singleKey(start), viewed => {
       if (!viewed.ok) return done(viewed)
       const { region } = viewed.value
-      const locksMax = Math.min(scan.locksMax, locksPageMax)
+      const locksMax = Math.min(scan.locksMax, this.pageLimits.locksMax)
       const read = { ...scan, start: start ?? region.startKey, end: endWithin(end, region), locksMax }
       const unwritten = this.unwritten(viewed.value, read)
-      readRecords(viewed.value, true, source => withUnwritten(scanLocks(source, read), unwritten, read.locksMax), done)
+      readRecords(
+        viewed.value,
+        true,
+        source => withUnwritten(scanLocks(source, read, this.pageLimits), unwritten, read.locksMax),
+        done,
+      )
     })
   }
 
@@ -210,7 +232,7 @@ export class TxnReads {
       readRecords(
         viewed.value,
         false,
-        source => readFlushed(source, keys, startTs),
+        source => readFlushed(source, keys, startTs, this.pageLimits.flushedKeysMax),
         found => {
           respond(found.ok ? ok({ rows: PackedRows.of(found.value.rows), keysRead: found.value.keysRead }) : found)
         },
@@ -229,7 +251,7 @@ export class TxnReads {
       start: versionKey(engineKey, requested.latestTs ?? tsMax),
       end: afterVersions(engineKey),
       rowsMax,
-      bytesMax: scanBytesMax,
+      bytesMax: versionsBytesMax,
     }
     this.#store.read(context, singleKey(engineKey), viewed => {
       if (!viewed.ok) return respond(viewed)
@@ -260,7 +282,12 @@ export class TxnReads {
         viewed.value,
         true,
         source => {
-          const { packed, more } = source.scan({ cf: Cf.Write, ...span, rowsMax: versionsMax, bytesMax: scanBytesMax })
+          const { packed, more } = source.scan({
+            cf: Cf.Write,
+            ...span,
+            rowsMax: versionsMax,
+            bytesMax: versionsBytesMax,
+          })
           return { lock: undefined, writes: packed, values: noRows, more }
         },
         respond,
@@ -286,6 +313,7 @@ export const scanRead = (
   { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'],
   at: ReadAt,
   end: Uint8Array,
+  { scanBytesMax, scanKeysMax }: PageLimits,
 ): ScanRead =>
   extend(at, {
     kind: 'scan',

@@ -9,7 +9,6 @@ import { batchRollback, cleanup } from '../actions/cleanup.js'
 import { pessimisticRollback } from '../actions/pessimistic-rollback.js'
 import { resolveLock, resolvedLocks } from '../actions/resolve-lock.js'
 import { txnHeartBeat } from '../actions/txn-heart-beat.js'
-import { locksPageMax } from '../limits.js'
 import type { LockRequests } from '../lock-wait/lock-requests.js'
 import type { TxnReads } from '../read/txn-reads.js'
 import type { CommandRunner } from './command-runner.js'
@@ -141,23 +140,27 @@ export class ResolveRequests {
     each: (page: readonly LockFound[], done: Done<undefined>) => void,
   ): void {
     const next = (start: Uint8Array | undefined): void => {
-      this.#reads.locks(context, { ...wanted, start, maxTs: tsMax, locksMax: locksPageMax }, found => {
-        if (!found.ok) return respond(found)
-        const { locks, resume } = found.value
-        const nextPage = (): void => {
-          if (resume === undefined) respond(ok({ errors: [] }))
-          else
-            this.#env.defer(() => {
-              next(resume)
-            })
-        }
-        if (locks.length === 0) return nextPage()
-        each(locks, result => {
-          if (!result.ok) respond(result)
-          else if (!result.value.ok) respond(ok({ errors: result.value.error }))
-          else nextPage()
-        })
-      })
+      this.#reads.locks(
+        context,
+        { ...wanted, start, maxTs: tsMax, locksMax: this.#reads.pageLimits.locksMax },
+        found => {
+          if (!found.ok) return respond(found)
+          const { locks, resume } = found.value
+          const nextPage = (): void => {
+            if (resume === undefined) respond(ok({ errors: [] }))
+            else
+              this.#env.defer(() => {
+                next(resume)
+              })
+          }
+          if (locks.length === 0) return nextPage()
+          each(locks, result => {
+            if (!result.ok) respond(result)
+            else if (!result.value.ok) respond(ok({ errors: result.value.error }))
+            else nextPage()
+          })
+        },
+      )
     }
     next(undefined)
   }

@@ -6,12 +6,14 @@ import { regionContains, sameEpoch } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Result } from '../../common/result.js'
 import { tsMax, tsPrevious } from '../../common/keys/ts-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { Row } from '../../engine/api.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
-import { LockIndex } from '../../mvcc/lock-index.js'
+import { largeLocks, LockIndex } from '../../mvcc/lock-index.js'
 import type { OpenTxn } from '../../mvcc/lock-index.js'
-import { scanLocks } from '../../mvcc/lock-scan.js'
+import { lockScanKnobs, scanLocks } from '../../mvcc/lock-scan.js'
 import type { RecordSource } from '../../mvcc/source.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -28,9 +30,14 @@ export interface LedRegion {
   locklessAt: LogIndex | undefined
 }
 
-/** The number of regions whose locks are scanned at once. After a failover, a store may have thousands to scan. */
-const readingMax = 8
-const pageRows = 1_024
+const knobs = {
+  /** The number of regions whose locks are scanned at once. After a failover, a store may have thousands to scan. */
+  readingMax: knob('txn.resolved-ts.scans', { usual: 8, least: 1 }),
+  /** The locks that such a scan reads in one event-loop iteration. */
+  initialRows: knob('txn.resolved-ts.scan-rows', { usual: 1_024, least: 1 }),
+  largeLocksMin: largeLocks,
+  ...lockScanKnobs,
+}
 const pageBytes = 1 << 20
 const againMs = 50
 const timeoutMs = 10_000
@@ -48,6 +55,7 @@ interface LockRows {
  */
 export class ResolvedTs implements RegionObserver {
   readonly #env: Env
+  readonly #limits: KnobValues<typeof knobs>
   readonly #store: RegionStore
   readonly #concurrency: ConcurrencyManager
   readonly #led = new Map<RegionId, LedRegion>()
@@ -58,6 +66,7 @@ export class ResolvedTs implements RegionObserver {
 
   constructor(env: Env, store: RegionStore, concurrency: ConcurrencyManager) {
     this.#env = env
+    this.#limits = knobValues(knobs, env.knobs)
     this.#store = store
     this.#concurrency = concurrency
   }
@@ -73,7 +82,13 @@ export class ResolvedTs implements RegionObserver {
   }
 
   onLeading(region: Region, term: Term, applied: LogIndex): void {
-    const led: LedRegion = { region, term, index: applied, locks: new LockIndex(), locklessAt: undefined }
+    const led: LedRegion = {
+      region,
+      term,
+      index: applied,
+      locks: new LockIndex(this.#limits.largeLocksMin),
+      locklessAt: undefined,
+    }
     this.#led.set(region.regionId, led)
     this.moving.add(led)
     this.#unread.push(led)
@@ -167,7 +182,7 @@ export class ResolvedTs implements RegionObserver {
   // --- initial lock scan ----
 
   readonly #readNext = (): void => {
-    while (this.#reading < readingMax) {
+    while (this.#reading < this.#limits.readingMax) {
       const led = this.#unread.shift()
       if (led === undefined) return
       if (!this.isLed(led)) continue
@@ -184,7 +199,7 @@ export class ResolvedTs implements RegionObserver {
     } = led
     this.#see(
       led,
-      source => lockRows(source, start, endKey),
+      source => lockRows(source, start, endKey, this.#limits.initialRows),
       found => {
         if (!found.ok) {
           this.#env.setTimer(againMs, () => {
@@ -246,7 +261,7 @@ export class ResolvedTs implements RegionObserver {
     }
     this.#see(
       { region, index: index > led.index ? index : led.index },
-      source => scanLocks(source, scan),
+      source => scanLocks(source, scan, this.#limits),
       found => {
         done(found.ok && found.value.locks.length === 0 && found.value.resume === undefined)
       },
@@ -269,7 +284,7 @@ export class ResolvedTs implements RegionObserver {
     }
     this.#see(
       led,
-      source => scanLocks(source, scan),
+      source => scanLocks(source, scan, this.#limits),
       found => {
         if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
         if (found.value.resume === undefined) led.locks.isOver(txn)
@@ -280,7 +295,7 @@ export class ResolvedTs implements RegionObserver {
 }
 
 /** Reads the next page of undecoded locks in a range. */
-function lockRows(source: RecordSource, start: Uint8Array, end: Uint8Array): LockRows {
-  const page = source.scan({ cf: Cf.Lock, start, end, rowsMax: pageRows, bytesMax: pageBytes })
+function lockRows(source: RecordSource, start: Uint8Array, end: Uint8Array, rowsMax: number): LockRows {
+  const page = source.scan({ cf: Cf.Lock, start, end, rowsMax, bytesMax: pageBytes })
   return { rows: page.rows, resume: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
 }

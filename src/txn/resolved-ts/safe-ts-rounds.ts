@@ -3,6 +3,7 @@ import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import { haveMajority, peerOnStore } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import { sampleOf } from '../../mvcc/lock-index.js'
 import type { RegionObserver } from '../../store/api.js'
 import { attemptOf } from '../../transport/api.js'
@@ -16,7 +17,7 @@ import type { Timestamps } from '../timestamps.js'
 export const advanceMsDefault = 900
 const responseMsMax = 500
 /** The most changes in one message. While more are queued, the store-wide timestamp does not advance. */
-const changesMax = 8_192
+const messageChanges = knob('txn.safe-ts.changes', { usual: 8_192, least: 1 })
 
 export interface SafeTsPorts {
   readonly env: Env
@@ -68,6 +69,7 @@ interface Measured {
  */
 export class SafeTsRounds implements RegionObserver {
   readonly #ports: SafeTsPorts
+  readonly #changesMax: number
   readonly #streams = new Map<StoreId, Stream>()
   readonly #announced = new Map<RegionId, Announced>()
   /** The store-wide safe timestamp, which applies to all open regions. */
@@ -86,6 +88,7 @@ export class SafeTsRounds implements RegionObserver {
 
   constructor(ports: SafeTsPorts) {
     this.#ports = ports
+    this.#changesMax = knobValue(messageChanges, ports.env.knobs)
     this.#wait()
   }
 
@@ -231,9 +234,9 @@ export class SafeTsRounds implements RegionObserver {
       }
     }
     const changes =
-      stream.changes.size <= changesMax
+      stream.changes.size <= this.#changesMax
         ? [...stream.changes.values()]
-        : [...stream.changes.values()].slice(0, changesMax)
+        : [...stream.changes.values()].slice(0, this.#changesMax)
     for (const { regionId } of changes) {
       stream.changes.delete(regionId)
       this.#announced.get(regionId)?.doubts?.delete(storeId)

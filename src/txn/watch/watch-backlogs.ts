@@ -1,11 +1,10 @@
 import type { Env, Timer } from '../../common/env.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import type { Cursor } from '../../mvcc/changes.js'
 import type { Backlog } from '../../mvcc/past-changes.js'
 import { watchMemory } from './watch-memory.js'
 
-/** The size limit of one backlog: about 200,000 changes with short keys. */
-export const backlogBytesMax = 16 << 20
-const backlogsMax = 1_024
+const keptBacklogs = knob('txn.watch.backlogs', { usual: 1_024, least: 1 })
 const idleMs = 30_000
 
 interface CachedBacklog {
@@ -18,6 +17,7 @@ interface CachedBacklog {
 /** The backlogs of watches that are catching up, kept between their polls. */
 export class WatchBacklogs {
   readonly #env: Env
+  readonly #keptMax: number
   #kept: CachedBacklog[] = []
   #timer: Timer | undefined
 
@@ -26,6 +26,7 @@ export class WatchBacklogs {
     readonly bytesMax = watchMemory().backlogs,
   ) {
     this.#env = env
+    this.#keptMax = knobValue(keptBacklogs, env.knobs)
   }
 
   get bytes(): number {
@@ -39,7 +40,7 @@ export class WatchBacklogs {
   }
 
   add(range: string, backlog: Backlog): void {
-    if (this.#kept.length >= backlogsMax) this.#kept.sort((left, right) => right.usedAtMs - left.usedAtMs).pop()
+    if (this.#kept.length >= this.#keptMax) this.#kept.sort((left, right) => right.usedAtMs - left.usedAtMs).pop()
     this.#kept.push({ range, backlog, usedAtMs: this.#env.clock.monotonicMs() })
     // Over the memory limit, halve the largest backlog. With eviction, watches that alternate would evict each other's at every poll.
     while (this.bytes > this.bytesMax) {

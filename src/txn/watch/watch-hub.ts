@@ -9,6 +9,7 @@ import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsMax, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import { afterAll, ChangeLog, firstPart } from '../../mvcc/changes.js'
 import type { Part } from '../../mvcc/changes.js'
 import { sampleOf } from '../../mvcc/lock-index.js'
@@ -23,7 +24,7 @@ import type { FollowedRegions, RegionReader } from '../stream/followed-regions.j
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import type { WatchedRange } from './recent-ranges.js'
-import { responseBytesMax, watchResponse, WatchResponses } from './watch-responses.js'
+import { watchResponse, WatchResponses } from './watch-responses.js'
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
 import { ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
 import type { Position } from './watch-ingests.js'
@@ -32,7 +33,7 @@ import { WatchPolls } from './watch-polls.js'
 import type { Poll } from './watch-polls.js'
 
 /** The size limit of one region's change log. */
-const regionBytesMax = 8 << 20
+const logBytes = knob('txn.watch.log-bytes', { usual: 8 << 20, least: 0 })
 const againMs = 50
 /** Each sweep sends expired polls the current resolved timestamp, and drops the change logs of regions that are no longer watched. */
 const sweepMs = 100
@@ -86,6 +87,7 @@ interface WatchedRegion extends RegionReader {
  */
 export class WatchHub implements RegionObserver {
   readonly #ports: WatchPorts
+  readonly #logBytesMax: number
   readonly #responses: WatchResponses
   readonly #regions = new Map<RegionId, WatchedRegion>()
   readonly #recent = new RecentRanges()
@@ -96,6 +98,7 @@ export class WatchHub implements RegionObserver {
 
   constructor(ports: WatchPorts) {
     this.#ports = ports
+    this.#logBytesMax = knobValue(logBytes, ports.env.knobs)
     this.#responses = new WatchResponses(ports.env, ports.store, ports.memoryBytes)
   }
 
@@ -198,7 +201,7 @@ export class WatchHub implements RegionObserver {
     if (known?.led === led) return known
     const region: WatchedRegion = {
       led,
-      log: new ChangeLog(regionBytesMax),
+      log: new ChangeLog(this.#logBytesMax),
       polls: new WatchPolls(),
       usedAtMs: 0,
       ingestedTs: tsZero,
@@ -236,7 +239,7 @@ export class WatchHub implements RegionObserver {
       this.#responses.search(poll, log.mark, respond)
       return true
     }
-    const part = log.after(cursor, start, end, responseBytesMax)
+    const part = log.after(cursor, start, end, this.#responses.limits.responseBytesMax)
     if (part.changes.length === 0 && (wanted === 0n || part.next.ts < wanted)) {
       poll.cursor = part.next
       if (wanted === 0n && part.next.ts === log.mark && part.next.key.length === 0) polls.park(poll)
@@ -292,7 +295,7 @@ export class WatchHub implements RegionObserver {
     if (ts <= before) return
     let responses = 0
     for (const [{ items }, changes] of polls.affectedBy(log.resolve(ts))) {
-      const part = firstPart(changes, afterAll(ts), responseBytesMax)
+      const part = firstPart(changes, afterAll(ts), this.#responses.limits.responseBytesMax)
       for (const poll of [...items]) {
         polls.delete(poll, before)
         this.#send(poll, part)
@@ -393,7 +396,7 @@ const noProgress = (position: Position): WatchResponse => watchResponse({ change
 /** Drops the region's changes. Its watchers continue from the stored versions. */
 function restartLog(region: WatchedRegion): void {
   region.polls.activateAll(region.log.mark)
-  region.log = new ChangeLog(regionBytesMax)
+  region.log = new ChangeLog(region.log.bytesMax)
 }
 
 /** Records the lower bounds of commit timestamps that a watcher found at the primary keys of open transactions. */

@@ -10,6 +10,8 @@ import type { Epoch } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { ServerError } from '../../common/errors.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import { changeBytes, changeOf, neededTs, packChanges } from '../../mvcc/changes.js'
 import type { Change, Cursor, Part } from '../../mvcc/changes.js'
@@ -23,19 +25,25 @@ import { checkLostValues } from '../read/lost-values.js'
 import { readValues } from '../read/records.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import { readChangeValues, readNewer } from '../stream/stored-changes.js'
-import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
+import { WatchBacklogs } from './watch-backlogs.js'
 import { watchMemory } from './watch-memory.js'
 
-/** The size limit of one response. Its last value may exceed it. */
-export const responseBytesMax = 1 << 20
+const knobs = {
+  /** The size limit of one response. Its last value may exceed it. */
+  responseBytesMax: knob('txn.watch.response-bytes', { usual: 1 << 20, least: 1 }),
+  /** Building a response with fewer changes is cheaper than looking it up in the cache. */
+  fewChanges: knob('txn.watch.uncached-changes', { usual: 8, least: 1 }),
+  /** The number of concurrent scans of old versions. Others wait. */
+  searchesMax: knob('txn.watch.searches', { usual: 4, least: 1 }),
+  /** The records that such a scan reads in one event-loop iteration. */
+  searchRows: knob('txn.watch.search-rows', { usual: 4_096, least: 1 }),
+  /** The size limit of one backlog: about 200,000 changes with short keys. */
+  backlogBytesMax: knob('txn.watch.backlog-bytes', { usual: 16 << 20, least: 1 }),
+  /** Values requested from the engine for one response. */
+  valuesMax: knob('txn.watch.values', { usual: 4_096, least: 1 }),
+}
 /** The lifetime of the cache of recent responses, which other watchers are likely to request too. */
 const recentMs = 100
-/** Building a response with fewer changes is cheaper than looking it up in the cache. */
-const fewChanges = 8
-/** The number of concurrent scans of old versions. Others wait. */
-const searchesMax = 4
-/** Values requested from the engine for one response. */
-const valuesMax = 4_096
 const timeoutMs = 10_000
 
 export type WatchResponse = RpcResult<'KvWatch'>
@@ -74,12 +82,16 @@ export const watchResponse = ({ changes, next }: Part, blockers: readonly LockIn
 const present = Uint8Array.of(1)
 
 /** @param values  those of the part's first changes */
-function responseWithOldValues(part: Part, values: readonly (ChangeValues | undefined)[]): WatchResponse {
+function responseWithOldValues(
+  part: Part,
+  values: readonly (ChangeValues | undefined)[],
+  bytesMax: number,
+): WatchResponse {
   const [changes, oldValues]: [Change[], Row[]] = [[], []]
   let taken = 0
   for (const found of values) {
     // Two values of the largest size fill a frame, so a large change starts a response.
-    if (taken > 0 && (found?.value.length ?? 0) + (found?.oldValue?.length ?? 0) > responseBytesMax) break
+    if (taken > 0 && (found?.value.length ?? 0) + (found?.oldValue?.length ?? 0) > bytesMax) break
     const change = part.changes[taken++]!
     if (found === undefined) continue
     changes.push({ ...change, value: found.value })
@@ -110,11 +122,13 @@ export class WatchResponses {
   readonly #searches: Search[] = []
   #searching = 0
   readonly backlogs: WatchBacklogs
+  readonly limits: KnobValues<typeof knobs>
 
   constructor(env: Env, store: RegionStore, memoryBytes?: number) {
     const { backlogs, recent } = watchMemory(memoryBytes)
     this.#recentBytesMax = recent
     this.#env = env
+    this.limits = knobValues(knobs, env.knobs)
     this.#store = store
     this.backlogs = new WatchBacklogs(env, backlogs)
   }
@@ -122,7 +136,7 @@ export class WatchResponses {
   /** Responds with changes from the region's change log, after reading any long values. */
   send(watched: Watched, part: Part, done: RespondToWatch): void {
     const isComplete = !watched.withOldValues && !part.changes.some(isUnread)
-    if (part.changes.length < fewChanges && isComplete) return done(watchResponse(part))
+    if (part.changes.length < this.limits.fewChanges && isComplete) return done(watchResponse(part))
     this.#once(watched, done, all => {
       this.#withValues(watched, part, all)
     })
@@ -139,7 +153,8 @@ export class WatchResponses {
 
   #fromBacklog(watched: Watched, done: RespondToWatch): boolean {
     const backlog = this.backlogs.find(rangeOf(watched), watched.cursor)
-    if (backlog !== undefined) this.#withValues(watched, backlog.after(watched.cursor, responseBytesMax), done)
+    if (backlog !== undefined)
+      this.#withValues(watched, backlog.after(watched.cursor, this.limits.responseBytesMax), done)
     return backlog !== undefined
   }
 
@@ -178,7 +193,7 @@ export class WatchResponses {
   }
 
   #searchNext(): void {
-    if (this.#searching >= searchesMax) return
+    if (this.#searching >= this.limits.searchesMax) return
     const search = this.#searches.shift()
     if (search === undefined) return
     this.#searching++
@@ -193,15 +208,15 @@ export class WatchResponses {
         })
     }
     if (this.#fromBacklog(watched, done)) return finish()
-    this.#scan(watched, new PastChanges(cursor, upTo, start, end, backlogBytesMax), found => {
+    this.#scan(watched, new PastChanges(cursor, upTo, start, end, this.limits.backlogBytesMax), found => {
       finish()
       if (!found.ok) return done(found)
       const backlog = found.value
-      const part = backlog.after(cursor, responseBytesMax)
+      const part = backlog.after(cursor, this.limits.responseBytesMax)
       const mayTakeMorePolls =
         watched.withOldValues ||
         backlog.covers(part.next) ||
-        part.changes.length > valuesMax ||
+        part.changes.length > this.limits.valuesMax ||
         part.changes.some(isLong)
       if (mayTakeMorePolls) this.backlogs.add(rangeOf(watched), backlog)
       this.#withValues(watched, part, done)
@@ -216,7 +231,7 @@ export class WatchResponses {
 
   #scan(watched: Watched, past: PastChanges, done: (found: Result<Backlog, ServerError>) => void): void {
     this.#view(watched, done, view => {
-      readNewer(view, past.nextScan, found => {
+      readNewer(view, past.nextScan(this.limits.searchRows), found => {
         if (!found.ok) return done(found)
         past.take(found.value)
         if (past.isDone) done(ok(past.result))
@@ -243,8 +258,12 @@ export class WatchResponses {
     this.#view(watched, done, view => {
       const tooOld = this.tooOld(watched.cursor)
       if (tooOld !== undefined) return done(tooOld)
+      const { valuesMax, responseBytesMax } = this.limits
       readChangeValues(view, part.changes.slice(0, valuesMax), true, responseBytesMax, found => {
-        done(this.tooOld(watched.cursor) ?? (found.ok ? responseWithOldValues(part, found.value) : found))
+        done(
+          this.tooOld(watched.cursor) ??
+            (found.ok ? responseWithOldValues(part, found.value, responseBytesMax) : found),
+        )
       })
     })
   }
@@ -254,18 +273,18 @@ export class WatchResponses {
     const isWanted = (change: Change): boolean => isUnread(change) && isLong(change) === (cf === Cf.Default)
     const keys = part.changes
       .filter(isWanted)
-      .slice(0, valuesMax)
+      .slice(0, this.limits.valuesMax)
       .map(({ engineKey, startTs, commitTs }) => versionKey(engineKey, cf === Cf.Default ? startTs : commitTs))
     if (keys.length === 0) return done(part)
     this.#view(watched, fail, view => {
-      readValues(view, cf, keys, responseBytesMax, found => {
+      readValues(view, cf, keys, this.limits.responseBytesMax, found => {
         if (!found.ok) return fail(found)
         const { values } = found.value
         const changes: Change[] = []
         const lost: Change[] = []
         let [taken, read, bytes] = [0, 0, 0]
         for (const change of part.changes) {
-          if (bytes >= responseBytesMax || (isWanted(change) && read === values.length)) break
+          if (bytes >= this.limits.responseBytesMax || (isWanted(change) && read === values.length)) break
           taken++
           let { value } = change
           if (isWanted(change)) {

@@ -4,6 +4,8 @@ import { vectorOf } from '../../../src/coprocessor/executors/held-values.js'
 import type { Expression } from '../../../src/coprocessor/plan/expression.js'
 import type { Step } from '../../../src/coprocessor/plan/plan.js'
 import type { RowSource } from '../../../src/coprocessor/plan/scan.js'
+import { knobValues } from '../../../src/common/knobs.js'
+import { taskKnobs } from '../../../src/coprocessor/plan/task.js'
 import type { Task, TaskEnvironment, TaskResult } from '../../../src/coprocessor/plan/task.js'
 import { ExecType, bodyFields } from '../../../src/coprocessor/tipb/executors.js'
 import { ExprType, aggregateNames } from '../../../src/coprocessor/tipb/expressions.js'
@@ -54,6 +56,7 @@ export class ArraySource implements RowSource {
 export const environmentOf = (source: ArraySource, rest: Partial<TaskEnvironment> = {}): TaskEnvironment => ({
   openSource: () => Object.assign(source, { isOpened: true }),
   host: { ...testHost, randomBytes },
+  limits: knobValues(taskKnobs, undefined),
   nowMs: () => 0,
   memoryBytesMax: 256 << 20,
   pagingSize: 0,

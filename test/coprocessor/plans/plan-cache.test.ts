@@ -3,7 +3,8 @@ import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import type { Step } from '../../../src/coprocessor/plan/plan.js'
 import { decodeDagRequest } from '../../../src/coprocessor/tipb/dag-request.js'
-import { cachedBytesMax, cachedMessageBytesMax, DecodedCache } from '../../../src/coprocessor/tipb/decoded-cache.js'
+import { knobValues } from '../../../src/common/knobs.js'
+import { DecodedCache, decodedCacheKnobs } from '../../../src/coprocessor/tipb/decoded-cache.js'
 import { PlanCache } from '../../../src/coprocessor/tipb/plan-cache.js'
 import { RequestType, runRequest } from '../../../src/coprocessor/tipb/request.js'
 import { StatementFlag } from '../../../src/coprocessor/types/context.js'
@@ -61,10 +62,13 @@ function attempt<T>(step: () => T): T | string {
   }
 }
 
+const limits = knobValues(decodedCacheKnobs, undefined)
+const { cachedBytesMax, cachedMessageBytesMax } = limits
+
 void t.test(
   'plans that differ in flags, time zone, collation, constants or encoding get their own responses',
   async t => {
-    const plans = new PlanCache()
+    const plans = new PlanCache(limits)
     const respond = (plan: Uint8Array, cache?: PlanCache): string =>
       Buffer.from(finish(runRequest(RequestType.dag, plan, environmentOf(new ArraySource(rows)), cache)).data).toString(
         'hex',
@@ -84,7 +88,7 @@ void t.test(
 )
 
 void t.test('a change of any byte of a cached plan is seen, also in memory that is reused', async t => {
-  const plans = new PlanCache()
+  const plans = new PlanCache(limits)
   const differences: string[] = []
   for (let round = 0; round < rounds(3, 100); round++) {
     const plan = randomPlan()
@@ -100,7 +104,7 @@ void t.test('a change of any byte of a cached plan is seen, also in memory that 
 })
 
 void t.test('an equal plan is decoded once, and one with other constants shares its scan', async t => {
-  const plans = new PlanCache()
+  const plans = new PlanCache(limits)
   const decode = (limit: number) =>
     plans.decode(dagRequest([types.int], [{ step: 'limit', limit, partitionBy: [] }], [0]).finish())
   t.equal(decode(1), decode(1))
@@ -108,7 +112,7 @@ void t.test('an equal plan is decoded once, and one with other constants shares 
 })
 
 void t.test('the cache is bounded', async t => {
-  const cache = new DecodedCache<object>()
+  const cache = new DecodedCache<object>(limits)
   const get = (bytes: number, id: number): object => cache.get(Buffer.alloc(bytes, `${id},`), () => ({}))
   t.not(get(cachedMessageBytesMax + 1, 0), get(cachedMessageBytesMax + 1, 0))
   for (let id = 0; id < 100; id++) get(cachedMessageBytesMax, id)

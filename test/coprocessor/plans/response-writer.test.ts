@@ -11,7 +11,7 @@ void t.test('nested messages keep their lengths across growing and finished buff
     [lent.length - 13, 1],
     [5, 40_000, 0, 20_000, 20_000, 3_000_000],
   ]) {
-    const response = new ResponseWriter(() => undefined, lent)
+    const response = new ResponseWriter(() => undefined, lent, 32 << 10)
     const chunks = sizes.map((size, at) => Buffer.alloc(size, at + 1))
     const outer = response.open(11)
     let memory = 0

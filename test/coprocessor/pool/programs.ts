@@ -1,8 +1,10 @@
 /** Tasks that behave, or misbehave, on request. A worker loads this module in place of the real plans. */
 import { TaskMemory } from '../../../src/coprocessor/executors/memory.js'
 import type { Task, TaskEnvironment } from '../../../src/coprocessor/plan/task.js'
+import type { WorkerLimits } from '../../../src/coprocessor/pool/limits.js'
 import type { Programs } from '../../../src/coprocessor/pool/programs.js'
 import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
+import { DecodedCache } from '../../../src/coprocessor/tipb/decoded-cache.js'
 import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
 
 export const TestProgram = {
@@ -14,6 +16,7 @@ export const TestProgram = {
   hang: 6,
   large: 7,
   reads: 8,
+  decodes: 9,
 } as const
 
 /** The batches that this thread has read from the engine. */
@@ -52,4 +55,14 @@ function* run(
   }
 }
 
-export const programs: Programs = { tipb: run, query: run }
+export function createPrograms(limits: WorkerLimits): Programs {
+  /** Responds with how often a message is decoded that is needed twice. */
+  function* countDecodes(): Task {
+    const cache = new DecodedCache<number>(limits)
+    let decodes = 0
+    for (let round = 0; round < 2; round++) cache.get(Buffer.from('plan'), () => ++decodes)
+    yield
+    return { data: new TextEncoder().encode(String(decodes)), isComplete: true, isCacheable: false }
+  }
+  return { tipb: (type, ...rest) => (type === TestProgram.decodes ? countDecodes() : run(type, ...rest)), query: run }
+}

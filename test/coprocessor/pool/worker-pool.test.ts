@@ -2,6 +2,9 @@ import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import type { Env } from '../../../src/common/env.js'
+import { coprocessorSettings } from '../../../src/server/config/coprocessor-fields.js'
+import { mustLoadConfig } from '../../../src/server/config/load.js'
+import { storeSchema } from '../../../src/server/config/store-schema.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import { idleMs } from '../../../src/coprocessor/pool/task-loop.js'
 import { WorkerPool } from '../../../src/coprocessor/pool/worker-pool.js'
@@ -36,6 +39,7 @@ function start(
   type: number,
   rows = 10,
   remote?: string,
+  to = pool,
 ): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
   const codec = KeyCodec.unprefixed
   const spec = {
@@ -49,7 +53,7 @@ function start(
   } as const
   let cancel: (() => void) | undefined
   const outcome = new Promise<string>(resolve => {
-    cancel = pool.submit({
+    cancel = to.submit({
       client: remote === undefined ? undefined : { remote },
       spec,
       done: one => {
@@ -128,4 +132,16 @@ void t.test('closing in the middle of tasks detaches every worker from the engin
   await pool.close()
   t.equal(addon.engineStats(bed.engine.handle)[4], 1)
   t.equal(timers.size, 0)
+})
+
+void t.test('coprocessor.plan-cache decides whether a worker decodes a plan again', async t => {
+  for (const [keys, decodes] of [
+    [{}, '1'],
+    [{ 'coprocessor.plan-cache': false }, '2'],
+  ] as const) {
+    const values = mustLoadConfig(storeSchema, { flags: {}, keys: { 'pd.endpoints': ['127.0.0.1:2379'], ...keys } })
+    const other = new WorkerPool(env, coprocessorSettings(values), pool.programsUrl)
+    t.teardown(() => other.close())
+    t.equal(await start(TestProgram.decodes, 0, undefined, other).outcome, decodes)
+  }
 })

@@ -11,7 +11,7 @@ import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import { err } from '../../../src/common/result.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
 import { userKey } from '../../../src/mvcc/keys.js'
-import { largeLocksMin } from '../../../src/mvcc/lock-index.js'
+import { largeLocks } from '../../../src/mvcc/lock-index.js'
 import type { ChangeStream, ConsumerKind, SubscribeRequest } from '../../../src/txn/stream/api.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import type { Requests } from '../../../src/wire/messages.js'
@@ -298,7 +298,7 @@ scenario('a pipelined transaction is pushed, and delivers the last flush of each
     t.same(world.must('KvFlush', { ...request, assertionLevel: 'Off' }).errors, [])
   }
   // More locks than the leader tracks one by one.
-  const rows = Array.from({ length: largeLocksMin + 10 }, (_, at) => put(`row${at}`, '1'))
+  const rows = Array.from({ length: largeLocks.usual + 10 }, (_, at) => put(`row${at}`, '1'))
   flush(1n, put('primary', '1'), put('a', long), put('b', 'first'), ...rows)
   const staleTs = world.now()
   t.ok(world.reach(live) < 1_300)
