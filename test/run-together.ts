@@ -1,4 +1,9 @@
-/** Runs the given test files one after the other in this process, so that they share loaded modules and optimized code. */
+/**
+ * Runs the given test files one after the other in this process, so that they share loaded modules and optimized code.
+ *
+ * Two flags show whether a file's top-level tests are independent. `--test=TEXT` runs only those whose name contains the text, and
+ * `--reverse` runs the last one first. With either, the file is loaded to its end before its first test starts.
+ */
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -24,8 +29,18 @@ t.teardown = t.after = (run: () => unknown) => {
   teardowns.push(run)
 }
 
+const wanted = process.argv.find(word => word.startsWith('--test='))?.slice('--test='.length)
+const isReversed = process.argv.includes('--reverse')
+const runTest = t.test.bind(t)
+const collected: Parameters<typeof runTest>[] = []
+if (wanted !== undefined || isReversed)
+  t.test = ((...args: Parameters<typeof runTest>) => {
+    if (String(args[0]).includes(wanted ?? '')) collected.push(args)
+    return Promise.resolve(null)
+  }) as typeof t.test
+
 const failure = (step: string) => (error: unknown) =>
-  t.test(step, () => {
+  runTest(step, () => {
     throw error
   })
 
@@ -36,9 +51,14 @@ for (const file of process.argv.slice(2).filter(word => !word.startsWith('--')))
   // tap would name this folder after the whole command line.
   t.testdirName = mkdtempSync(join(tmpdir(), 'testdir-'))
   await import(pathToFileURL(file).href).catch(failure('loading the file'))
+  if (isReversed) collected.reverse()
+  for (const args of collected.splice(0)) void runTest(...args)
   // Subtests run in order, so this one waits for those of the file.
-  await t.test('the end of the file', async check => {
-    if (t.counts.total === before) check.fail('the file ran no test')
+  await runTest('the end of the file', async check => {
+    if (t.counts.total === before)
+      check.fail(
+        wanted === undefined ? 'the file ran no test' : `no top-level test of this file has "${wanted}" in its name`,
+      )
   })
   for (const run of teardowns.splice(0).reverse()) await Promise.resolve().then(run).catch(failure('the teardown'))
   const [ms, cpu] = [performance.now(), process.platform === 'linux' ? cpuMs() : 0]

@@ -19,13 +19,20 @@ export interface Service {
   signal(signal: NodeJS.Signals): void
 }
 
+export interface ProgramOptions {
+  /** The script of `karst`. Default: that of this tree. */
+  readonly program?: string
+  readonly cwd?: string
+  readonly env?: NodeJS.ProcessEnv
+}
+
 /** Starts a long-running command, and stops it by pid when its owner ends. */
 export function serve(
   t: Owner,
   args: readonly string[],
-  options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {},
+  { program = programPath, ...options }: ProgramOptions = {},
 ): Service {
-  const child = spawn(process.execPath, [programPath, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
+  const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
   const text = { out: '', err: '' }
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
     text.err += chunk

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { homedir } from 'node:os'
 import { packageRoot, programPath as program } from '#package'
+import type { ProgramOptions } from '../../bench/harness/cli-service.js'
 import { sleep } from '../../src/verify/waiting.js'
 import { isLong } from '../long.js'
 import { CliSession } from './cli-session.js'
@@ -13,9 +14,9 @@ export type { Run }
 
 const runMsMax = 120_000
 
-interface RunOptions {
-  readonly cwd?: string
-  readonly env?: NodeJS.ProcessEnv
+interface RunOptions extends ProgramOptions {
+  /** The process is killed after this time. */
+  readonly msMax?: number
 }
 
 const idleSessions: CliSession[] = []
@@ -35,9 +36,12 @@ export async function karst(args: readonly string[], options?: RunOptions): Prom
 }
 
 /** Runs one command in a process of its own. */
-export function karstProcess(args: readonly string[], options: RunOptions = {}): Promise<Run> {
-  const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
-  const timer = setTimeout(() => child.kill('SIGKILL'), runMsMax)
+export function karstProcess(
+  args: readonly string[],
+  { program: script = program, msMax = runMsMax, ...options }: RunOptions = {},
+): Promise<Run> {
+  const child = spawn(process.execPath, [script, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
+  const timer = setTimeout(() => child.kill('SIGKILL'), msMax)
   const text = { out: '', err: '' }
   child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
     text.out += chunk

@@ -19,7 +19,8 @@ import type {
   RpcHandlers,
 } from '../../src/transport/api.js'
 import type { RegionRoute, RequestContext, RpcName, RpcResult, Requests, StoreMeta } from '../../src/wire/messages.js'
-import { FakeEnv, FakeStore, MapReader } from '../rawkv/fake-store.js'
+import { FakeStore, MapReader } from '../rawkv/fake-store.js'
+import { TestEnv } from '../world.js'
 
 export const latencyMs = 1
 export const boundary = (text: string): Uint8Array => (text === '' ? emptyBytes : engineKeyOf(wireKey(0, utf8(text))))
@@ -130,7 +131,7 @@ class FakeChannel implements RpcChannel {
 
 /** Three stores over one map, a PD, and channels that a test can make fail: everything a client sees of a cluster. */
 export class FakeCluster {
-  readonly env = new FakeEnv()
+  readonly env = new TestEnv()
   readonly data = new MapReader()
   readonly leaders = new Map<number, number>()
   readonly dead = new Set<number>()
@@ -234,7 +235,7 @@ export class FakeCluster {
 }
 
 /** The error a promise ends in. */
-export async function failure(env: FakeEnv, promise: Promise<unknown>): Promise<unknown> {
+export async function failure(env: TestEnv, promise: Promise<unknown>): Promise<unknown> {
   try {
     await env.settle(promise)
   } catch (error) {

@@ -7,6 +7,7 @@ import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import type { ClusterPlan } from '../../src/sim/cluster/plan.js'
 import { form } from '../../src/sim/cluster/run.js'
 import { ClusterWorld } from '../../src/sim/cluster/world.js'
+import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 import { drive } from '../../src/sim/drive.js'
 import type { Geography, GeoPlan, PathQuality } from '../../src/sim/geography.js'
 import { toSettings } from '../../src/sim/program/options.js'
@@ -31,6 +32,8 @@ export interface SimClusterOptions {
   readonly hasDiskSpace?: boolean
   /** The number of nodes, which get the stores in turn. Default: each store is on a host of its own. */
   readonly nodes?: number
+  /** From `drawKnobs`. Default: all internal limits have their usual values. */
+  readonly knobs?: DrawnKnobs
 }
 
 /** A store and a PD member in each of the zones a, b and c. `near` is the path between a and b, and `far` that from both to c. */
@@ -70,6 +73,7 @@ export class SimCluster {
     pd = {},
     hasDiskSpace,
     nodes,
+    knobs,
   }: SimClusterOptions) {
     const random = new SimRandom(seed, 'test')
     const stores = geo?.stores.length ?? 3
@@ -84,6 +88,7 @@ export class SimCluster {
       random,
       new Trace(undefined),
     )
+    Object.assign(this.#world, { knobs })
     this.#env = this.machine()
   }
 
@@ -125,7 +130,12 @@ export class SimCluster {
   }
 
   readonly test = (name: string, body: (t: Test) => Promise<void>): void => {
-    void t.test(name, async t => {
+    void this.step(t, name, body)
+  }
+
+  /** Runs a subtest of `parent`, for a test that is a sequence of steps. */
+  async step(parent: Test, name: string, body: (t: Test) => Promise<void>): Promise<void> {
+    await parent.test(name, async t => {
       await this.run(() => body(t))
       t.comment(`--seed=${seed}: history ${this.#world.trace.hash}`)
     })

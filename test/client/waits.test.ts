@@ -1,10 +1,10 @@
 import t from 'tap'
 import { Waits } from '../../src/client/txn/waits.js'
 import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
-import { FakeEnv } from '../rawkv/fake-store.js'
+import { TestEnv } from '../world.js'
 
 t.test('each wait ends at its own deadline, on one timer', async t => {
-  const env = new FakeEnv()
+  const env = new TestEnv()
   const waits = new Waits(env, new AbortWatch())
   const ends: string[] = []
   const startMs = env.nowMs

@@ -8,7 +8,8 @@ import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
-import { seededRandom, flushed, ingested, key, nextTurn, text } from './helpers.js'
+import { flushed, ingested, key, nextTurn, text } from './helpers.js'
+import { seededRandom } from '../raft/random.js'
 
 const [folder, scenario, count] = process.argv.slice(2) as [string, string, string]
 

@@ -11,7 +11,8 @@ import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
-import { crashRocks, seededRandom, flushed, submitted, temporaryFolder } from './helpers.js'
+import { crashRocks, flushed, submitted, temporaryFolder } from './helpers.js'
+import { seededRandom } from '../raft/random.js'
 
 const operationsMin = rounds(60_000, 1_000_000)
 const families = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft] as const

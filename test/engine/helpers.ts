@@ -91,15 +91,3 @@ export function describeLog(log: RaftLog): string {
   })
   return lines.join('\n')
 }
-
-/** mulberry32: every random test prints its seed. */
-export function seededRandom(seed: number): { below: (bound: number) => number; float: () => number } {
-  let state = seed >>> 0
-  const float = (): number => {
-    state = (state + 0x6d2b79f5) >>> 0
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state)
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 4294967296
-  }
-  return { float, below: bound => Math.floor(float() * bound) }
-}

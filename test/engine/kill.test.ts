@@ -10,8 +10,9 @@ import type { RaftLog } from '../../src/engine/api.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
-import { seededRandom, temporaryFolder, text } from './helpers.js'
+import { temporaryFolder, text } from './helpers.js'
 import { dataOf, entriesOf, keysFor, lastOf, regionCount } from './log-child.js'
+import { seededRandom } from '../raft/random.js'
 
 const kills = rounds(15, 300)
 const kinds = ['plain', 'plain', 'encrypted']

@@ -7,8 +7,9 @@ import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
-import { seededRandom, temporaryFolder } from './helpers.js'
+import { temporaryFolder } from './helpers.js'
 import type { Job } from './scan-worker.js'
+import { seededRandom } from '../raft/random.js'
 
 const all = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 1e9, bytesMax: 1e12 }
 

@@ -9,21 +9,10 @@ import type { LogBatch, RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import {
-  describeLog,
-  seededRandom,
-  durable,
-  entries,
-  entry,
-  hard,
-  key,
-  region,
-  show,
-  temporaryFolder,
-  text,
-} from './helpers.js'
+import { describeLog, durable, entries, entry, hard, key, region, show, temporaryFolder, text } from './helpers.js'
 import type { Test } from 'tap'
 import { testRing } from './test-keys.js'
+import { seededRandom } from '../raft/random.js'
 
 interface Subject {
   log(): RaftLog

@@ -12,9 +12,10 @@ import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { rounds } from '../long.js'
 import { seed } from '../seed.js'
-import { describeLog, durable, entry, key, region, seededRandom, temporaryFolder } from './helpers.js'
+import { describeLog, durable, entry, key, region, temporaryFolder } from './helpers.js'
 import { copyLog, groupHeaderBytes, groupsOf, segmentFiles } from './log-files.js'
 import { testKey, testRing } from './test-keys.js'
+import { seededRandom } from '../raft/random.js'
 
 const [openMark, cipherMark, recordHeaderBytes] = [1, 16, 40]
 const marker = 'a value of a client'

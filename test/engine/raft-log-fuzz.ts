@@ -8,7 +8,8 @@ import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { addon } from '../../src/engine/native.js'
 import { groupHeaderBytes, groupsOf, keyedSeal, plainSeal, segmentFiles, writeHeader } from './log-files.js'
 import type { GroupFields, Seal } from './log-files.js'
-import { describeLog, seededRandom, durable, entries, hard, key, region } from './helpers.js'
+import { describeLog, durable, entries, hard, key, region } from './helpers.js'
+import { seededRandom } from '../raft/random.js'
 
 const segmentBytes = 4096
 const u64Max = 0xffff_ffff_ffff_ffffn

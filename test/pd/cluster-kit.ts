@@ -18,6 +18,7 @@ import { PdIdentityKeeper } from '../../src/server/pd/pd-identity.js'
 import { StoreAssembly } from '../../src/server/store/store-assembly.js'
 import type { Txns } from '../../src/txn/txn-service.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
+import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 import { drive } from '../../src/sim/drive.js'
 import { NodeKilled } from '../../src/sim/failure.js'
 import { Links } from '../../src/sim/links.js'
@@ -45,6 +46,8 @@ export interface Shape {
   readonly members: number
   readonly stores: number
   readonly seed?: number
+  /** From `drawKnobs`. Default: all internal limits have their usual values. */
+  readonly knobs?: DrawnKnobs
   /** Of virtual time; default an hour. */
   readonly msMax?: number
   /** Stores see how much of their disks is free. */
@@ -132,6 +135,9 @@ export class Cluster implements SimWorld {
     return this.#network.of(env)
   }
 
+  get knobs(): DrawnKnobs | undefined {
+    return this.shape.knobs
+  }
   get now(): number {
     return this.scheduler.now
   }

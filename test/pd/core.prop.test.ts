@@ -10,8 +10,9 @@ import { keyBytes, keyText } from '../../src/pd/core/key-text.js'
 import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'
-import { Group, World, ask, seededRandom } from './kit.js'
+import { Group, World, ask } from './kit.js'
 import { beat, peer, region, store } from './samples.js'
+import { seededRandom } from '../../src/verify/random.js'
 
 const anyStore = fc
   .record({

@@ -1,4 +1,3 @@
-import type { Env, Timer } from '../../src/common/env.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import type { RaftLinks, RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
@@ -7,124 +6,9 @@ import type { RaftEnvelope, Requests, RpcName, RpcResult } from '../../src/wire/
 import type { PdConfig } from '../../src/pd/config.js'
 import { createPdNode } from '../../src/pd/pd-node.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
+import { TestEnv, World } from '../world.js'
 
-/** mulberry32 */
-export function seededRandom(seed: number): () => number {
-  let state = seed >>> 0
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1)
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61)
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
-  }
-}
-
-interface Event {
-  readonly atMs: number
-  readonly order: number
-  readonly run: () => void
-  isCancelled: boolean
-}
-
-/** Virtual time: events run in order of time, then of registration. */
-export class World {
-  nowMs = 1_000
-  #order = 0
-  #events: Event[] = []
-  readonly errors: string[] = []
-  readonly random: () => number
-  /** Steps that nodes take on their way. */
-  onFailpoint: ((node: string, name: string) => void) | undefined
-
-  constructor(seed: number) {
-    this.random = seededRandom(seed)
-  }
-
-  at(atMs: number, run: () => void): Timer {
-    const event: Event = { atMs: Math.max(atMs, this.nowMs), order: this.#order++, run, isCancelled: false }
-    let low = 0
-    let high = this.#events.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      const other = this.#events[middle]!
-      if (other.atMs < event.atMs || (other.atMs === event.atMs && other.order < event.order)) low = middle + 1
-      else high = middle
-    }
-    this.#events.splice(low, 0, event)
-    return {
-      cancel: () => {
-        event.isCancelled = true
-      },
-    }
-  }
-
-  runFor(ms: number): void {
-    const end = this.nowMs + ms
-    while (this.#events.length > 0 && this.#events[0]!.atMs <= end) {
-      const event = this.#events.shift()!
-      this.nowMs = event.atMs
-      if (!event.isCancelled) event.run()
-    }
-    this.nowMs = end
-  }
-
-  /** Runs until `condition`, at most `msMax`. */
-  until(condition: () => boolean, msMax = 10_000): boolean {
-    for (let waited = 0; waited <= msMax; waited += 1) {
-      if (condition()) return true
-      this.runFor(1)
-    }
-    return condition()
-  }
-
-  below(bound: number): number {
-    return Math.floor(this.random() * bound)
-  }
-}
-
-export interface NodeClock {
-  wallOffsetMs: number
-  rate: number
-}
-
-/** An Env that dies: nothing runs after kill(). */
-export class TestEnv implements Env {
-  isDead = false
-  competesForCores = false
-  readonly clockState: NodeClock = { wallOffsetMs: 1_700_000_000_000, rate: 1 }
-  constructor(
-    readonly world: World,
-    readonly name: string,
-  ) {}
-
-  readonly clock = {
-    monotonicMs: (): number => this.world.nowMs,
-    wallMs: (): number => Math.floor(this.world.nowMs * this.clockState.rate + this.clockState.wallOffsetMs),
-    competesForCores: (): boolean => this.competesForCores,
-  }
-  readonly random = {
-    float: (): number => this.world.random(),
-    below: (bound: number): number => this.world.below(bound),
-    bytes: (count: number): Uint8Array => Uint8Array.from({ length: count }, () => this.world.below(256)),
-  }
-  get network(): never {
-    throw new Error('no network in this test')
-  }
-  setTimer(delayMs: number, run: () => void): Timer {
-    return this.world.at(this.world.nowMs + delayMs, () => {
-      if (!this.isDead) run()
-    })
-  }
-  defer(run: () => void): void {
-    this.setTimer(0, run)
-  }
-  log(level: string, event: string, fields?: object): void {
-    if (level === 'error') this.world.errors.push(`${this.name} ${event} ${JSON.stringify(fields)}`)
-  }
-  failpoint(name: string): void {
-    this.world.onFailpoint?.(this.name, name)
-  }
-}
+export { TestEnv, World }
 
 /** A disk that survives its process. What is not synced is lost by a crash, from some point on. */
 export class TestDisk {

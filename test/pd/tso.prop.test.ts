@@ -3,8 +3,9 @@ import { logicalMax, TsoOracle } from '../../src/pd/core/tso.js'
 import type { TsoBatch, TsoNow } from '../../src/pd/core/tso.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'
-import { Group, World, ask, seededRandom, mustOk } from './kit.js'
+import { Group, World, ask, mustOk } from './kit.js'
 import type { Member } from './kit.js'
+import { seededRandom } from '../../src/verify/random.js'
 
 const config = { saveIntervalMs: 3_000, forwardJumpMsMax: 1_000 }
 /** As a plain number: what the tests use of physical is far below 2^35 once the epoch is taken off. */

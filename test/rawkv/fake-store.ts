@@ -1,4 +1,3 @@
-import type { Env, Timer } from '../../src/common/env.js'
 import type { ServerError, StorageError } from '../../src/common/errors.js'
 import { compareBytes } from '../../src/common/encoding/bytes.js'
 import type { PackedKeys } from '../../src/common/encoding/packed-keys.js'
@@ -260,90 +259,5 @@ export class FakeStore implements RegionStore {
       if (outcome.effect === 'delete') rows.delete(id)
       results.push(outcome.result)
     }
-  }
-}
-
-/** Time that a test moves. Timers and deferred calls run in `advance`, in order of time and then of setting. */
-export class FakeEnv implements Env {
-  readonly name = 'test'
-  nowMs = 1000
-  #seed: number
-  #order = 0
-  #timers: { at: number; order: number; run: () => void }[] = []
-
-  constructor(seed = 1) {
-    this.#seed = seed
-  }
-
-  readonly clock = { monotonicMs: (): number => this.nowMs, wallMs: (): number => 1_700_000_000_000 + this.nowMs }
-  readonly random = {
-    float: (): number => {
-      this.#seed = (Math.imul(this.#seed, 1664525) + 1013904223) >>> 0
-      return this.#seed / 2 ** 32
-    },
-    below: (bound: number): number => Math.floor(this.random.float() * bound),
-    bytes: (count: number): Uint8Array => Uint8Array.from({ length: count }, () => this.random.below(256)),
-  }
-  get network(): never {
-    throw new Error('no network here')
-  }
-
-  setTimer(delayMs: number, run: () => void): Timer {
-    const timer = { at: this.nowMs + Math.max(0, delayMs), order: this.#order++, run }
-    this.#timers.push(timer)
-    return {
-      cancel: () => {
-        this.#timers = this.#timers.filter(other => other !== timer)
-      },
-    }
-  }
-  defer(run: () => void): void {
-    this.setTimer(0, run)
-  }
-  log(): void {}
-  failpoint(): void {}
-
-  get timers(): number {
-    return this.#timers.length
-  }
-
-  /** Runs whatever is due now. */
-  async advance(ms: number): Promise<void> {
-    const until = this.nowMs + ms
-    for (;;) {
-      for (let i = 0; i < 20; i++) await Promise.resolve()
-      const next = this.#timers
-        .filter(timer => timer.at <= until)
-        .sort((left, right) => left.at - right.at || left.order - right.order)[0]
-      if (!next) break
-      this.#timers = this.#timers.filter(timer => timer !== next)
-      this.nowMs = Math.max(this.nowMs, next.at)
-      next.run()
-    }
-    this.nowMs = until
-    for (let i = 0; i < 20; i++) await Promise.resolve()
-  }
-
-  /** Advances until the promise settles; a promise that hangs fails the test. */
-  async settle<T>(promise: Promise<T>, withinMs = 120_000): Promise<T> {
-    const state: { outcome?: { ok: true; value: T } | { ok: false; reason: unknown } } = {}
-    promise.then(
-      value => {
-        state.outcome = { ok: true, value }
-      },
-      reason => {
-        state.outcome = { ok: false, reason }
-      },
-    )
-    const until = this.nowMs + withinMs
-    for (;;) {
-      await this.advance(0)
-      if (state.outcome) break
-      if (this.nowMs >= until) throw new Error(`not settled within ${withinMs} ms`)
-      const next = Math.min(until, ...this.#timers.map(timer => timer.at))
-      await this.advance(next - this.nowMs)
-    }
-    if (state.outcome.ok) return state.outcome.value
-    throw state.outcome.reason
   }
 }

@@ -8,7 +8,8 @@ import { engineKeyOf, userKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { createRawHandlers } from '../../src/rawkv/raw-service.js'
 import type { RpcHandler } from '../../src/transport/api.js'
 import type { RequestContext, RpcName, RpcResult, Requests } from '../../src/wire/messages.js'
-import { FakeEnv, FakeStore } from './fake-store.js'
+import { FakeStore } from './fake-store.js'
+import { TestEnv } from '../world.js'
 
 const packed = (keys: readonly Uint8Array[]): PackedKeys => PackedKeys.of(keys)
 
@@ -29,7 +30,7 @@ const contextOf = (id: number, timeoutMs = 1000): RequestContext => ({
 
 function setUp() {
   const store = new FakeStore([region(1, emptyBytes, k('m')), region(2, k('m'), emptyBytes)])
-  const env = new FakeEnv()
+  const env = new TestEnv()
   const handlers = createRawHandlers(store, env)
   const rpc = {
     remote: 'test',
@@ -200,7 +201,7 @@ t.test('invalid, late and oversized requests are refused before the store sees t
     }),
     { error: { limit: 'entryBytesMax' } },
   )
-  env.nowMs += 1000
+  env.world.nowMs += 1000
   t.match(await call('RawGet', { context, key: k('a') }), { error: { kind: 'DeadlineExceeded' } })
   t.match(await call('RawPut', { context, key: k('a'), value: utf8('v'), ttlSeconds: 0 }), {
     error: { kind: 'DeadlineExceeded' },

@@ -1,30 +1,22 @@
 /** PD and store processes of any release, started through its command line. */
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { karstProcess, serve } from '../cli/kit.js'
+import type { Run } from '../cli/kit.js'
 import { programOf } from './releases.js'
 
-export interface Run {
-  readonly code: number
-  readonly out: string
-  readonly err: string
-}
+export type { Run }
+
+const optionsOf = (root: string, home: string, env: NodeJS.ProcessEnv = {}) => ({
+  program: programOf(root),
+  cwd: home,
+  env: { ...process.env, HOME: home, ...env },
+})
 
 /** Runs one command of a release to its end. `home` keeps the default cluster secret out of the real home folder. */
 export function runCli(root: string, home: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Run> {
-  const options = {
-    cwd: home,
-    env: { ...process.env, HOME: home, ...env },
-    timeout: 5 * patienceMs,
-    maxBuffer: 64 << 20,
-  }
-  return new Promise(resolve => {
-    execFile(process.execPath, [programOf(root), ...args], options, (error, out, err) => {
-      resolve({ code: error === null ? 0 : Number(error.code ?? -1), out, err })
-    })
-  })
+  return karstProcess(args, { ...optionsOf(root, home, env), msMax: 5 * patienceMs })
 }
 
 export interface Service {
@@ -34,32 +26,20 @@ export interface Service {
   stop(signal?: NodeJS.Signals): Promise<number | null>
 }
 
+/** The caller stops it. */
 export function startService(root: string, home: string, args: readonly string[]): Service {
-  const child = spawn(process.execPath, [programOf(root), ...args, '--json'], {
-    cwd: home,
-    env: { ...process.env, HOME: home },
-  })
-  const closed = once(child, 'close')
-  let [out, err] = ['', '']
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    err = (err + text).slice(-4_000)
-  })
-  const ready = new Promise<Record<string, unknown>>((resolve, reject) => {
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      out += text
-      if (out.includes('\n') && !out.startsWith('{"error"'))
-        resolve(JSON.parse(out.substring(0, out.indexOf('\n'))) as Record<string, unknown>)
-    })
-    void closed.then(() => {
-      reject(new Error(`karst ${args.join(' ')} exited with ${child.exitCode ?? child.signalCode}: ${out}${err}`))
-    })
-  })
+  const service = serve({ teardown: () => {} }, [...args, '--json'], optionsOf(root, home))
   return {
-    ready,
+    ready: service.line.then(async line => {
+      if (!('error' in line)) return line
+      const { code, signal } = await service.ended
+      throw new Error(
+        `karst ${args.join(' ')} exited with ${code ?? signal}: ${service.text.out}${service.text.err.slice(-4_000)}`,
+      )
+    }),
     stop: async (signal = 'SIGTERM') => {
-      child.kill(signal)
-      await closed
-      return child.exitCode
+      service.signal(signal)
+      return (await service.ended).code
     },
   }
 }

@@ -1,50 +1,22 @@
 // The simulated network between zones: delay, shared bandwidth, bounded queues, loss and cuts.
 import t from 'tap'
 import type { Connection } from '../../src/common/env.js'
-import { Geography } from '../../src/sim/geography.js'
 import type { PathQuality } from '../../src/sim/geography.js'
-import { Links } from '../../src/sim/links.js'
-import { SimRandom } from '../../src/sim/random.js'
-import { Scheduler } from '../../src/sim/scheduler.js'
-import { SimNode } from '../../src/sim/sim-env.js'
-import type { SimWorld } from '../../src/sim/sim-env.js'
-import { SimNetwork } from '../../src/sim/sim-network.js'
-import { Trace } from '../../src/sim/trace.js'
-import { seed } from '../seed.js'
+import type { SimNode } from '../../src/sim/sim-env.js'
+import { ZoneNetwork } from './network-kit.js'
 
 /** A sender in zone a and a receiver in zone b. */
-class TwoZones {
-  readonly random = new SimRandom(seed, 'geography')
-  readonly scheduler = new Scheduler(this.random.fork('scheduler'))
-  readonly geography = new Geography(this.scheduler, this.random.fork('paths'))
+class TwoZones extends ZoneNetwork {
   readonly arrivals: { bytes: number; at: number }[] = []
   closedAt: number | undefined
   readonly #sender: SimNode
 
   constructor(quality: PathQuality) {
-    const { scheduler, random, geography } = this
-    const network = new SimNetwork(new Links(random.fork('links'), geography), random.fork('network'))
-    const world: SimWorld = {
-      scheduler,
-      random,
-      trace: new Trace(undefined),
-      networkOf: env => network.of(env),
-      onCrash: (_node, error) => {
-        throw error
-      },
-      onEnded: () => undefined,
-      onFailpoint: () => undefined,
-    }
-    const [sender, receiver] = ['a', 'b'].map(name => {
-      const node = new SimNode(world, name)
-      network.know(node)
-      geography.place(name, name)
-      node.boot()
-      return node
-    })
-    geography.setPath('a', 'b', quality)
-    this.#sender = sender!
-    void receiver!.env!.network.listen('b:1', () => ({
+    super('geography')
+    const { scheduler } = this
+    this.#sender = this.boot('a').node
+    this.geography.setPath('a', 'b', quality)
+    void this.boot('b').network.listen('b:1', () => ({
       onMessage: ({ length }) => {
         this.arrivals.push({ bytes: length, at: scheduler.now })
       },

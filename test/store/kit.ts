@@ -12,6 +12,7 @@ import { MemEngine } from '../../src/engine/mem-engine.js'
 import { versionedRows, versionRules } from '../../src/mvcc/gc.js'
 import { rawExpiring, storedLength, writeStored } from '../../src/rawkv/codec.js'
 import { casOperandLength, rawEvaluator, writeCasOperand } from '../../src/rawkv/evaluator.js'
+import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 import { ApplyOp } from '../../src/store/api.js'
 import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd, Topology } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
@@ -115,8 +116,9 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     count: number,
     seed = 1,
     readonly config: Partial<StoreConfig> = {},
+    knobs?: DrawnKnobs,
   ) {
-    this.world = new World(seed)
+    this.world = new World(seed, knobs)
     this.machines = Array.from({ length: count }, (_, at) => ({
       id: storeId(at + 1),
       disk: new TestDisk(),

@@ -20,8 +20,8 @@ import type { RpcHandler } from '../../src/transport/api.js'
 import type { RpcName } from '../../src/wire/messages.js'
 import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
-import { FakeEnv } from '../rawkv/fake-store.js'
 import { StoreCluster } from './kit.js'
+import { TestEnv } from '../world.js'
 
 const three = { members: 1, stores: 3 }
 const long = 'v'.repeat(3_000)
@@ -202,7 +202,7 @@ t.test('callbacks that run inside the turn of a store cannot stop it', async t =
 })
 
 t.test('a handler that throws gets exactly one response, and a timer that throws is logged', async t => {
-  const env = new FakeEnv()
+  const env = new TestEnv()
   let logged = 0
   env.log = () => {
     logged++

@@ -7,6 +7,7 @@ import type { StoreConfig } from '../../src/store/api.js'
 import type { Operator, PeerInfo } from '../../src/wire/messages.js'
 import { StoreCluster } from './kit.js'
 import type { Machine } from './kit.js'
+import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 
 /** Ascending keys. */
 export const names = (prefix: string, count: number): string[] =>
@@ -14,8 +15,8 @@ export const names = (prefix: string, count: number): string[] =>
 
 /** Region 1 has voters on stores 1 to 3, and store 1 leads it. Stores and regions are named by their numbers. */
 export class Stores extends StoreCluster {
-  constructor(count: number, config: Partial<StoreConfig> = {}, seed = 1) {
-    super(count, seed, config)
+  constructor(count: number, config: Partial<StoreConfig> = {}, seed = 1, knobs?: DrawnKnobs) {
+    super(count, seed, config, knobs)
     this.bootstrap(3)
     this.lead(1, 1)
   }

@@ -1,18 +1,9 @@
 import { copyBytes } from '../../src/common/encoding/bytes.js'
-import type {
-  Connection,
-  ConnectionHandler,
-  Env,
-  LogFields,
-  LogLevel,
-  Listener,
-  Network,
-  Timer,
-} from '../../src/common/env.js'
+import type { Connection, ConnectionHandler, LogFields, LogLevel, Listener, Network } from '../../src/common/env.js'
+import { TestEnv, World } from '../world.js'
 
-/** A world in memory with its own time. Same calls, same order of events. */
-export class FakeWorld {
-  nowMs = 1_000
+/** A `World` with a network in memory. */
+export class FakeWorld extends World {
   readonly latencyMs = 1
   readonly listeners = new Map<string, FakeListener>()
   /** Addresses that swallow what is sent to them and say nothing: cables cut, processes stopped. */
@@ -21,36 +12,17 @@ export class FakeWorld {
   readonly wires: FakeWire[] = []
   /** What escaped from node code: in production the process would be gone. */
   readonly crashes: unknown[] = []
-  #events: { readonly atMs: number; readonly order: number; run: (() => void) | undefined }[] = []
-  #order = 0
 
-  at(delayMs: number, run: () => void): Timer {
-    const event = { atMs: this.nowMs + delayMs, order: this.#order++, run: run as (() => void) | undefined }
-    this.#events.push(event)
-    return {
-      cancel: () => {
-        event.run = undefined
-      },
-    }
-  }
-
-  /** Lets `ms` pass. */
+  /** Like `runFor`, but collects exceptions in `crashes`. */
   run(ms: number): void {
     const endMs = this.nowMs + ms
     for (let steps = 0; ; steps++) {
       if (steps > 2e6) throw new Error('the world does not come to rest')
-      let first = -1
-      for (let i = 0; i < this.#events.length; i++) {
-        const event = this.#events[i]!
-        if (event.atMs > endMs) continue
-        const best = this.#events[first]
-        if (best === undefined || event.atMs < best.atMs || (event.atMs === best.atMs && event.order < best.order))
-          first = i
+      try {
+        if (!this.step(endMs)) break
+      } catch (error) {
+        this.crashes.push(error)
       }
-      if (first < 0) break
-      const [event] = this.#events.splice(first, 1)
-      this.nowMs = Math.max(this.nowMs, event!.atMs)
-      this.#guarded(event!.run)
     }
     this.nowMs = endMs
   }
@@ -69,48 +41,25 @@ export class FakeWorld {
     this.listeners.delete(address)
     for (const wire of this.wires) if (wire.address === address) wire.cut('reset by peer')
   }
-
-  #guarded(run: (() => void) | undefined): void {
-    try {
-      run?.()
-    } catch (error) {
-      this.crashes.push(error)
-    }
-  }
 }
 
-export class FakeEnv implements Env {
-  readonly clock = { monotonicMs: () => this.world.nowMs, wallMs: () => Math.floor(this.world.nowMs) }
-  readonly network: Network
+export class FakeEnv extends TestEnv {
   readonly log_: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields | undefined }[] = []
-  #randomState = 0x2545f491
-  readonly random = {
-    float: () => {
-      this.#randomState = (Math.imul(this.#randomState, 1_664_525) + 1_013_904_223) >>> 0
-      return this.#randomState / 2 ** 32
-    },
-    below: (bound: number) => Math.floor(this.random.float() * bound),
-    bytes: (count: number) => new Uint8Array(count),
-  }
+  readonly #network: Network
 
   constructor(
-    readonly world: FakeWorld,
-    readonly name: string,
+    override readonly world: FakeWorld,
+    name: string,
   ) {
-    this.network = new FakeNetwork(world)
+    super(world, name)
+    this.#network = new FakeNetwork(world)
   }
 
-  setTimer(delayMs: number, run: () => void): Timer {
-    return this.world.at(Math.max(0, delayMs), run)
+  override get network(): Network {
+    return this.#network
   }
-  defer(run: () => void): void {
-    this.world.at(0, run)
-  }
-  log(level: LogLevel, event: string, fields?: LogFields): void {
+  override log(level: LogLevel, event: string, fields?: LogFields): void {
     this.log_.push({ level, event, fields })
-  }
-  failpoint(): void {
-    return
   }
 }
 
@@ -158,7 +107,7 @@ export class FakeWire {
     this.dialler.other = this.acceptor
     this.acceptor.other = this.dialler
     if (world.dark.has(address)) return
-    world.at(world.latencyMs, () => {
+    world.after(world.latencyMs, () => {
       const listener = world.listeners.get(address)
       if (this.dialler.isEnded) return
       if (listener === undefined) return this.dialler.end('connection refused')
@@ -237,8 +186,8 @@ export class FakeEnd implements Connection {
   close(reason: string): void {
     if (this.isEnded) return
     this.isEnded = true
-    this.wire.world.at(0, () => this.handler?.onClose(reason))
-    if (!this.wire.isDark) this.wire.world.at(this.wire.world.latencyMs, () => this.other.end(`closed: ${reason}`))
+    this.wire.world.after(0, () => this.handler?.onClose(reason))
+    if (!this.wire.isDark) this.wire.world.after(this.wire.world.latencyMs, () => this.other.end(`closed: ${reason}`))
   }
 
   end(reason: string): void {
@@ -249,7 +198,7 @@ export class FakeEnd implements Connection {
 
   #deliver(message: Uint8Array): void {
     if (this.wire.isDark) return
-    this.wire.world.at(this.wire.world.latencyMs, () => {
+    this.wire.world.after(this.wire.world.latencyMs, () => {
       if (this.other.isEnded || this.wire.isDark) return
       // Lent for the call: afterwards the memory is somebody else's.
       const lent = copyBytes(message)

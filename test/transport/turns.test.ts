@@ -69,7 +69,7 @@ class Setup {
   count(what: string): void {
     this.begun.push(what)
     if (this.inTurn++ === 0)
-      this.world.at(0, () => {
+      this.world.after(0, () => {
         this.inTurn = 0
       })
     this.mostInTurn = Math.max(this.mostInTurn, this.inTurn)

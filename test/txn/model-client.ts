@@ -9,7 +9,7 @@ import { checkSecondaryLocks } from '../../src/txn/actions/check-secondary-locks
 import { checkTxnStatus } from '../../src/txn/actions/check-txn-status.js'
 import { pessimisticRollback } from '../../src/txn/actions/pessimistic-rollback.js'
 import { resolveLock } from '../../src/txn/actions/resolve-lock.js'
-import type { Client, World } from './model-world.js'
+import type { Client, ModelNetwork } from './model-network.js'
 
 export const readAt = (ts: Ts, resolvedLocks: readonly Ts[] = []): ReadAt => ({
   ts,
@@ -35,7 +35,7 @@ const hasExpired = (lock: LockInfo, now: Ts): boolean => (lock.lockVersion >> 18
  * @param readTs  0: it wants to write
  * @returns pushed: the lock may be passed; gone: look again; alive: wait
  */
-export function* resolve(world: World, lock: LockInfo, readTs: Ts): Client<'pushed' | 'gone' | 'alive'> {
+export function* resolve(world: ModelNetwork, lock: LockInfo, readTs: Ts): Client<'pushed' | 'gone' | 'alive'> {
   const isPessimistic = lock.lockType === 'PessimisticLock'
   let [rollbackIfNotExist, forceSyncCommit] = [false, false]
   for (;;) {
@@ -73,13 +73,13 @@ export function* resolve(world: World, lock: LockInfo, readTs: Ts): Client<'push
   }
 }
 
-function* giveBack(world: World, lock: LockInfo): Client<'gone'> {
+function* giveBack(world: ModelNetwork, lock: LockInfo): Client<'gone'> {
   const request = { keys: [lock.key], startTs: lock.lockVersion, forUpdateTs: tsMax }
   while ((yield* world.act(pessimisticRollback, request)) === 'lost') continue
   return 'gone'
 }
 
-function* finish(world: World, startTs: Ts, keys: readonly Uint8Array[], commitTs: Ts): Client<'gone'> {
+function* finish(world: ModelNetwork, startTs: Ts, keys: readonly Uint8Array[], commitTs: Ts): Client<'gone'> {
   for (const group of byRegion([...new Set(keys.map(bytesText))])) {
     const locks = group.map(key => ({ key: parseBytes(key), startTs, commitTs }))
     for (;;) {
@@ -96,7 +96,7 @@ function* finish(world: World, startTs: Ts, keys: readonly Uint8Array[], commitT
 }
 
 /** @returns the commit ts, 0: rolled back */
-function* fateOfAsyncCommit(world: World, { lock }: TxnStatus): Client<Ts | 'fell back'> {
+function* fateOfAsyncCommit(world: ModelNetwork, { lock }: TxnStatus): Client<Ts | 'fell back'> {
   let commitTs = lock!.minCommitTs
   for (const group of byRegion(lock!.secondaries.map(bytesText))) {
     const asked = yield* world.act(checkSecondaryLocks, { keys: group.map(parseBytes), startTs: lock!.lockVersion })
@@ -111,7 +111,7 @@ function* fateOfAsyncCommit(world: World, { lock }: TxnStatus): Client<Ts | 'fel
 }
 
 /** Reads a snapshot, whatever stands in the way. */
-export function* snapshot(world: World, keys: readonly string[], ts: Ts): Client<ReadonlyMap<string, string>> {
+export function* snapshot(world: ModelNetwork, keys: readonly string[], ts: Ts): Client<ReadonlyMap<string, string>> {
   const passed: Ts[] = []
   for (;;) {
     const values = yield* world.read(keys.map(parseBytes), readAt(ts, passed))

@@ -8,7 +8,7 @@ import { batchRollback } from '../../src/txn/actions/cleanup.js'
 import { commit } from '../../src/txn/actions/commit.js'
 import { prewrite } from '../../src/txn/actions/prewrite.js'
 import { byRegion, resolve, snapshot } from './model-client.js'
-import type { Client, Reply, World } from './model-world.js'
+import type { Client, Reply, ModelNetwork } from './model-network.js'
 
 export type Fate =
   { readonly kind: 'committed'; readonly commitTs: Ts } | { readonly kind: 'failed' } | { readonly kind: 'unknown' }
@@ -44,10 +44,10 @@ export class ModelTxn {
   readonly #locked = new Map<string, Ts>()
 
   constructor(
-    readonly world: World,
+    readonly world: ModelNetwork,
     readonly isPessimistic: boolean,
   ) {
-    this.#mode = modes[world.random.below(modes.length)]!
+    this.#mode = modes[world.below(modes.length)]!
     const startTs = world.now()
     this.record = {
       startTs,
@@ -69,7 +69,7 @@ export class ModelTxn {
   /** @returns undefined: given up, and the transaction with it */
   *getForUpdate(key: string): Client<{ readonly value: string | undefined } | undefined> {
     this.#primary.key ??= key
-    const isFair = this.world.random.below(2) === 0
+    const isFair = this.world.below(2) === 0
     let forUpdateTs = this.world.now()
     for (let tries = 0; tries < triesMax; tries++) {
       const outcome = yield* this.world.act(acquirePessimisticLock, {
@@ -157,14 +157,14 @@ export class ModelTxn {
         startTs,
         lockTtl: 40n,
         txnSize: 2n,
-        minCommitTs: this.world.random.below(2) === 0 ? tsZero : ((startTs + 1n) as Ts),
+        minCommitTs: this.world.below(2) === 0 ? tsZero : ((startTs + 1n) as Ts),
         maxCommitTs: tsZero,
         secondaries,
         tryOnePc,
         txnSource: 0n,
         forUpdateTs: this.isPessimistic ? [...this.#locked.values()].reduce(laterTs, startTs) : tsZero,
         skipConstraintCheck: false,
-        isRetryRequest: wasLost && this.world.random.below(2) === 0,
+        isRetryRequest: wasLost && this.world.below(2) === 0,
         assertionLevel: 'Off',
         generation: 0n,
       })
@@ -229,7 +229,7 @@ export class ModelTxn {
   *#end(fate: Fate): Client<void> {
     this.record.fate = fate
     this.record.acknowledgedTs = this.world.now()
-    if (fate.kind !== 'failed' || this.world.random.below(2) === 0) return
+    if (fate.kind !== 'failed' || this.world.below(2) === 0) return
     for (const group of byRegion([...this.#locked.keys(), ...this.record.writes.keys()])) {
       yield* this.world.act(batchRollback, { keys: group.map(parseBytes), startTs: this.record.startTs })
     }

@@ -16,12 +16,11 @@ import { bytesText, parseBytes } from '../../src/mvcc/text.js'
 import { decodeWrite, WriteType } from '../../src/mvcc/write.js'
 import { engineKeyOfVersion, userKey } from '../../src/mvcc/keys.js'
 import { readTs } from '../../src/common/keys/ts-codec.js'
-import { seededRandom } from '../raft/random.js'
 import { readAt, resolve, snapshot } from './model-client.js'
 import { ModelTxn } from './model-txn.js'
 import type { TxnRecord } from './model-txn.js'
-import { World } from './model-world.js'
-import type { Client } from './model-world.js'
+import { ModelNetwork } from './model-network.js'
+import type { Client } from './model-network.js'
 
 const accounts = ['a', 'b', 'c', 'd', 'e']
 const startBalance = 100
@@ -31,16 +30,16 @@ const option = (name: string): number | undefined => {
 }
 
 /** Some balances are so long that they stand in CF default. */
-const balanceText = (world: World, balance: number): string =>
-  `${balance}${world.random.below(4) === 0 ? `.${'0'.repeat(1_100)}` : ''}`
+const balanceText = (world: ModelNetwork, balance: number): string =>
+  `${balance}${world.below(4) === 0 ? `.${'0'.repeat(1_100)}` : ''}`
 const balanceOf = (value: string | undefined): number => Number(value ?? 0)
 
-function* transfer(world: World, records: TxnRecord[]): Client<void> {
-  const isPessimistic = world.random.below(2) === 0
+function* transfer(world: ModelNetwork, records: TxnRecord[]): Client<void> {
+  const isPessimistic = world.below(2) === 0
   const txn = new ModelTxn(world, isPessimistic)
   records.push(txn.record)
-  const from = accounts[world.random.below(accounts.length)]!
-  const to = accounts.filter(key => key !== from)[world.random.below(accounts.length - 1)]!
+  const from = accounts[world.below(accounts.length)]!
+  const to = accounts.filter(key => key !== from)[world.below(accounts.length - 1)]!
   const balances = new Map<string, number>()
   if (isPessimistic) {
     for (const key of [from, to]) {
@@ -51,16 +50,16 @@ function* transfer(world: World, records: TxnRecord[]): Client<void> {
   } else {
     for (const [key, value] of yield* txn.get([from, to])) balances.set(key, balanceOf(value))
   }
-  const amount = world.random.below(10)
+  const amount = world.below(10)
   txn.put(from, balanceText(world, (balances.get(from) ?? 0) - amount))
   txn.put(to, balanceText(world, (balances.get(to) ?? 0) + amount))
-  const mark = `m${world.random.below(3)}`
-  if (world.random.below(3) === 0) txn.put(mark, String(txn.record.startTs))
-  else if (world.random.below(3) === 0) txn.delete(mark)
+  const mark = `m${world.below(3)}`
+  if (world.below(3) === 0) txn.put(mark, String(txn.record.startTs))
+  else if (world.below(3) === 0) txn.delete(mark)
   yield* txn.commit()
 }
 
-function* audit(world: World, records: TxnRecord[]): Client<void> {
+function* audit(world: ModelNetwork, records: TxnRecord[]): Client<void> {
   const txn = new ModelTxn(world, false)
   const values = yield* txn.get(accounts)
   txn.record.fate = { kind: 'failed' }
@@ -69,17 +68,17 @@ function* audit(world: World, records: TxnRecord[]): Client<void> {
   if (sum !== accounts.length * startBalance) throw new Error(`the bank has ${sum} at ${txn.record.startTs}`)
 }
 
-function* customer(world: World, records: TxnRecord[]): Client<void> {
-  for (let at = 0; at < 4; at++) yield* world.random.below(4) === 0 ? audit(world, records) : transfer(world, records)
+function* customer(world: ModelNetwork, records: TxnRecord[]): Client<void> {
+  for (let at = 0; at < 4; at++) yield* world.below(4) === 0 ? audit(world, records) : transfer(world, records)
 }
 
 /** A pessimistic lock may be in memory alone, and gone with the leader. */
-function* loseLocks(world: World): Client<void> {
+function* loseLocks(world: ModelNetwork): Client<void> {
   for (let times = 0; times < 6; times++) {
     yield answer => {
       const { engine } = world.store
       const rows = engine.scan({ cf: Cf.Lock, start: emptyBytes, end: emptyBytes, rowsMax: 99, bytesMax: 1 << 20 }).rows
-      const lost = rows.find(row => decodeLock(row.value).type === LockType.Pessimistic && world.random.below(2) === 0)
+      const lost = rows.find(row => decodeLock(row.value).type === LockType.Pessimistic && world.below(2) === 0)
       if (lost !== undefined) engine.write(new BatchWriter().del(Cf.Lock, lost.key).finish())
       answer(undefined)
       return true
@@ -88,7 +87,7 @@ function* loseLocks(world: World): Client<void> {
 }
 
 /** After the storm: whoever finds a lock asks for its owner's fate as if it had expired. */
-function* clearLocks(world: World): Client<void> {
+function* clearLocks(world: ModelNetwork): Client<void> {
   const scan = {
     start: emptyBytes,
     end: emptyBytes,
@@ -107,7 +106,7 @@ interface Written {
   readonly commitTs: Ts
 }
 
-function commitRecords(world: World): Written[] {
+function commitRecords(world: ModelNetwork): Written[] {
   const rows = world.store.engine.scan({
     cf: Cf.Write,
     start: emptyBytes,
@@ -130,7 +129,7 @@ function commitRecords(world: World): Written[] {
   })
 }
 
-function check(world: World, records: readonly TxnRecord[]): string[] {
+function check(world: ModelNetwork, records: readonly TxnRecord[]): string[] {
   const written = commitRecords(world)
   const findings: string[] = []
   for (const { startTs, mode, reads, writes, fate, acknowledgedTs } of records) {
@@ -158,8 +157,8 @@ function check(world: World, records: readonly TxnRecord[]): string[] {
   return findings
 }
 
-function play(seed: number): { findings: string[]; records: TxnRecord[]; world: World } {
-  const world = new World(seededRandom(seed))
+function play(seed: number): { findings: string[]; records: TxnRecord[]; world: ModelNetwork } {
+  const world = new ModelNetwork(seed)
   const records: TxnRecord[] = []
   const first = new ModelTxn(world, false)
   for (const key of accounts) first.put(key, String(startBalance))

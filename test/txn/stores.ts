@@ -1,7 +1,7 @@
 /** Transactions on stores in virtual time: what a wait, a stall or a lost leader does to them can be tried to the millisecond. */
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { StoreId, Ts } from '../../src/common/ids.js'
-import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { RegionStore, StoreConfig } from '../../src/store/api.js'
@@ -13,13 +13,14 @@ import type { RequestExtras, Requests, Responses, RpcName, RpcResult } from '../
 import { StoreCluster } from '../store/kit.js'
 import type { Machine } from '../store/kit.js'
 import { tsAt } from './action-store.js'
+import { key, prewriteOf } from './test-client.js'
 import type { Name } from './test-client.js'
 
 export interface Asked<N extends Name> {
   result?: RpcResult<N>
 }
 
-export const key = (name: string): Uint8Array => utf8(`x\0\0\0${name}`)
+export { key }
 export const put = (name: string, value: string, more: Partial<Mutation> = {}): Mutation => ({
   op: 'Put',
   key: key(name),
@@ -221,30 +222,7 @@ export class TxnStores {
     }
   }
 
-  prewriteOf(
-    startTs: Ts,
-    mutations: readonly Mutation[],
-    more: Partial<Requests['KvPrewrite']> = {},
-  ): Omit<Requests['KvPrewrite'], 'context'> {
-    return {
-      mutations,
-      primary: mutations[0]!.key,
-      startTs,
-      forUpdateTs: tsZero,
-      skipConstraintCheck: false,
-      isRetryRequest: false,
-      assertionLevel: 'Off',
-      generation: 0n,
-      lockTtl: 3_000n,
-      txnSize: 1n,
-      minCommitTs: tsNext(startTs),
-      maxCommitTs: tsZero,
-      secondaries: undefined,
-      tryOnePc: false,
-      txnSource: 0n,
-      ...more,
-    }
-  }
+  readonly prewriteOf = prewriteOf
 
   /** Followers write nothing to their logs, so nothing is committed; they hear the leader, and it leads on. */
   stallLogs(isStalled: boolean): void {

@@ -21,6 +21,32 @@ export const contextOf = ({ region, leader }: RegionRoute): RequestContext => ({
   timeoutMs,
 })
 
+/** A prewrite of a two-phase commit. The first key is the primary. */
+export function prewriteOf(
+  startTs: Ts,
+  mutations: readonly Mutation[],
+  more: Partial<Requests['KvPrewrite']> = {},
+): Omit<Requests['KvPrewrite'], 'context'> {
+  return {
+    mutations,
+    primary: mutations[0]!.key,
+    startTs,
+    forUpdateTs: tsZero,
+    skipConstraintCheck: false,
+    isRetryRequest: false,
+    assertionLevel: 'Off',
+    generation: 0n,
+    lockTtl: 3_000n,
+    txnSize: 1n,
+    minCommitTs: tsNext(startTs),
+    maxCommitTs: tsZero,
+    secondaries: undefined,
+    tryOnePc: false,
+    txnSource: 0n,
+    ...more,
+  }
+}
+
 /** A real cluster or a simulated one. */
 type Reached = Pick<SimCluster, 'stores' | 'connection' | 'pause'>
 
@@ -72,25 +98,7 @@ export class TestClient {
     mutations: readonly Mutation[],
     more: Partial<Requests['KvPrewrite']> = {},
   ): Promise<Responses['KvPrewrite']> {
-    const [{ key: primary }] = mutations as readonly [Mutation]
-    return this.ask('KvPrewrite', primary, {
-      mutations,
-      primary,
-      startTs,
-      forUpdateTs: tsZero,
-      skipConstraintCheck: false,
-      isRetryRequest: false,
-      assertionLevel: 'Off',
-      generation: 0n,
-      lockTtl: 3_000n,
-      txnSize: 1n,
-      minCommitTs: tsNext(startTs),
-      maxCommitTs: tsZero,
-      secondaries: undefined,
-      tryOnePc: false,
-      txnSource: 0n,
-      ...more,
-    })
+    return this.ask('KvPrewrite', mutations[0]!.key, prewriteOf(startTs, mutations, more))
   }
 
   /** A pessimistic lock on one key. */

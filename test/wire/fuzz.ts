@@ -20,23 +20,19 @@ import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { FrameKind } from '../../src/wire/messages.js'
 import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
 import { appendEnvelope, envelopes, errors, requests, responses } from './samples.js'
+import { seededRandom } from '../../src/verify/random.js'
 
-/** A seeded random generator (mulberry32). */
 export class Rng {
-  #state: number
+  readonly #float: () => number
   constructor(seed: number) {
-    this.#state = seed >>> 0
+    this.#float = seededRandom(seed)
   }
 
   next(): number {
-    this.#state = (this.#state + 0x6d2b79f5) >>> 0
-    let mixed = Math.imul(this.#state ^ (this.#state >>> 15), 1 | this.#state)
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed
-    return (mixed ^ (mixed >>> 14)) >>> 0
+    return this.#float() * 2 ** 32
   }
-
   below(bound: number): number {
-    return Math.floor((this.next() / 2 ** 32) * bound)
+    return Math.floor(this.#float() * bound)
   }
   pick<T>(list: readonly T[]): T {
     return list[this.below(list.length)]!

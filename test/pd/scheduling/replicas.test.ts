@@ -12,8 +12,8 @@ import { StoreLiveness } from '../../../src/pd/core/store-liveness.js'
 import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
 import type { Liveness } from '../../../src/pd/core/store-liveness.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
-import { seededRandom } from '../kit.js'
 import { beat, peer, stats, store } from '../samples.js'
+import { seededRandom } from '../../../src/verify/random.js'
 
 const config = defaultPdConfig
 

@@ -14,10 +14,10 @@ import { ruleRoles } from '../../../src/pd/core/rules/rule.js'
 import type { LabelConstraint, PlacementRule } from '../../../src/pd/core/rules/rule.js'
 import { violationsOf } from '../../../src/pd/core/rules/violations.js'
 import type { StoreView } from '../../../src/pd/core/store-view.js'
-import { seededRandom } from '../kit.js'
 import { rounds } from '../../long.js'
 import { RegionModel, storeAt, storesOf } from './rules-model.js'
 import { peer } from '../samples.js'
+import { seededRandom } from '../../../src/verify/random.js'
 
 const zones = ['a', 'b', 'c', 'd']
 const { locationLabels } = defaultPdConfig

@@ -7,10 +7,11 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { buildShim } from '../../../bench/harness/fault-io.js'
 import type { EncryptionSettings } from '../../../src/server/config/encryption-fields.js'
-import { seededRandom, temporaryFolder } from '../../engine/helpers.js'
+import { temporaryFolder } from '../../engine/helpers.js'
 import { rounds } from '../../long.js'
 import { seed } from '../../seed.js'
 import { addRow, encrypted, filesWith, newKeyFile, openFolder, rewrite, rowMarker, rowsIn } from './kit.js'
+import { seededRandom } from '../../raft/random.js'
 
 const temporary = temporaryFolder()
 t.teardown(temporary.remove)
@@ -48,30 +49,32 @@ const plain = await openFolder(base)
 while (rowsBefore < 2) rowsBefore = await addRow(plain)
 await plain.close()
 
-for (const [name, settings] of Object.entries(stages)) {
-  await t.test(name, async t => {
-    for (const fault of ['KARST_SHIM_SYNC_KILL_NTH', 'KARST_SHIM_WRITE_FAIL_NTH']) {
-      let hits = 0
-      for (let nth = 1 + random.below(stride); ; nth += stride, hits++) {
-        const { rows, wasHit } = await run(settings, { [fault]: String(nth) })
-        if (!wasHit) break
-        const storage = await openFolder(folder, settings.at(-1))
-        const found = rowsIn(storage)
-        const { keys, plaintextBytes, rewrite: ended } = await rewrite(storage)
-        const isWhole = found >= Math.max(rows, rowsBefore) && rowsIn(storage) === found
-        await storage.close()
-        const isFinished =
-          name === 'disabling'
-            ? keys.length === 0
-            : keys.length === 1 && plaintextBytes === 0 && filesWith(folder, rowMarker).length === 0
-        if (!isWhole || !isFinished)
-          t.fail(`${fault}=${nth}: ${found} of ${rows} rows, ${keys.length} keys, ${JSON.stringify(ended)}`)
+t.test('one folder through all stages', async t => {
+  for (const [name, settings] of Object.entries(stages)) {
+    await t.test(name, async t => {
+      for (const fault of ['KARST_SHIM_SYNC_KILL_NTH', 'KARST_SHIM_WRITE_FAIL_NTH']) {
+        let hits = 0
+        for (let nth = 1 + random.below(stride); ; nth += stride, hits++) {
+          const { rows, wasHit } = await run(settings, { [fault]: String(nth) })
+          if (!wasHit) break
+          const storage = await openFolder(folder, settings.at(-1))
+          const found = rowsIn(storage)
+          const { keys, plaintextBytes, rewrite: ended } = await rewrite(storage)
+          const isWhole = found >= Math.max(rows, rowsBefore) && rowsIn(storage) === found
+          await storage.close()
+          const isFinished =
+            name === 'disabling'
+              ? keys.length === 0
+              : keys.length === 1 && plaintextBytes === 0 && filesWith(folder, rowMarker).length === 0
+          if (!isWhole || !isFinished)
+            t.fail(`${fault}=${nth}: ${found} of ${rows} rows, ${keys.length} keys, ${JSON.stringify(ended)}`)
+        }
+        t.ok(hits >= Math.floor(20 / stride), `${fault}: ${hits} steps`)
       }
-      t.ok(hits >= Math.floor(20 / stride), `${fault}: ${hits} steps`)
-    }
-    // The last run met no fault, and the next stage continues from it.
-    rmSync(base, { recursive: true })
-    cpSync(folder, base, { recursive: true })
-    rowsBefore += 2
-  })
-}
+      // The last run met no fault, and the next stage continues from it.
+      rmSync(base, { recursive: true })
+      cpSync(folder, base, { recursive: true })
+      rowsBefore += 2
+    })
+  }
+})

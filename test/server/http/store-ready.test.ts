@@ -2,7 +2,7 @@ import t from 'tap'
 import { storePages } from '../../../src/server/http/store-pages.js'
 import type { StorePageSource } from '../../../src/server/http/store-pages.js'
 import type { ReadyCheck } from '../../../src/server/http/status-http.js'
-import { FakeEnv } from '../../rawkv/fake-store.js'
+import { TestEnv } from '../../world.js'
 
 /** @param role  of the store's one replica, which knows no leader; undefined if it has not received its Raft snapshot */
 function isReady(role: string | undefined): boolean | undefined {
@@ -12,7 +12,7 @@ function isReady(role: string | undefined): boolean | undefined {
     region: { regionId: 3, peers: role === undefined ? [] : [{ peerId: 7, role }] },
   }
   const source = {
-    env: new FakeEnv(),
+    env: new TestEnv(),
     settings: { raft: { storeHeartbeatMs: 1_000 } },
     state: 'serving',
     pdContactAtMs: 0,

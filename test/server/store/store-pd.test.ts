@@ -1,5 +1,4 @@
 import t from 'tap'
-import type { Env, Timer } from '../../../src/common/env.js'
 import { regionId, storeId } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../../../src/pd/api.js'
@@ -14,6 +13,7 @@ import type {
   StoreMeta,
   StoreStats,
 } from '../../../src/wire/messages.js'
+import { TestEnv } from '../../world.js'
 
 interface Waiting<T> {
   readonly resolve: (value: T) => void
@@ -21,9 +21,8 @@ interface Waiting<T> {
 }
 
 /** PD as the adapter sees it: every request waits until the test answers it. */
-class World {
-  nowMs = 0
-  readonly timers: { atMs: number; run: () => void }[] = []
+class ScriptedPd {
+  readonly env = new TestEnv()
   readonly beats: (Waiting<readonly ReceivedOperator[]> & {
     readonly sent: readonly RegionBeat[]
     readonly led: LedRegions | undefined
@@ -36,14 +35,6 @@ class World {
   readonly adapter: StorePdAdapter
 
   constructor() {
-    const env = {
-      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
-      log: () => {},
-      setTimer: (delayMs: number, run: () => void): Timer => {
-        this.timers.push({ atMs: this.nowMs + delayMs, run })
-        return { cancel: () => {} }
-      },
-    } as unknown as Env
     const pd = {
       regionHeartbeat: (sent: readonly RegionBeat[], led?: LedRegions) =>
         new Promise<Responses['RegionHeartbeat']>((resolve, reject) => {
@@ -75,7 +66,7 @@ class World {
         }),
     } as unknown as PdClient
     this.adapter = new StorePdAdapter({
-      env,
+      env: this.env,
       pd,
       storeId: storeId(1),
       onNewStore: () => {
@@ -92,15 +83,6 @@ class World {
       },
     })
   }
-
-  async advance(ms: number): Promise<void> {
-    this.nowMs += ms
-    for (const timer of this.timers.splice(0)) {
-      if (timer.atMs <= this.nowMs) timer.run()
-      else this.timers.push(timer)
-    }
-    await settle()
-  }
 }
 
 const settle = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
@@ -110,7 +92,7 @@ const stats = { storeId: storeId(1) } as StoreStats
 const idsOf = (beats: readonly RegionBeat[]): number[] => beats.map(one => one.region.regionId)
 
 t.test('while PD is away heartbeats do not pile up: the newest of each region waits', async t => {
-  const { adapter, beats } = new World()
+  const { adapter, beats } = new ScriptedPd()
   const got: (readonly ReceivedOperator[])[] = []
   const done = (operators: readonly ReceivedOperator[]): void => {
     got.push(operators)
@@ -136,7 +118,7 @@ t.test('while PD is away heartbeats do not pile up: the newest of each region wa
 })
 
 t.test('many regions go in several requests', async t => {
-  const { adapter, beats } = new World()
+  const { adapter, beats } = new ScriptedPd()
   adapter.regionHeartbeat(
     Array.from({ length: 600 }, (_, at) => beat(at + 1)),
     () => {},
@@ -152,8 +134,8 @@ t.test('many regions go in several requests', async t => {
 })
 
 t.test('the digest of all regions leaves with the last of them, as it is then', async t => {
-  const world = new World()
-  const { adapter, beats } = world
+  const pd = new ScriptedPd()
+  const { adapter, beats } = pd
   const heard: (boolean | undefined)[] = []
   const led = { count: 257, digest: 1 }
   const done = (_operators: readonly ReceivedOperator[], isKnown: boolean | undefined): void => {
@@ -178,7 +160,7 @@ t.test('the digest of all regions leaves with the last of them, as it is then', 
   await settle()
   adapter.regionHeartbeat([], done, () => led)
   t.equal(beats[2]!.sent.length, 0, 'a store that has nothing else to say')
-  world.knowsAll = false
+  pd.knowsAll = false
   beats[2]!.resolve([])
   await settle()
   adapter.regionHeartbeat([], done, () => led)
@@ -191,36 +173,36 @@ t.test('the digest of all regions leaves with the last of them, as it is then', 
 })
 
 t.test('a new store polls PD often; when another store joins, regions are reported again', async t => {
-  const world = new World()
-  const { adapter, reports } = world
+  const pd = new ScriptedPd()
+  const { adapter, reports } = pd
   adapter.storeHeartbeat(stats)
   reports[0]!.resolve([meta(1)])
   await settle()
-  await world.advance(200)
+  await pd.env.advance(200)
   t.equal(reports.length, 2, 'again, long before its clock says so')
   reports[1]!.resolve([meta(1), meta(2)])
   await settle()
-  t.equal(world.newStores, 1)
+  t.equal(pd.newStores, 1)
   for (let i = 0; i < 60; i++) {
     reports.at(-1)!.resolve([meta(1), meta(2)])
     await settle()
-    await world.advance(200)
+    await pd.env.advance(200)
   }
   t.ok(reports.length < 40, 'it grows up')
-  t.equal(world.newStores, 1, 'nobody is new')
-  t.equal(world.learnt.at(-1)?.length, 2)
+  t.equal(pd.newStores, 1, 'nobody is new')
+  t.equal(pd.learnt.at(-1)?.length, 2)
 })
 
 t.test('refusals', async t => {
-  const world = new World()
-  world.adapter.storeHeartbeat(stats)
-  world.reports[0]!.reject(
+  const pd = new ScriptedPd()
+  pd.adapter.storeHeartbeat(stats)
+  pd.reports[0]!.reject(
     new PdRefusedError('StoreHeartbeat', { kind: 'InvalidArgument', reason: 'store 1 is a tombstone' }),
   )
   await settle()
-  t.equal(world.refused.length, 1)
-  world.adapter.regionHeartbeat([beat(1)], () => {})
-  world.beats[0]!.reject(new PdRefusedError('RegionHeartbeat', { kind: 'InvalidArgument', reason: 'no' }))
+  t.equal(pd.refused.length, 1)
+  pd.adapter.regionHeartbeat([beat(1)], () => {})
+  pd.beats[0]!.reject(new PdRefusedError('RegionHeartbeat', { kind: 'InvalidArgument', reason: 'no' }))
   await settle()
-  t.equal(world.refused.length, 1, 'only that of the store itself counts')
+  t.equal(pd.refused.length, 1, 'only that of the store itself counts')
 })

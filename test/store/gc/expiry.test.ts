@@ -13,9 +13,9 @@ import type { ApplyEvaluator, StoreConfig } from '../../../src/store/api.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
 import { RegionAudit } from '../../../src/sim/cluster/region-audit.js'
 import type { OracleFailure } from '../../../src/sim/failure.js'
-import { seededRandom } from '../../engine/helpers.js'
 import type { Machine } from '../kit.js'
 import { StoreCluster } from '../kit.js'
+import { seededRandom } from '../../raft/random.js'
 
 // Rows that outlive their time to live go by deletes in the log: from every replica, and never one that lives.
 

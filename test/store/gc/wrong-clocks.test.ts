@@ -5,7 +5,7 @@ import { ClusterClock } from '../../../src/server/store/cluster-clock.js'
 import { isLong } from '../../long.js'
 import { play } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
-import { FakeEnv } from '../../rawkv/fake-store.js'
+import { TestEnv } from '../../world.js'
 
 const hour = 3_600_000
 const ttlSeconds = 120
@@ -105,7 +105,7 @@ t.test('a leader whose clock stays wrong lets rows expire on time', t =>
 t.test(
   'a clock is unconfirmed until another responds, keeps its readings when cut off, and follows a step of all clocks',
   async t => {
-    const env = new FakeEnv()
+    const env = new TestEnv()
     let aheadMs: number | undefined
     const read = (_timeoutMs: number, done: (wallMs: number | undefined) => void): void => {
       done(aheadMs === undefined ? undefined : env.clock.wallMs() + aheadMs)

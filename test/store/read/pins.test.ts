@@ -11,9 +11,9 @@ import { readFailure } from '../../../src/store/api.js'
 import type { Pin, PinRequest, RegionView } from '../../../src/store/api.js'
 import { storeLimits } from '../../../src/store/config.js'
 import { Pins } from '../../../src/store/read/pins.js'
-import { FakeEnv } from '../../rawkv/fake-store.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
+import { TestEnv } from '../../world.js'
 
 function viewOf(cluster: StoreCluster, machine: Machine, timeoutMs = 0): RegionView {
   let view: RegionView | undefined
@@ -63,8 +63,8 @@ const region = {
   peers: [],
 } as unknown as RegionView['region']
 
-function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (pinRequest: PinRequest) => Pin } {
-  const env = new FakeEnv()
+function bare(): { readonly env: TestEnv; readonly pins: Pins; readonly take: (pinRequest: PinRequest) => Pin } {
+  const env = new TestEnv()
   const pins = new Pins({
     env,
     engine: new MemEngine({

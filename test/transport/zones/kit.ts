@@ -1,15 +1,8 @@
 import { createCipheriv } from 'node:crypto'
 import { logIndex, regionId, storeId, term } from '../../../src/common/ids.js'
 import { MessageType } from '../../../src/raft/types.js'
-import { Geography } from '../../../src/sim/geography.js'
 import type { PathQuality } from '../../../src/sim/geography.js'
-import { Links } from '../../../src/sim/links.js'
-import { SimRandom } from '../../../src/sim/random.js'
-import { Scheduler } from '../../../src/sim/scheduler.js'
-import { SimNode } from '../../../src/sim/sim-env.js'
-import type { SimEnv, SimWorld } from '../../../src/sim/sim-env.js'
-import { SimNetwork } from '../../../src/sim/sim-network.js'
-import { Trace } from '../../../src/sim/trace.js'
+import type { SimEnv } from '../../../src/sim/sim-env.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../../src/transport/api.js'
 import { PeerPaths } from '../../../src/transport/peers/peer-paths.js'
 import { createRaftLinks } from '../../../src/transport/peers/raft-links.js'
@@ -22,6 +15,7 @@ import type { Hello, RaftEnvelope, Requests, RpcName, StoreMeta } from '../../..
 import { seed } from '../../seed.js'
 import { envelope } from '../../wire/samples.js'
 import { hello, secret } from '../real.js'
+import { ZoneNetwork } from '../../sim/network-kit.js'
 
 const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16))
 export const incompressible = (bytes: number): Uint8Array => new Uint8Array(noise.update(Buffer.alloc(bytes)))
@@ -57,10 +51,8 @@ export interface PairOptions extends Partial<Pick<RpcServerOptions, 'handlers' |
 
 /** Store 1 and clients on one side of a simulated path, and the server of store 2 on the other. */
 export class Pair {
-  readonly #random = new SimRandom(seed, 'pair')
-  readonly #scheduler = new Scheduler(this.#random.fork('scheduler'))
-  readonly geography = new Geography(this.#scheduler, this.#random.fork('paths'))
-  readonly #wires = new Links(this.#random.fork('links'), this.geography)
+  readonly #network = new ZoneNetwork('pair')
+  readonly geography = this.#network.geography
   readonly paths = new PeerPaths()
   readonly arrivals: { readonly envelope: RaftEnvelope; readonly atMs: number }[] = []
   readonly links: RaftLinksHandle
@@ -70,27 +62,8 @@ export class Pair {
   readonly #options: PairOptions
 
   private constructor(quality: PathQuality, options: PairOptions) {
-    const [scheduler, random] = [this.#scheduler, this.#random]
-    const network = new SimNetwork(this.#wires, random.fork('network'))
-    const world: SimWorld = {
-      scheduler,
-      random,
-      trace: new Trace(undefined),
-      networkOf: env => network.of(env),
-      onCrash: (_node, error) => {
-        throw error
-      },
-      onEnded: () => undefined,
-      onFailpoint: () => undefined,
-    }
-    const boot = (name: string): SimEnv => {
-      const node = new SimNode(world, name)
-      network.know(node)
-      this.geography.place(name, name)
-      return node.boot()
-    }
-    this.near = boot('a')
-    this.far = boot('b')
+    this.near = this.#network.boot('a')
+    this.far = this.#network.boot('b')
     this.#options = options
     this.geography.setPath('a', 'b', quality)
     this.label(options.zones ?? ['a', 'b'])
@@ -127,7 +100,7 @@ export class Pair {
   readonly #hello = (): Hello => ({ ...hello('store', 1), ...this.#options.hellos?.[0] })
 
   get nowMs(): number {
-    return this.#scheduler.now
+    return this.#network.scheduler.now
   }
   /** In both directions. */
   get bytes(): number {
@@ -143,15 +116,15 @@ export class Pair {
 
   /** From now on, the event loop of one side reads its input only at random intervals of up to `msMax`. */
   overload(side: 'a' | 'b', msMax: number): void {
-    const ms = this.#random.float() * msMax
+    const ms = this.#network.random.float() * msMax
     const to = this.nowMs + ms
     // The network applies this when bytes are sent, so it is shifted by their way.
-    this.#wires.clog(
+    this.#network.links.clog(
       side === 'a' ? 'b' : 'a',
       side,
       to + (this.geography.pipeBetween('a', 'b')?.quality.rttMs ?? 0) / 2,
     )
-    this.#scheduler.after(ms, () => {
+    this.#network.scheduler.after(ms, () => {
       this.overload(side, msMax)
     })
   }
@@ -160,9 +133,9 @@ export class Pair {
   stall(side: 'a' | 'b', msMax: number): void {
     const { node } = side === 'a' ? this.near : this.far
     node.pause()
-    this.#scheduler.after(this.#random.float() * msMax, () => {
+    this.#network.scheduler.after(this.#network.random.float() * msMax, () => {
       node.resume()
-      this.#scheduler.after(0.2, () => {
+      this.#network.scheduler.after(0.2, () => {
         this.stall(side, msMax)
       })
     })
@@ -170,7 +143,7 @@ export class Pair {
 
   pass(ms: number): void {
     const end = { isReached: false }
-    this.#scheduler.after(ms, () => {
+    this.#network.scheduler.after(ms, () => {
       end.isReached = true
     })
     this.until(() => end.isReached)
@@ -180,7 +153,7 @@ export class Pair {
   until(isDone: () => boolean): number {
     const startMs = this.nowMs
     while (!isDone())
-      if (!this.#scheduler.step(startMs + 900_000)) throw new Error('not done after 15 simulated minutes')
+      if (!this.#network.scheduler.step(startMs + 900_000)) throw new Error('not done after 15 simulated minutes')
     return this.nowMs - startMs
   }
 

@@ -1,13 +1,6 @@
 import { storeId } from '../../../src/common/ids.js'
-import { Geography } from '../../../src/sim/geography.js'
 import type { PathQuality } from '../../../src/sim/geography.js'
-import { Links } from '../../../src/sim/links.js'
-import { SimRandom } from '../../../src/sim/random.js'
-import { Scheduler } from '../../../src/sim/scheduler.js'
-import { SimNode } from '../../../src/sim/sim-env.js'
-import type { SimEnv, SimWorld } from '../../../src/sim/sim-env.js'
-import { SimNetwork } from '../../../src/sim/sim-network.js'
-import { Trace } from '../../../src/sim/trace.js'
+import type { SimEnv } from '../../../src/sim/sim-env.js'
 import { listenRpc } from '../../../src/transport/incoming/rpc-server.js'
 import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { PeerPaths } from '../../../src/transport/peers/peer-paths.js'
@@ -15,9 +8,9 @@ import { createRaftLinks } from '../../../src/transport/peers/raft-links.js'
 import type { RaftLinksHandle } from '../../../src/transport/peers/raft-links.js'
 import { ok } from '../../../src/common/result.js'
 import type { RaftEnvelope, StoreMeta } from '../../../src/wire/messages.js'
-import { seed } from '../../seed.js'
 import { hello, secret } from '../real.js'
 import { append, heartbeat, incompressible } from './kit.js'
+import { ZoneNetwork } from '../../sim/network-kit.js'
 
 const zones = ['a', 'b', 'c']
 const data = incompressible(1e6)
@@ -42,9 +35,8 @@ interface Member {
 
 /** The transports of a cluster with `size` stores in each of three zones. Those of zone a send to those of zone b, over one link. */
 export class Mesh {
-  readonly #random = new SimRandom(seed, 'mesh')
-  readonly #scheduler = new Scheduler(this.#random.fork('scheduler'))
-  readonly geography = new Geography(this.#scheduler, this.#random.fork('paths'))
+  readonly #network = new ZoneNetwork('mesh')
+  readonly geography = this.#network.geography
   readonly #members: Member[] = []
   /** What to do when a message of a region arrives. Each stream of entries has its own region. */
   readonly #onArrival = new Map<number, () => void>()
@@ -59,35 +51,20 @@ export class Mesh {
   }
 
   async #boot(hasLabels: boolean): Promise<void> {
-    const [scheduler, random, { size }] = [this.#scheduler, this.#random, this]
-    const network = new SimNetwork(new Links(random.fork('links'), this.geography), random.fork('network'))
-    const world: SimWorld = {
-      scheduler,
-      random,
-      trace: new Trace(undefined),
-      networkOf: env => network.of(env),
-      onCrash: (_node, error) => {
-        throw error
-      },
-      onEnded: () => undefined,
-      onFailpoint: () => undefined,
-    }
+    const { size } = this
     const zoneOf = (at: number): string => zones[Math.floor(at / size)]!
     const stores = Array.from({ length: zones.length * size }, (_, at) => {
       const meta: Partial<StoreMeta> = { storeId: storeId(at + 1), labels: hasLabels ? { zone: zoneOf(at) } : {} }
       return meta as StoreMeta
     })
     for (const [at, { storeId: id }] of stores.slice(0, 2 * size).entries()) {
-      const node = new SimNode(world, `store-${id}`)
-      network.know(node)
-      this.geography.place(node.name, zoneOf(at))
-      const [env, paths] = [node.boot(), new PeerPaths()]
+      const [env, paths] = [this.#network.boot(`store-${id}`, zoneOf(at)), new PeerPaths()]
       paths.learn(id, stores)
       const common = { env, secret, hello: () => hello('store', id) }
       this.#members.push({ env, paths, links: createRaftLinks({ ...common, paths, addressOf: to => `store-${to}:1` }) })
       await listenRpc({
         ...common,
-        address: `${node.name}:1`,
+        address: `${env.name}:1`,
         onRaft: ({ regionId }) => this.#onArrival.get(regionId)?.(),
         handlers: {
           SnapshotChunk: (_request, respond) => {
@@ -168,7 +145,7 @@ export class Mesh {
   }
 
   pass(ms: number): Measured {
-    const [scheduler, { rttMs, mbitPerSecond = Infinity }] = [this.#scheduler, this.#quality]
+    const [scheduler, { rttMs, mbitPerSecond = Infinity }] = [this.#network.scheduler, this.#quality]
     const pipe = this.geography.pipeBetween('store-1', `store-${this.size + 1}`)!
     const bytesBefore = pipe.bytes
     const waits: number[] = []

@@ -8,7 +8,7 @@ import type { RpcChannel } from '../../../src/transport/api.js'
 import { DeadlockDetector } from '../../../src/txn/lock-wait/deadlock-detector.js'
 import { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests, RpcResult } from '../../../src/wire/messages.js'
-import { FakeEnv } from '../../rawkv/fake-store.js'
+import { TestEnv } from '../../world.js'
 
 const wait = (txn: number, waitForTxn: number): WaitForEntry => ({
   txn: ts(BigInt(txn)),
@@ -24,7 +24,7 @@ const region = (id: number, start: string): Region => ({
 })
 
 class Setup {
-  readonly env = new FakeEnv()
+  readonly env = new TestEnv()
   readonly detector = new DeadlockDetector(this.env.clock)
 
   constructor() {
@@ -61,7 +61,7 @@ t.test('the detector trusts only stores with a recent, complete report', t => {
   t.equal(setup.report(1, [wait(5, 6)]), '', 'everything anew: the former is void')
   t.equal(setup.report(2, [wait(2, 1)]), '')
   t.equal(setup.report(2, [wait(6, 5)], { isAll: false }), '0: 5>6')
-  setup.env.nowMs += 2_100
+  setup.env.world.nowMs += 2_100
   t.equal(setup.report(2, [wait(6, 5)]), '', 'store 1 is silent, perhaps dead')
   t.equal(setup.report(1, [], { isAll: false }), 'StaleCommand')
   t.end()
@@ -82,7 +82,7 @@ t.test('a store is the detector as long as it leads the first region', t => {
 })
 
 t.test('a store sends one report at a time, and a full one when a response is lost', async t => {
-  const env = new FakeEnv()
+  const env = new TestEnv()
   const said: Requests['ReportWaits'][] = []
   let answer: (result: RpcResult<'ReportWaits'> | undefined) => void = () => {}
   const channel = {

@@ -9,10 +9,10 @@ import { LockRequests } from '../../../src/txn/lock-wait/lock-requests.js'
 import { LockWaits } from '../../../src/txn/lock-wait/lock-waits.js'
 import type { Report, WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests } from '../../../src/wire/messages.js'
-import { FakeEnv } from '../../rawkv/fake-store.js'
+import { TestEnv } from '../../world.js'
 
 t.test("queues are listed longest first, in grant order, and a wait continues across its client's retries", async t => {
-  const env = new FakeEnv()
+  const env = new TestEnv()
   const waits = new LockWaits(env)
   const wait = (startTs: number, row: string, forMs = 1_000): void => {
     const lock = { key: utf8(row), lockVersion: ts(1n) } as LockInfo
@@ -56,7 +56,7 @@ t.test(
       [4, 21],
       [1_002, 520],
     ] as const) {
-      const env = new FakeEnv()
+      const env = new TestEnv()
       const waits = new LockWaits(env)
       const lock = { key: utf8('hot'), lockVersion: ts(1n) } as LockInfo
       let woken = 0
@@ -124,7 +124,7 @@ t.test('a request to wait for seven weeks releases its slot within half a minute
 })
 
 t.test("the wait for a transaction's first lock is not reported to the deadlock detector", async t => {
-  const env = new FakeEnv()
+  const env = new TestEnv()
   const reported: bigint[] = []
   const reports = { begin: ({ wait }: Report) => reported.push(wait.txn), end: () => {} } as unknown as WaitReports
   const waits = new LockWaits(env)

@@ -21,7 +21,7 @@ import type { RegionView } from '../../../src/store/api.js'
 import { Pins } from '../../../src/store/read/pins.js'
 import { readPacked, readRecords } from '../../../src/txn/read/records.js'
 import { temporaryFolder } from '../../engine/helpers.js'
-import { FakeEnv } from '../../rawkv/fake-store.js'
+import { TestEnv } from '../../world.js'
 
 const key = Buffer.from('k')
 const engineKey = encodeBytes(key)
@@ -31,7 +31,7 @@ const put = (value: Uint8Array): Uint8Array =>
 
 function viewOf(
   engine: Engine,
-  pins = new Pins({ env: new FakeEnv(), engine }),
+  pins = new Pins({ env: new TestEnv(), engine }),
 ): { readonly view: RegionView; readonly failures: StorageError[] } {
   const failures: StorageError[] = []
   const region = {
@@ -106,7 +106,7 @@ t.test('if versions are collected during a read, a read below them gets an error
       setImmediate(run)
     },
   })
-  const pins = new Pins({ env: new FakeEnv(), engine })
+  const pins = new Pins({ env: new TestEnv(), engine })
   const { view } = viewOf(engine, pins)
   const readLater: RecordReader['readLater'] = (_request, done) => {
     pins.end({ start: emptyBytes, end: emptyBytes, belowTs: ts(25n) }, { kind: 'StaleCommand' })

@@ -25,7 +25,7 @@ const between = (start: string, end: string): Pick<SubscribeRequest, 'start' | '
   end: encodeBytes(key(end)),
 })
 
-class World extends TxnStores {
+class StreamStores extends TxnStores {
   readonly #consumers: Consumer[] = []
 
   constructor(readonly t: Test) {
@@ -88,9 +88,9 @@ class World extends TxnStores {
   }
 }
 
-function scenario(name: string, script: (t: Test, world: World) => void): void {
+function scenario(name: string, script: (t: Test, world: StreamStores) => void): void {
   void t.test(name, t => {
-    const world = new World(t)
+    const world = new StreamStores(t)
     script(t, world)
     world.check()
     t.end()

@@ -1,10 +1,10 @@
-import type { Random } from '../../src/common/env.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/keys/key-error.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import { bytesText } from '../../src/mvcc/text.js'
 import type { Action, Decision, Outcome } from '../../src/txn/actions/decide.js'
 import { ActionStore, tsAt } from './action-store.js'
+import { World } from '../world.js'
 
 /** What a client gets when the request or its answer is gone. It may still arrive. */
 export type Reply<T> = T | 'lost'
@@ -19,28 +19,34 @@ interface Faults {
   readonly dies: number
 }
 
+const meanDelayMs = 1.5
+/** PD's physical time advances in steps of this size, so that many timestamps differ only in their logical part. */
+const pdTickMs = 3
+
 /**
  * Clients, a network that loses, doubles and reorders, and one store that takes a while to make visible what it has
- * decided. Everything that may happen next is in one set, from which one is chosen at random.
+ * decided. Delays are exponentially distributed, so each pending event is equally likely to come next, however long it has waited.
  */
-export class World {
+export class ModelNetwork extends World {
   readonly store = new ActionStore()
-  readonly #next: (() => boolean)[] = []
   readonly #latched = new Set<string>()
   readonly #faults: Faults
-  #ms = 1_000
+  #physicalMs = 0
   #logical = 0
   #calm = false
   deaths = 0
 
-  constructor(readonly random: Random) {
-    const chance = (most: number): number => (random.below(3) === 0 ? 0 : random.float() * most)
+  constructor(seed: number) {
+    super(seed)
+    const chance = (most: number): number => (this.below(3) === 0 ? 0 : this.random() * most)
     this.#faults = { lost: chance(0.15), doubled: chance(0.5), dies: chance(0.03) }
   }
 
   /** PD's next timestamp: dense, so that calculated commit timestamps meet it. */
   now(): Ts {
-    return tsAt(this.#ms, this.#logical++)
+    const physicalMs = pdTickMs * Math.floor(this.nowMs / pdTickMs)
+    if (physicalMs > this.#physicalMs) [this.#physicalMs, this.#logical] = [physicalMs, 0]
+    return tsAt(physicalMs, this.#logical++)
   }
 
   /** From here on nobody dies and nothing is lost; what is under way still comes. */
@@ -52,7 +58,7 @@ export class World {
   }
 
   chance(probability: number): boolean {
-    return !this.#calm && this.random.float() < probability
+    return !this.#calm && this.random() < probability
   }
 
   start(client: Client<void>): void {
@@ -60,18 +66,17 @@ export class World {
   }
 
   run(): void {
-    for (let steps = 0; this.#next.length > 0; steps++) {
-      if (steps > 500_000) throw new Error('the clients come to no end')
-      if (this.random.below(8) === 0) this.#pass(this.random.below(6))
-      const at = this.random.below(this.#next.length)
-      const [event] = this.#next.splice(at, 1)
-      if (!event!()) this.#next.push(event!)
-    }
+    for (let steps = 0; this.step(); steps++) if (steps > 500_000) throw new Error('the clients come to no end')
   }
 
-  #pass(ms: number): void {
-    this.#ms += ms
-    if (ms > 0) this.#logical = 0
+  #later(run: () => void): void {
+    this.after(-meanDelayMs * Math.log(1 - this.random()), run)
+  }
+
+  #deliver(attempt: Attempt, answer: (reply: unknown) => void): void {
+    this.#later(() => {
+      if (!attempt(answer)) this.#deliver(attempt, answer)
+    })
   }
 
   #resume(client: Client<void>, reply: unknown): void {
@@ -87,14 +92,13 @@ export class World {
     const isLost = this.chance(this.#faults.lost)
     const answerIsLost = isLost || this.chance(this.#faults.lost)
     const resume = (reply: unknown): void => {
-      this.#next.push(() => {
+      this.#later(() => {
         this.#resume(client, reply)
-        return true
       })
     }
     const forget = (): void => {}
-    if (!isLost) this.#next.push(() => attempt(answerIsLost ? forget : resume))
-    if (this.chance(this.#faults.doubled)) this.#next.push(() => attempt(forget))
+    if (!isLost) this.#deliver(attempt, answerIsLost ? forget : resume)
+    if (this.chance(this.#faults.doubled)) this.#deliver(attempt, forget)
     if (answerIsLost) resume('lost')
   }
 
@@ -104,10 +108,9 @@ export class World {
       if (keys.some(key => this.#latched.has(key))) return false
       const decision = this.store.decide(action, request)
       for (const key of keys) this.#latched.add(key)
-      this.#next.push(() => {
+      this.#later(() => {
         this.#apply(decision, keys)
         answer(decision.outcome)
-        return true
       })
       return true
     }) as Reply<Outcome<Value>>
