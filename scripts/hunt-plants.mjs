@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 // Hunts bugs on purpose: each is built into a simulator of its own, which runs seed after seed until a rule breaks.
-//   npm run sim:plants                             all of test/plants
-//   npm run sim:plants -- P4 P9 --seeds 2000       some of them, for longer
-//   npm run sim:plants -- --dir /somewhere         plant files from elsewhere; scripts/plants.mjs says what is in one
-//   npm run sim:plants -- P10 --disks             where disks fail, too: seeds of `karst sim --disks`
-//   npm run sim:plants -- P4 --seed 7 --level raft --log    one seed, event by event
+//   npm test -- --plants                           all of test/plants
+//   npm test -- --plants P4 P9 --seeds 2000        some of them, for longer
+//   npm test -- --plants --dir /somewhere          plant files from elsewhere; scripts/plants.mjs says what is in one
+//   npm test -- --plants P10 --disks               where disks fail, too: seeds of `karst sim --disks`
+//   npm test -- --plants P4 --seed 7 --level raft --log    one seed, event by event
 // The seed that finds a plant must pass without it, else it has found something better.
 import { fork } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'

@@ -122,7 +122,7 @@ async function firstPut() {
 /** @returns the suite's last line */
 function suite(subjects) {
   return new Promise(resolve => {
-    const test = spawn('npm', ['test', '--silent', '--', ...subjects.filter(word => word !== 'all')], { stdio: ['ignore', 'pipe', 'inherit'] })
+    const test = spawn('npm', ['test', '--silent', '--', ...subjects.map(word => word === 'all' ? '--all' : word)], { stdio: ['ignore', 'pipe', 'inherit'] })
     let last = ''
     createInterface({ input: test.stdout }).on('line', line => console.log(last = line)).once('close', () => resolve(last))
   })

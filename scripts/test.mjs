@@ -1,19 +1,25 @@
 #!/usr/bin/env node
 // Runs the built test files (dist/test/**/*.test.js) with plain node, in groups that share a process, and reads their TAP.
 // tap is used as a library: its own runner costs ten times as much a file.
-//   npm test                      everything but *.long.test.js
-//   npm test -- store/split       files whose path contains the text
+//   npm test                      the quick tier (test/tiers.txt)
+//   npm test -- --rest            what `npm run test:all` adds to it
+//   npm test -- --all             both: everything but *.long.test.js
+//   npm test -- store/split       files of any tier whose path contains the text
+//   npm test -- --shipped-node    on the Node of the packages, with the build of this one
 //   npm test -- raft --rewrite    other flags reach the test file
 //   npm test -- --alone           each file in a process of its own
 import { spawn, spawnSync } from 'node:child_process'
 import { availableParallelism, tmpdir } from 'node:os'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
+import { SetupError } from './install/setup-error.mjs'
+import { findRuntime } from './package/node-runtime.mjs'
 import { groupTests } from './testing/groups.mjs'
 import { toSourcePlaces } from './testing/source-places.mjs'
+import { hideExtraTools, tierOf, tierRules } from './testing/tiers.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const isLong = process.env.KARST_TEST_LONG === '1'
@@ -21,13 +27,22 @@ const isLong = process.env.KARST_TEST_LONG === '1'
 const fileMsMax = isLong ? 3_600_000 : 1_200_000
 const words = process.argv.slice(2).filter(text => !text.startsWith('--'))
 const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
+const tiers = isLong ? ['quick', 'rest', 'long'] : flags.includes('--all') ? ['quick', 'rest'] : flags.includes('--rest') ? ['rest'] : ['quick']
+const isQuickRun = words.length === 0 && !tiers.includes('rest')
+
+/** The Node of the test processes. The addon uses only Node-API and no package is compiled, so one build serves both versions. */
+const node = !flags.includes('--shipped-node') ? { path: process.execPath, version: process.versions.node } : await findRuntime().catch(error => {
+  if (!(error instanceof SetupError)) throw error
+  console.error(error.message)
+  process.exit(1)
+})
 
 // Node parses these certificates at every start, for 80 ms. The tests start thousands of processes, and connect only to loopback.
 const inherited = { KARST_FAST_START: '1', ...process.env, NODE_EXTRA_CA_CERTS: undefined }
 
 // Most test code runs too briefly to repay deep inlining, and each cluster that a test drops would take optimized code with it.
 // Node exits on a flag that its V8 lacks, so only the version on which they were measured gets them.
-const tuning = !process.versions.node.startsWith('20.') ? [] : ['--initial-old-space-size=512', '--retain-maps-for-n-gc=1000',
+const tuning = !node.version.startsWith('20.') ? [] : ['--initial-old-space-size=512', '--retain-maps-for-n-gc=1000',
   '--no-flush-bytecode', '--no-allocation-site-pretenuring', '--no-parallel-scavenge', '--max-inlined-bytecode-size=100',
   '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
 const nodeFlags = ['--max-semi-space-size=32', '--min-semi-space-size=16', ...tuning]
@@ -69,11 +84,23 @@ function runGroup(group, report) {
     const parser = new Parser()
     count(parser, totals, [])
     const temporary = mkdtempSync(join(tmpdir(), 'karst-test-'))
-    const child = spawn(process.execPath, [...nodeFlags, join(root, 'dist/test/run-together.js'), ...group, ...flags],
-    { cwd: root, env: { ...inherited, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }, stdio: ['ignore', 'pipe', 'pipe'] })
+    // Programs that the tests start through PATH, such as bin/karst.mjs, get the same Node.
+    const [programs, usedTools] = [join(temporary, 'path'), join(temporary, 'used-tools')]
+    mkdirSync(programs)
+    symlinkSync(node.path, join(programs, 'node'))
+    if (isQuickRun) hideExtraTools(programs, usedTools)
+    const env = { ...inherited, PATH: `${programs}:${process.env.PATH}`, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }
+    const child = spawn(node.path, [...nodeFlags, join(root, 'dist/test/run-together.js'), ...group, ...flags],
+      { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
     let hasFailed = false
     const finish = (file, times) => {
+      if (existsSync(usedTools)) {
+        const tools = new Set(readFileSync(usedTools, 'utf8').trim().split('\n'))
+        rmSync(usedTools)
+        totals.failed++
+        totals.failures.unshift(`it runs ${[...tools].join(' and ')}, which \`npm test\` must not need: list the file in test/tiers.txt`)
+      }
       hasFailed ||= totals.failed > 0
       report(file, { ...totals, times })
       Object.assign(totals, fresh())
@@ -101,8 +128,9 @@ function runGroup(group, report) {
 }
 
 const all = testFiles(join(root, 'dist/test')).sort()
+const rules = tierRules()
 const files = all.filter(file => words.length > 0 ? words.some(word => relative(join(root, 'dist'), file).includes(word))
-  : isLong || !file.endsWith('.long.test.js'))
+  : tiers.includes(tierOf(relative(join(root, 'dist/test'), file).replace(/\.test\.js$/, ''), rules)))
 if (files.length === 0) {
   console.error(`no test file matches ${words.join(' ')}`)
   process.exit(1)
@@ -111,6 +139,12 @@ if (files.length === 0) {
 for (const [ending, flag] of [['.browser.test.js', '--browser'], ['/flatbuffers.test.js', '--flatc']]) {
   if (files.some(file => file.endsWith(ending))) spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), flag], { stdio: 'inherit' })
 }
+// The build wrote the command's code cache only for its own Node, and the tests start that command thousands of times.
+if (node.path !== process.execPath) {
+  spawnSync(node.path, ['--input-type=module', '-e', `import { checkoutCache, writeCodeCache } from '#scripts/install/bundle-loader.mjs'
+    writeCodeCache(checkoutCache)`], { cwd: root, stdio: 'inherit' })
+}
+console.log(`${files.length} of ${all.length} test files, on Node ${node.version}`)
 const total = { passed: 0, failed: 0 }
 const groups = flags.includes('--alone') ? files.map(file => [file]) : groupTests(join(root, 'dist/test'), files)
 const failures = []

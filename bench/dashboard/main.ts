@@ -1,4 +1,4 @@
-/** `npm run bench:dashboard -- CASE`: what the dashboard promises in seconds, bytes and processor time. Exit code 1: a bound is missed. */
+/** `npm run bench -- dashboard CASE`: what the dashboard promises in seconds, bytes and processor time. Exit code 1: a bound is missed. */
 import { Command } from 'commander'
 import { integerOption } from '../../src/cli/arguments.js'
 import { measureCpu, measureTimes, takeScreenshots } from './in-browser.js'
@@ -7,7 +7,7 @@ import { Trial } from './trial.js'
 
 const trial = new Trial()
 const count = integerOption(1, 10_000_000)
-const program = new Command('npm run bench:dashboard --')
+const program = new Command('npm run bench -- dashboard')
 program
   .command('times')
   .description('first paint, page size, and time to show a killed store, a hot range and a slow disk')

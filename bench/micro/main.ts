@@ -1,4 +1,4 @@
-/** `npm run bench:micro -- [suite…] [--seconds N] [--dir FOLDER] [--json FILE]`: the cost of single calls, one table. */
+/** `npm run bench -- micro [suite…] [--seconds N] [--dir FOLDER] [--json FILE]`: the cost of single calls, one table. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command } from 'commander'
@@ -56,7 +56,7 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
   if (sink.value === undefined && wanted.length === 0) throw new Error('nothing was computed')
 }
 
-await new Command('bench:micro')
+await new Command('npm run bench -- micro')
   .description('measure the cost of single calls')
   .argument('[suite...]', names.join(', '), [])
   .option('--seconds <n>', 'duration of each case', parse.seconds, 0.4)

@@ -1,4 +1,4 @@
-/** What answers of PD's HTTP API over very many regions cost, and what timestamps notice of them. `npm run bench:pd-http [regions]` */
+/** What answers of PD's HTTP API over very many regions cost, and what timestamps notice of them. `npm run bench -- pd-http [regions]` */
 import { execFile } from 'node:child_process'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'

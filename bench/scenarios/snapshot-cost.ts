@@ -1,5 +1,5 @@
 /**
- * npm run bench:snapshots -- [--mib 256] [--program OTHER/bin/karst.mjs]
+ * npm run bench -- snapshots [--mib 256] [--program OTHER/bin/karst.mjs]
  *
  * Processor time that raft snapshots cost, from /proc: one store is loaded with rows of 1 KiB in regions of 16 MiB, then a second one
  * joins and gets a replica of each. No client asks anything meanwhile.

@@ -1,5 +1,5 @@
 /**
- * npm run bench:trickle -- [--seconds 60] [--rate 10] [--load-mib 0] [--away 30]
+ * npm run bench -- trickle [--seconds 60] [--rate 10] [--load-mib 0] [--away 30]
  *
  * What a cluster writes to its disks when hardly anything is asked of it: bytes a store hands to the kernel for files (wchar,
  * less what went to other stores over sockets, which it counts, too) and the kernel to the disk (write_bytes), from

@@ -1,5 +1,5 @@
 // @ts-check
-// Usage: npm run check:install [-- CASE...] [-- --dir FOLDER] [-- --reuse-addon]
+// Usage: npm run compat -- install [CASE...] [--dir FOLDER] [--reuse-addon]
 // Installs karst outside the checkout in each supported way, then runs the playground, `karst kv`, the library and `karst/sim` from it.
 // Tarballs are packed from the working tree; git URLs name the last commit. Run as root, it uses the account `nobody` as the
 // unprivileged user; otherwise the current user, with the installation made read-only where root would have installed it.

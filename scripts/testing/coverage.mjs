@@ -1,5 +1,5 @@
 // @ts-check
-// Runs `npm test` with V8's block coverage, and prints the share of src/ lines that ran. A killed process reports nothing.
+// Runs `npm run test:all` with V8's block coverage, and prints the share of src/ lines that ran. A killed process reports nothing.
 //   node scripts/testing/coverage.mjs [WORDS…]         the words select files, as for `npm test`
 //   node scripts/testing/coverage.mjs --from=FOLDER    reports what coverage-hook.cjs wrote there, perhaps for another checkout
 //   --lines=FILE                                       also writes the lines that did not run, one `path:line` each
@@ -16,7 +16,7 @@ const root = process.cwd()
 const folder = values.from ?? mkdtempSync(join(tmpdir(), 'karst-coverage-'))
 if (values.from === undefined) {
   const env = { ...process.env, KARST_COVERAGE: folder, NODE_OPTIONS: `--require "${fileURLToPath(new URL('coverage-hook.cjs', import.meta.url))}"` }
-  process.exitCode = spawnSync('npm', ['test', '--', ...positionals], { env, stdio: 'inherit' }).status ?? 1
+  process.exitCode = spawnSync('npm', ['run', 'test:all', '--', ...positionals], { env, stdio: 'inherit' }).status ?? 1
 }
 
 /** For each built script, its lines as `[source line, offset of the first token]`, and the source lines that ran. */

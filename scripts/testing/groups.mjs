@@ -17,11 +17,11 @@ const families = [
   { path: /^(sim|client|verify)\//, processes: 1 },
   { path: /^(pd|server\/(metrics\/alarms|pd\/unsafe-recovery|http\/pd-api))/, processes: 1 },
   { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 1 },
+  { path: /^(gateway|coprocessor)\//, processes: 1 },
   // These wait for real processes for much of their time.
   { path: /\.browser\./, processes: 1 },
   { path: /e2e|^(bench|cli|releases|install)\//, processes: 5 },
   { path: /^(server|backup|dashboard|docs)\//, processes: 2 },
-  { path: /^(gateway|coprocessor)\//, processes: 1 },
   { path: /^/, processes: 3 },
 ]
 

@@ -100,7 +100,7 @@ t.test('an invalid key or element is rejected with a message', async t => {
   t.equal(toHex(rawKeys('x', double).key(-0)), toHex(rawKeys('x', double).key(0)), 'zero is one key')
 })
 
-/** Never run: the compiler is the test (`npm run types`). */
+/** Never run: the compiler is the test (`npm run check -- types`). */
 export function mixed(raw: RawClient, txn: Transaction): void {
   const [ours, theirs] = [rawKeys('k', text).key('a'), txnKeys('k', text).key('a')]
   void raw.get(ours)

@@ -1,4 +1,4 @@
-// npm run test:asan: the addon built with the address sanitizer in a temporary folder, and the engine's and HTTP/2's tests on it.
+// npm test -- --asan: the addon built with the address sanitizer in a temporary folder, and the engine's and HTTP/2's tests on it.
 // Leak detection is off: V8 never frees what lives for ever; the open-use-close test watches memory instead.
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'

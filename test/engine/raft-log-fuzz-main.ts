@@ -1,4 +1,4 @@
-/** npm run fuzz:log -- [--count 1e6] [--seed N] */
+/** npm test -- --fuzz-log [--count 1e6] [--seed N] */
 import { parseArgs } from 'node:util'
 import { fuzzLog } from './raft-log-fuzz.js'
 

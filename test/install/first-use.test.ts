@@ -1,4 +1,4 @@
-/** Where an installed package compiles its addon, and what it says when it cannot. `npm run check:install` does this with npm and g++. */
+/** Where an installed package compiles its addon, and what it says when it cannot. `npm run compat -- install` does this with npm and g++. */
 import { execFile } from 'node:child_process'
 import { appendFileSync, chmodSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'

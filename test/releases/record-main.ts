@@ -1,4 +1,4 @@
-/** npm run releases:record -- surface|data NAME: records a release for the tests of this folder (README.md). */
+/** npm run compat -- record-release surface|data NAME: records a release for the tests of this folder (README.md). */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -54,7 +54,7 @@ else if (what === 'data' && release !== undefined)
   await inTemporaryFolder(home => recordDataFolders(release, buildRelease(release), home))
 else {
   console.error(
-    `usage: npm run releases:record -- surface|data ${releases.join('|')}\n       npm run releases:record -- surface unreleased`,
+    `usage: npm run compat -- record-release surface|data ${releases.join('|')}\n       npm run compat -- record-release surface unreleased`,
   )
   process.exitCode = 2
 }

@@ -1,4 +1,4 @@
-// Bugs on purpose are found, by the rule that forbids them. `npm run sim:plants` hunts all of them.
+// Bugs on purpose are found, by the rule that forbids them. `npm test -- --plants` hunts all of them.
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

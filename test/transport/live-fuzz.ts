@@ -1,4 +1,4 @@
-/** Mutated frames to a server that lives: before its Hello is understood, as a client, as a store. Shared by a test and by `npm run fuzz`. */
+/** Mutated frames to a server that lives: before its Hello is understood, as a client, as a store. Shared by a test and by `npm test -- --fuzz`. */
 import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { defaultBudgets } from '../../src/transport/limits.js'

@@ -1,4 +1,4 @@
-/** npm run fuzz -- [--count 1e7] [--live 1e6] [--seed N]: frames to the decoder, then to a server that lives, half of them before Hello. */
+/** npm test -- --fuzz [--count 1e7] [--live 1e6] [--seed N]: frames to the decoder, then to a server that lives, half of them before Hello. */
 import { parseArgs } from 'node:util'
 import { besiege } from '../transport/live-fuzz.js'
 import { fuzz } from './fuzz.js'
@@ -33,6 +33,6 @@ try {
   )
 } catch (error) {
   console.error(`✗ fuzz ${(error as Error).message}`)
-  console.error(`  replay   npm run fuzz -- --count ${count} --live ${live} --seed ${seed}`)
+  console.error(`  replay   npm test -- --fuzz --count ${count} --live ${live} --seed ${seed}`)
   process.exit(1)
 }

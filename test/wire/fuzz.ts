@@ -1,4 +1,4 @@
-/** Mutated frames through FrameReader and FrameDecoder. Shared by the test, by `npm run fuzz` and by the tests of transport. */
+/** Mutated frames through FrameReader and FrameDecoder. Shared by the test, by `npm test -- --fuzz` and by the tests of transport. */
 import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import type { Result } from '../../src/common/result.js'

@@ -1,0 +1,34 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    container:
+      # Debian 12 with Node 20, on which karst is developed.
+      image: node:20-bookworm
+      # The tests of full disks mount small file systems, and those of killed processes need an init that reaps orphans.
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: test/compat/client-go/go.sum
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - name: Keep Node 24 for the second tier
+        run: echo "KARST_NODE=$(command -v node)" >>"$GITHUB_ENV"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: .ci/run

@@ -1,0 +1,53 @@
+// @ts-check
+// The programs behind `npm test`, `npm run bench` and `npm run compat`. A tool that only maintainers run gets a row here and a line in
+// docs/testing.md, not a script in package.json, so that `npm run` stays short enough to read.
+
+/** @typedef {{ path: string, args?: readonly string[], setUp?: readonly string[] }} Program  `setUp` has the flags for bootstrap.mjs */
+
+/**
+ * For each script, the program that its first argument names, and the program for all other arguments. The names after `test` are flags,
+ * because a plain word there selects test files.
+ * @type {Record<'test' | 'bench' | 'compat', { usual: Program, named: Record<string, Program> }>}
+ */
+export const programs = {
+  test: {
+    usual: { path: 'scripts/test.mjs' },
+    named: {
+      '--asan': { path: 'dist/test/engine/asan-main.js' },
+      '--fuzz': { path: 'dist/test/wire/fuzz-main.js' },
+      '--fuzz-log': { path: 'dist/test/engine/raft-log-fuzz-main.js' },
+      '--plants': { path: 'scripts/hunt-plants.mjs' },
+      '--raft-replay': { path: 'dist/test/raft/replay/main.js' },
+    },
+  },
+  bench: {
+    usual: { path: 'bin/karst.mjs', args: ['bench'], setUp: ['--runtime'] },
+    named: {
+      dashboard: { path: 'dist/bench/dashboard/main.js', setUp: ['--browser'] },
+      micro: { path: 'dist/bench/micro/main.js' },
+      'pd-http': { path: 'dist/bench/scenarios/pd-http.js' },
+      snapshots: { path: 'dist/bench/scenarios/snapshot-cost.js' },
+      trickle: { path: 'dist/bench/scenarios/trickle.js' },
+    },
+  },
+  compat: {
+    usual: { path: 'scripts/compat.mjs' },
+    named: {
+      install: { path: 'scripts/package/check-install.mjs' },
+      'record-release': { path: 'dist/test/releases/record-main.js' },
+    },
+  },
+}
+
+/**
+ * @param {keyof typeof programs} script
+ * @param {readonly string[]} given  the script's arguments
+ * @returns {Required<Program>}
+ */
+export function chooseProgram(script, given) {
+  const { usual, named } = programs[script]
+  const [first = '', ...rest] = given
+  const program = Object.hasOwn(named, first) ? named[first] : undefined
+  const { path, args = [], setUp = [] } = program ?? usual
+  return { path, args: [...args, ...(program === undefined ? given : rest)], setUp }
+}
