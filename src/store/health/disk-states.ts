@@ -1,7 +1,6 @@
-import { term } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
-import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
+import { diskStateIn, withDiskState } from '../peer/heartbeat-signals.js'
 
 /** The condition of a store's disk, from best to worst. The numbers are part of the protocol between stores. */
 export const DiskState = {
@@ -32,8 +31,8 @@ export const diskStateText = [
 /**
  * What this store knows about its own disk and those of other stores.
  *
- * A follower puts its disk's state into the `logTerm` of each heartbeat response, which Raft does not use there. Leaders
- * therefore learn it without PD and without any write. An older release always sends 0; PD's list of full stores covers it.
+ * A follower reports its disk's state in each heartbeat response (peer/heartbeat-signals.ts). Leaders therefore learn it
+ * without PD and without any write. An older release always reports a healthy disk; PD's list of full stores covers it.
  */
 export class DiskStates {
   readonly #storeId: StoreId
@@ -77,14 +76,13 @@ export class DiskStates {
 
   /** Adds this store's state to an outgoing heartbeat response. */
   marked(message: Message): Message {
-    return this.own === DiskState.Healthy || message.type !== MessageType.HeartbeatResponse
-      ? message
-      : { ...message, logTerm: term(this.own) }
+    return withDiskState(message, this.own)
   }
 
-  onMessage(from: StoreId, { type, logTerm }: Message): void {
-    if (type !== MessageType.HeartbeatResponse) return
-    const state = Math.min(logTerm, DiskState.Hung) as DiskState
+  onMessage(from: StoreId, message: Message): void {
+    const reported = diskStateIn(message)
+    if (reported === undefined) return
+    const state = Math.min(reported, DiskState.Hung) as DiskState
     const report = this.#reports.get(from)
     if (report?.state === state) {
       report.age = 0

@@ -4,6 +4,7 @@ import { draft } from '../../raft/message.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
+import { sleepIndexIn } from './heartbeat-signals.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
@@ -100,12 +101,9 @@ export class Hibernation {
   afterStep(peer: Peer, { from, message }: RaftEnvelope): void {
     if (peer.isLeader) {
       if (peer.sleepIndex > 0 && message.type === MessageType.HeartbeatResponse) this.#count(peer, from.peerId, message)
-    } else if (
-      message.type === MessageType.Heartbeat &&
-      message.index > 0 &&
-      this.#maySleep(peer, from.storeId, message)
-    ) {
-      peer.sleepAsFollower(message.index)
+    } else if (message.type === MessageType.Heartbeat) {
+      const index = sleepIndexIn(message)
+      if (index > 0 && this.#maySleep(peer, from.storeId, message)) peer.sleepAsFollower(index)
     }
   }
 
@@ -122,8 +120,8 @@ export class Hibernation {
     return (
       isSleepRequestAt(peer, message, node.lastIndex) &&
       node.lead === message.from &&
-      node.committed === message.index &&
-      state?.visibleIndex === message.index &&
+      node.committed === node.lastIndex &&
+      state?.visibleIndex === node.lastIndex &&
       !peer.isUnsettled &&
       this.#linked.has(leaderStore)
     )
@@ -132,13 +130,6 @@ export class Hibernation {
 
 const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequestAt(peer, message, peer.sleepIndex)
 
-/** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.withSignals sets them. */
-function isSleepRequestAt({ node }: Peer, { type, term, index, context }: Message, sleepIndex: number): boolean {
-  return (
-    (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) &&
-    term === node.term &&
-    context.length === 0 &&
-    index === sleepIndex &&
-    sleepIndex > 0
-  )
-}
+/** Whether a heartbeat of the current term proposes to sleep at this index, or a response confirms that. */
+const isSleepRequestAt = ({ node }: Peer, message: Message, sleepIndex: number): boolean =>
+  sleepIndex > 0 && sleepIndexIn(message) === sleepIndex && message.term === node.term

@@ -22,6 +22,7 @@ import { endsEpoch } from '../apply/entry.js'
 import { confStateOf, membersEntry } from '../membership/members.js'
 import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
+import { damagedRowsIn, withDamagedRows, withSleepIndex } from './heartbeat-signals.js'
 import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace, type PaceContext } from './leader-pace.js'
 import { LogProgress } from './log-progress.js'
@@ -627,7 +628,8 @@ export class Peer extends PeerStatus implements Locality {
     const defect = this.node.receive(this.#hasLostLog(message) ? { ...message, commit: logIndex(0) } : message)
     if (defect !== undefined) return defect
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
-    if (message.type === MessageType.HeartbeatResponse) this.#onHealth(from.peerId, message.reject)
+    const isDamaged = damagedRowsIn(message)
+    if (isDamaged !== undefined) this.#onHealth(from.peerId, isDamaged)
     if (this.#member(from.peerId) !== undefined) this.#lastContactMs.set(from.peerId, now)
     else this.#rememberNonMember(from)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat)
@@ -646,7 +648,6 @@ export class Peer extends PeerStatus implements Locality {
     return true
   }
 
-  /** Raft never rejects a heartbeat, so the reject flag of a heartbeat response signals damaged rows. */
   #onHealth(id: PeerId, isDamaged: boolean): void {
     if (isDamaged) (this.#damagedMembers ??= new Set()).add(id)
     else this.#damagedMembers?.delete(id)
@@ -686,13 +687,10 @@ export class Peer extends PeerStatus implements Locality {
 
   /** Adds the store's signals to an outgoing heartbeat or heartbeat response: damaged rows, and the index at which to hibernate. */
   withSignals(message: Message): Message {
-    const { type, context } = message
-    if (type === MessageType.HeartbeatResponse && this.isDamaged) return { ...message, reject: true }
-    const isSleepRequest =
-      context.length === 0 &&
-      this.sleepIndex > 0 &&
-      (this.isLeader ? type === MessageType.Heartbeat : type === MessageType.HeartbeatResponse && this.isAsleep)
-    return isSleepRequest ? { ...message, index: logIndex(this.sleepIndex) } : message
+    const { type } = message
+    if (type === MessageType.HeartbeatResponse && this.isDamaged) return withDamagedRows(message)
+    const signalsSleep = this.isLeader ? type === MessageType.Heartbeat : type === MessageType.HeartbeatResponse && this.isAsleep
+    return signalsSleep ? withSleepIndex(message, this.sleepIndex) : message
   }
 
   isOn(storeId: StoreId, id: PeerId): boolean {

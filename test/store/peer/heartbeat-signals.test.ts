@@ -1,0 +1,58 @@
+// Stores of different releases exchange these signals, so the expected fields are literals that must never change.
+import t from 'tap'
+import { storeId } from '../../../src/common/ids.js'
+import { message } from '../../../src/raft/message.js'
+import { MessageType } from '../../../src/raft/types.js'
+import type { Message } from '../../../src/raft/types.js'
+import { DiskState, DiskStates } from '../../../src/store/health/disk-states.js'
+import {
+  damagedRowsIn,
+  diskStateIn,
+  sleepIndexIn,
+  withDamagedRows,
+  withDiskState,
+  withSleepIndex,
+} from '../../../src/store/peer/heartbeat-signals.js'
+
+const ofType = (type: MessageType, fields: object = {}) => message({ type, from: 1, to: 2, term: 7, ...fields })
+const [heartbeat, response] = [ofType(MessageType.Heartbeat), ofType(MessageType.HeartbeatResponse)]
+const signalsIn = (one: Message) => [damagedRowsIn(one), sleepIndexIn(one), diskStateIn(one)]
+const withAll = (one: Message) => withDiskState(withSleepIndex(withDamagedRows(one), 42), DiskState.Full)
+
+t.test('each signal sets its released field, and no other', async t => {
+  t.strictSame(withDamagedRows(response), { ...response, reject: true })
+  t.strictSame(withSleepIndex(response, 42), { ...response, index: 42 })
+  t.strictSame(withDiskState(response, DiskState.Full), { ...response, logTerm: 3 })
+  t.strictSame(withAll(response), { ...response, reject: true, index: 42, logTerm: 3 })
+  t.strictSame(withAll(heartbeat), { ...heartbeat, index: 42 })
+  t.strictSame(DiskState, { Healthy: 0, WithoutPd: 1, Slow: 2, Full: 3, Exhausted: 4, Hung: 5 })
+})
+
+t.test('the released fields are read as signals, and their defaults as nothing to report', async t => {
+  const fields = { reject: true, index: 42, logTerm: 3 }
+  t.strictSame(signalsIn(ofType(MessageType.HeartbeatResponse, fields)), [true, 42, 3])
+  t.strictSame(signalsIn(ofType(MessageType.Heartbeat, fields)), [undefined, 42, undefined])
+  t.strictSame(signalsIn(response), [false, 0, 0])
+  t.equal(withDiskState(withSleepIndex(response, 0), DiskState.Healthy), response, 'which costs no copy')
+})
+
+t.test("Raft's own use of the fields is neither overwritten nor read as a signal", async t => {
+  for (const type of Object.values(MessageType)) {
+    if (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) continue
+    const other = ofType(type, { reject: true, index: 9, logTerm: 5 })
+    t.equal(withAll(other), other)
+    t.strictSame(signalsIn(other), [undefined, 0, undefined])
+  }
+})
+
+t.test('a ReadIndex round carries no sleep index', async t => {
+  const context = new Uint8Array(8)
+  t.equal(withSleepIndex({ ...heartbeat, context }, 42).index, 0)
+  t.strictSame(signalsIn({ ...withAll(response), context }), [true, 0, 3])
+})
+
+t.test('a disk state of a later release counts as the worst known one', async t => {
+  const disks = new DiskStates(storeId(2))
+  disks.onMessage(storeId(1), withDiskState(response, 9))
+  t.equal(disks.reportOf(storeId(1)), DiskState.Hung)
+})
