@@ -131,7 +131,7 @@ export class Turn {
 
   markDirty(peer: Peer): void {
     if (!peer.isDirty) this.#dirty.push(peer)
-    setDirty(peer, true)
+    peer.isDirty = true
     this.schedule()
   }
 
@@ -188,7 +188,7 @@ export class Turn {
     this.#arrivalMs = 0
     const dirty = this.#dirty
     this.#dirty = []
-    for (const peer of dirty) setDirty(peer, false)
+    for (const peer of dirty) peer.isDirty = false
     this.#isGathering = true
     const work: Gathered = { batch: shared.log.batch(), sync: false, after: [], now: [] }
     for (const peer of dirty) if (peer.runsRaft) this.#gather(peer, work)
@@ -456,11 +456,6 @@ export class Turn {
       })
     if (ready.length > 0) this.schedule()
   }
-}
-
-/** The only writer of `Peer.isDirty`. */
-function setDirty(peer: { isDirty: boolean }, isDirty: boolean): void {
-  peer.isDirty = isDirty
 }
 
 /** Whether an outgoing message qualifies for `RaftEnvelope.isSteady`. */

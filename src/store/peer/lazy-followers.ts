@@ -47,7 +47,7 @@ export class LazyFollowers {
     ) {
       node.sendWithheld()
       choice = this.#choose(peer, region)
-      setChoice(peer, choice)
+      peer.followers = choice
     }
     if (choice.lazy.length === 0) return
     for (let at = 0; at < queue.length; at++) choice.bytes += queue[at]!.bytes
@@ -131,9 +131,4 @@ function release({ node, followers }: Peer): void {
   if (followers === undefined) return
   followers.proposals = followers.bytes = 0
   followers.releasedIndex = node.lastIndex
-}
-
-/** The only writer of `Peer.followers`. */
-function setChoice(peer: { followers: FollowerChoice | undefined }, choice: FollowerChoice): void {
-  peer.followers = choice
 }

@@ -87,22 +87,22 @@ export class Peer extends PeerStatus implements Locality {
   /** Raft's log writes that wait, in order, while a Raft snapshot is being installed. */
   readonly held: { readonly request: Message; readonly mustSync: boolean }[] = []
 
-  // Each of these fields belongs to the component that its comment names, and is stored here to save a lookup. The owner
-  // writes it through an interface of its own. For all other code it is read-only.
+  // These fields are the state that other components keep for each peer. They are stored here, and not in maps of those
+  // components, to save a lookup for every request or tick. Peer never writes them: each has one writer, which its comment names.
   /** Turn: the peer is queued for the next turn. */
-  readonly isDirty: boolean = false
+  isDirty = false
   /** Timetable: the tick for which the peer is scheduled. */
-  readonly plannedTick: number = 0
+  plannedTick = 0
   /** GroupCommit: the queued writes wait for others to share their log sync. */
-  readonly awaitsGroup: boolean = false
+  awaitsGroup = false
   /** LoadSplits: the region's request load; undefined if it had no recent requests. */
-  readonly load: RegionLoad | undefined
+  load: RegionLoad | undefined
   /** LazyFollowers: which followers get new entries at once. */
-  readonly followers: FollowerChoice | undefined
+  followers: FollowerChoice | undefined
   /** write-watch.ts: set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
-  readonly watch: WriteWatch | undefined
+  watch: WriteWatch | undefined
   /** write-watch.ts: the index of the last transactional write or ingest that was proposed here. */
-  readonly lastTxnIndex: number = 0
+  lastTxnIndex = 0
 
   #state: ReplicaState | undefined
   /** The term in which this leader saw an entry of its own become visible. */

@@ -41,7 +41,7 @@ export class LoadSplits {
     let { load } = peer
     if (load === undefined) {
       load = new RegionLoad()
-      setLoad(peer, load)
+      peer.load = load
       this.#shared.activeLeaders.add(peer)
     }
     const wasStreaming = load.isStreaming(this.#regionWritesMin)
@@ -90,7 +90,7 @@ export class LoadSplits {
       this.#paceCommits(peer)
       if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLiveLeader) {
-        setLoad(peer, undefined)
+        peer.load = undefined
         this.#shared.activeLeaders.delete(peer)
       }
     }
@@ -153,9 +153,4 @@ export class LoadSplits {
       },
     )
   }
-}
-
-/** The only writer of `Peer.load`. */
-function setLoad(peer: { load: RegionLoad | undefined }, load: RegionLoad | undefined): void {
-  peer.load = load
 }
