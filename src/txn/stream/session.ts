@@ -1,23 +1,28 @@
 import { failed, reportException } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
+import { knob } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type { ChangeConsumer, ChangeSession, ConsumerKind, StreamError, SubscribeRequest, Subscription } from './api.js'
 import { bulkWriteOf } from './gaps.js'
 import type { Owner, RegionSubscription } from './subscription.js'
 
-/** The value reads in flight for one session. */
-const readsMax = 4
-/** The changes that a session delivers in one iteration of the event loop. */
-const turnChangesMax = 1_024
-const turnBytesMax = 2 << 20
-/** The number of a session's subscriptions that may each hold a page of their scan. */
-const pagesMax = 8
+export const sessionKnobs = {
+  /** The value reads in flight for one session. */
+  readsMax: knob('txn.stream.session-reads', { usual: 4, least: 1 }),
+  /** The changes that a session delivers in one iteration of the event loop. */
+  turnChangesMax: knob('txn.stream.turn-changes', { usual: 1_024, least: 1 }),
+  turnBytesMax: knob('txn.stream.turn-bytes', { usual: 2 << 20, least: 1 }),
+  /** The number of a session's subscriptions that may each hold a page of their scan. */
+  pagesMax: knob('txn.stream.session-pages', { usual: 8, least: 1 }),
+}
 
 type Due = Map<Ts, RegionSubscription[]>
 
 /** The store's part in a session. */
 export interface SessionHost {
   readonly env: Env
+  readonly limits: KnobValues<typeof sessionKnobs>
   /** Creates a subscription, or refuses it. */
   admit(owner: Session, request: SubscribeRequest, tag: unknown): RegionSubscription | StreamError
   release(subscription: RegionSubscription): void
@@ -28,7 +33,13 @@ export interface SessionHost {
   onClosed(session: Session): void
 }
 
-/** Delivers the events of one consumer's subscriptions, in turn, while the consumer accepts them. */
+/**
+ * Delivers the events of one consumer's subscriptions, in turn, while the consumer accepts them.
+ *
+ * Commits arrive inside the store's turn, where they are only queued. Delivery runs later, so that neither the consumer's work nor an
+ * exception delays or stops the store. That includes the assertions about what is sent: if one fails, the session's subscriptions end
+ * with an error, and the consumer subscribes again from its last resolved timestamp.
+ */
 export class Session implements ChangeSession<unknown>, Owner {
   readonly name: string
   readonly kind: ConsumerKind
@@ -112,7 +123,7 @@ export class Session implements ChangeSession<unknown>, Owner {
 
   admitsPage(subscription: RegionSubscription): boolean {
     this.#paging.delete(subscription)
-    const isAdmitted = !this.isPaused && this.#paging.size < pagesMax
+    const isAdmitted = !this.isPaused && this.#paging.size < this.#host.limits.pagesMax
     if (isAdmitted) this.#paging.add(subscription)
     else this.#parked.add(subscription)
     return isAdmitted
@@ -121,7 +132,7 @@ export class Session implements ChangeSession<unknown>, Owner {
   /** Requests pages for as many waiting subscriptions as have room. */
   #unpark(): void {
     for (const one of this.#paging) if (one.isEnded || !one.queue.isPaging) this.#paging.delete(one)
-    let room = this.isPaused ? 0 : pagesMax - this.#paging.size
+    let room = this.isPaused ? 0 : this.#host.limits.pagesMax - this.#paging.size
     for (const subscription of this.#parked) {
       if (room-- <= 0) return
       this.#parked.delete(subscription)
@@ -185,6 +196,7 @@ export class Session implements ChangeSession<unknown>, Owner {
   #deliver(): void {
     const due: Due = new Map()
     const again = new Set<RegionSubscription>()
+    const { readsMax, turnChangesMax, turnBytesMax } = this.#host.limits
     const budget = { changes: turnChangesMax, bytes: turnBytesMax }
     const isSpent = (): boolean => this.isPaused || budget.changes <= 0 || budget.bytes <= 0
     const visit = (subscription: RegionSubscription): void => {
@@ -211,7 +223,7 @@ export class Session implements ChangeSession<unknown>, Owner {
   }
 
   #mayRead({ isReading, queue }: RegionSubscription): boolean {
-    return !isReading && queue.length > 0 && this.#reads < readsMax
+    return !isReading && queue.length > 0 && this.#reads < this.#host.limits.readsMax
   }
 
   /** Delivers one batch, if it can be read at once. @returns whether the subscription goes on */
@@ -260,7 +272,7 @@ export class Session implements ChangeSession<unknown>, Owner {
     const subscriptions = all.filter(({ isEnded, position }) => !isEnded && position < ts)
     for (const subscription of subscriptions) {
       if (this.isPaused) this.#owed.add(subscription)
-      else subscription.position = ts
+      else subscription.advanceTo(ts)
     }
     if (!this.isPaused && subscriptions.length > 0) this.#consumer.onResolved(ts, subscriptions)
   }

@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { isOpen, noIngests } from '../../common/files/ingest-history.js'
@@ -5,6 +6,8 @@ import type { IngestedRange, IngestHistory } from '../../common/files/ingest-his
 import type { RegionId, Ts } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/key-range.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
+import { knob } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { Change } from '../../mvcc/changes.js'
@@ -18,7 +21,12 @@ import type { PageReader, ScanQueue } from './scan-queue.js'
 import { readChangeValues, readNewer } from './stored-changes.js'
 import type { SubscribedRegion, Subscriber } from './subscribed-region.js'
 
-const pageRows = 1_024
+export const subscriptionKnobs = {
+  pageRows: knob('txn.stream.page-rows', { usual: 1_024, least: 1 }),
+  /** The limits of one delivery. */
+  batchChangesMax: knob('txn.stream.batch-changes', { usual: 256, least: 1 }),
+  batchBytes: knob('txn.stream.batch-bytes', { usual: 1 << 20, least: 1 }),
+}
 /**
  * The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was
  * examined.
@@ -27,9 +35,6 @@ const pageCostBytes = 1_024
 const rowCostBytes = 64
 /** An index entry is only compared. A page may examine 65,536 of other ranges, because all regions share a memtable. */
 const entryCostBytes = 4
-/** The limits of one delivery. */
-const batchChangesMax = 256
-const batchBytes = 1 << 20
 const timeoutMs = 10_000
 const againMs = 50
 
@@ -45,6 +50,7 @@ export interface StreamParts {
   readonly store: RegionStore
   readonly scans: ScanQueue
   readonly counters: StreamCounters
+  readonly limits: KnobValues<typeof subscriptionKnobs>
 }
 
 /** A subscription's session. */
@@ -83,8 +89,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   readonly isProgressOnly: boolean
   readonly #parts: StreamParts
   readonly #wantsOldValues: boolean
-  /** The last resolved timestamp that the consumer has received, or else its checkpoint. */
-  position: Ts
+  #position: Ts
   isEnded = false
   /** Whether the consumer has been told that the first scan is complete. */
   isCaughtUp = false
@@ -109,7 +114,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.region = region
     this.regionId = request.regionId
     this.tag = tag
-    this.position = request.checkpointTs
+    this.#position = request.checkpointTs
     this.#wantsOldValues = request.wantsOldValues
     this.isProgressOnly = request.isProgressOnly === true
     this.start = request.start
@@ -117,6 +122,10 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.queue = new ChangeQueue(request.start, request.checkpointTs)
   }
 
+  /** The last resolved timestamp that the consumer has received, or else its checkpoint. */
+  get position(): Ts {
+    return this.#position
+  }
   get isEager(): boolean {
     return this.owner.kind === 'feed'
   }
@@ -163,7 +172,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     queue.addApplied(change)
     this.#count()
     if (owner.isOutOfMemory) this.overflow()
-    else if (queue.length > 0) owner.onReady(this, queue.length >= batchChangesMax)
+    else if (queue.length > 0) owner.onReady(this, queue.length >= this.#parts.limits.batchChangesMax)
   }
 
   onResolved(): void {
@@ -212,6 +221,13 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     return ts > this.position && this.#bulkWrites.length === 0 ? ts : undefined
   }
 
+  /** Records that the consumer is about to receive a timestamp from `dueTs`. */
+  advanceTo(ts: Ts): void {
+    assert(this.isCaughtUp && ts <= this.queue.deliveredTs, 'a resolved timestamp follows all changes up to it')
+    assert(ts >= this.#position, 'a resolved timestamp never goes back')
+    this.#position = ts
+  }
+
   // --- reads -----------------------------------------------------------------------------------------------------------
 
   requestPage(): void {
@@ -224,7 +240,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     const { generation } = queue
     this.region.listen(this)
     const start = queue.beginPage(this.region.resolvedTs)
-    const scan = { start, end: this.end, afterTs: queue.deliveredTs, rowsMax: pageRows }
+    const scan = { start, end: this.end, afterTs: queue.deliveredTs, rowsMax: this.#parts.limits.pageRows }
     this.#read<NewerPage>(
       (view, then) => readNewer(view, scan, then),
       found => {
@@ -249,6 +265,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   readBatch(done: () => void): void {
     const { queue } = this
     const { generation } = queue
+    const { batchChangesMax, batchBytes } = this.#parts.limits
     const changes = queue.peek(batchChangesMax)
     if (!this.#wantsOldValues && changes.every(({ value }) => value !== undefined)) {
       const values = changes.map(({ value }) => ({ value: value!, oldValue: undefined }))
@@ -284,7 +301,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
       changes.push({ engineKey, startTs, commitTs, isDelete, value, oldValue, txnSource })
       bytes += engineKey.length + value.length + (oldValue?.length ?? 0)
     }
-    if (this.queue.hasPage) this.#parts.scans.charge(bytes)
+    if (this.queue.status === 'draining') this.#parts.scans.charge(bytes)
     this.#batch = { changes, count: values.length, bytes }
     this.#count()
   }
@@ -292,6 +309,8 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   /** Removes the batch, which the caller delivers at once. */
   takeBatch(): Batch {
     const batch = this.#batch!
+    for (const { commitTs } of batch.changes)
+      assert(commitTs > this.#position, 'no change is sent at or below a resolved timestamp that was sent')
     this.#batch = undefined
     this.queue.take(batch.count)
     this.#parts.counters.changes += batch.changes.length

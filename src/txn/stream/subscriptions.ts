@@ -8,6 +8,7 @@ import { peerId, tsLogicalBits } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import { knobValues } from '../../common/knobs.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { RegionObserver } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -31,10 +32,10 @@ import { lateCommitGap, upgradeGap } from './gaps.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
 import { ScanQueue } from './scan-queue.js'
-import { Session } from './session.js'
+import { Session, sessionKnobs } from './session.js'
 import type { SessionHost } from './session.js'
 import { CommitPace, SubscribedRegion } from './subscribed-region.js'
-import { RegionSubscription } from './subscription.js'
+import { RegionSubscription, subscriptionKnobs } from './subscription.js'
 import type { Owner, StreamParts } from './subscription.js'
 
 const subscriptionsMax = 200_000
@@ -108,10 +109,12 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const { env, store } = ports
     this.#ports = ports
     const scans = new ScanQueue(env, () => this.#settings, ports.isSaturated)
-    this.#parts = { env, store, scans, counters: { changes: 0, scannedRows: 0, overflows: 0 } }
+    const counters = { changes: 0, scannedRows: 0, overflows: 0 }
+    this.#parts = { env, store, scans, counters, limits: knobValues(subscriptionKnobs, env.knobs) }
     this.#clearer = new LockClearer(ports.calls, led => this.#prompt(led))
     this.#host = {
       env,
+      limits: knobValues(sessionKnobs, env.knobs),
       admit: (owner, request, tag) => this.#admit(owner, request, tag),
       release: subscription => this.#release(subscription),
       onCaughtUp: subscription => this.#endStart(subscription),
@@ -372,7 +375,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
         regionId,
         start,
         end,
-        state: !queue.isScanning ? 'live' : queue.hasScanBegun ? 'catching-up' : 'waiting',
+        state: queue.isLive ? 'live' : queue.status === 'unscanned' ? 'waiting' : 'catching-up',
         isPaused,
         resolvedTs: position,
         delayMs: this.#delayMs(position),
@@ -386,7 +389,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     let catchingUp = 0
     for (const { kind, subscriptions } of this.#sessions) {
       for (const { queue, position } of subscriptions) {
-        if (queue.isScanning) catchingUp++
+        if (!queue.isLive) catchingUp++
         if (kind === 'feed' && (oldestTs === undefined || position < oldestTs)) oldestTs = position
       }
     }
