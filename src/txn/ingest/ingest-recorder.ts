@@ -1,3 +1,4 @@
+import { logging } from '../../common/containment.js'
 import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
@@ -20,6 +21,7 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { Timestamps } from '../timestamps.js'
+import { IngestRound } from './ingest-round.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
 export interface RecordedIngest {
@@ -49,6 +51,8 @@ interface RecorderPorts {
   readonly watchedRanges: (regionId: RegionId) => readonly Span[]
 }
 
+type Round = IngestRound<RecordedIngest>
+
 /** The number of a region's ingests that may wait for the next round. */
 const waitingMax = 1_024
 /** The limits of the watched ranges that an entry names. */
@@ -70,12 +74,13 @@ const recordsOf = (note: IngestNote): Uint8Array =>
  *   open their ranges ─► write the versions ─► all are visible ─► get a timestamp from PD ─► close the ranges ─► respond
  *
  * So the versions are never visible without their range, and a client that takes a timestamp after the response is past the ingest.
- * Ranges that a leader change, a split or a merge leaves open are closed by the next leader.
+ * Ranges that a leader change, a split or a merge leaves open are closed by the next leader. One entry closes all of a region's
+ * open ranges, so a region has one round at a time, and later ingests wait for the next. ingest-round.ts has the states of a round.
  */
 export class IngestRecorder implements RegionObserver {
   readonly #ports: RecorderPorts
-  /** For each region with a round in progress, the ingests that wait for the next one. */
-  readonly #waiting = new Map<RegionId, RecordedIngest[]>()
+  /** The rounds that have not ended. */
+  readonly #rounds = new Map<RegionId, Round>()
   /** When this process last ingested without a record. It learns that the history has begun later than PD does. */
   #unrecordedTs = tsZero
 
@@ -120,8 +125,8 @@ export class IngestRecorder implements RegionObserver {
         })
       })
     }
-    const waiting = this.#waiting.get(context.regionId)
-    if (waiting === undefined) this.#round(context.regionId, [ingest])
+    const waiting = this.#rounds.get(context.regionId)?.waiting
+    if (waiting === undefined) this.#begin(context.regionId, [ingest])
     else if (waiting.length < waitingMax) waiting.push(ingest)
     else refuse({ ok: false, error: busy(`${waitingMax} ingests are waiting in this region`) })
   }
@@ -137,38 +142,34 @@ export class IngestRecorder implements RegionObserver {
   /** Starts a round without ingests. A round in progress closes all ranges itself. */
   #closeLater(regionId: RegionId, delayMs: number): void {
     this.#ports.env.setTimer(delayMs, () => {
-      if (!this.#waiting.has(regionId)) this.#round(regionId, [])
+      if (!this.#rounds.has(regionId)) this.#begin(regionId, [])
     })
   }
 
-  #round(regionId: RegionId, ingests: readonly RecordedIngest[]): void {
-    const waiting: RecordedIngest[] = []
-    this.#waiting.set(regionId, waiting)
-    const responses: (() => void)[] = []
-    const close = (): void => {
-      this.#close(regionId, this.#ports.env.clock.monotonicMs() + closeMsMax, isClosed => {
-        this.#waiting.delete(regionId)
-        if (waiting.length > 0) this.#round(regionId, waiting)
-        else if (!isClosed) this.#closeLater(regionId, againMs)
-        for (const respond of responses) respond()
-      })
-    }
-    if (ingests.length === 0) close()
-    for (const ingest of ingests) {
-      let hasEnded = false
-      this.#open(ingest, respond => {
-        if (hasEnded) return
-        hasEnded = true
-        if (responses.push(respond) === ingests.length) close()
-      })
-    }
+  #begin(regionId: RegionId, ingests: readonly RecordedIngest[]): void {
+    const round = new IngestRound(regionId, ingests)
+    this.#rounds.set(regionId, round)
+    if (round.status === 'written') this.#close(round)
+    for (const ingest of ingests) this.#open(round, ingest)
   }
 
-  #open(
-    { context, range, oldestTs, destroyedEnd, write, refuse }: RecordedIngest,
-    ended: (respond: () => void) => void,
-  ): void {
+  /** @param isClosed  false if this store still leads the region, and could not close its ranges in time */
+  #end(round: Round, isClosed: boolean): void {
+    const { regionId, waiting } = round
+    const responses = round.end()
+    this.#rounds.delete(regionId)
+    if (waiting.length > 0) this.#begin(regionId, waiting)
+    else if (!isClosed) this.#closeLater(regionId, againMs)
+    // An exception would make the store call the round's last callback again, after the round has ended.
+    for (const respond of responses) logging(this.#ports.env, respond)()
+  }
+
+  #open(round: Round, ingest: RecordedIngest): void {
     const { store } = this.#ports
+    const { context, range, oldestTs, destroyedEnd, write, refuse } = ingest
+    const ended = (respond: () => void): void => {
+      if (round.finish(ingest, respond)) this.#close(round)
+    }
     const fail = (error: ServerError): void => {
       ended(() => {
         refuse({ ok: false, error: error.kind === 'Undetermined' ? busy(error.reason) : error })
@@ -179,8 +180,9 @@ export class IngestRecorder implements RegionObserver {
       const { term, region } = viewed.value
       const { start, last = start } = range
       const opened = (written: Result<unknown, ServerError>): void => {
-        if (written.ok) write(term, ended)
-        else fail(written.error)
+        if (!written.ok) return fail(written.error)
+        round.assertMayWrite(ingest)
+        write(term, ended)
       }
       const note = {
         kind: 'open',
@@ -207,17 +209,19 @@ export class IngestRecorder implements RegionObserver {
     return [...found.values()]
   }
 
-  /** @param done  gets false if this store still leads the region, and could not close its ranges in time */
-  #close(regionId: RegionId, untilMs: number, done: (isClosed: boolean) => void): void {
+  /** Makes attempts to close the ranges of a round that is `written`, and then ends it. */
+  #close(round: Round, untilMs = this.#ports.env.clock.monotonicMs() + closeMsMax): void {
     const { env, store, timestamps, resolved } = this.#ports
+    const { regionId } = round
     const led = resolved.get(regionId)
-    if (led === undefined) return done(true)
+    if (led === undefined) return this.#end(round, true)
     const { term, region } = led
     const context = contextOf(led, timeoutMs)
     const again = (): void => {
-      if (env.clock.monotonicMs() >= untilMs) return done(false)
+      round.failAttempt()
+      if (env.clock.monotonicMs() >= untilMs) return this.#end(round, false)
       env.setTimer(againMs, () => {
-        this.#close(regionId, untilMs, done)
+        this.#close(round, untilMs)
       })
     }
     const write = (records: Uint8Array, then: () => void): void => {
@@ -228,13 +232,16 @@ export class IngestRecorder implements RegionObserver {
       store.write(context, singleKey(region.startKey), records, written, { term, mayUseReserve: true })
     }
     // Once an empty write is visible, so is every earlier proposal, including those that ended with `Undetermined`.
+    round.beginSettling()
     write(emptyBytes, () => {
-      if (!this.#hasOpenRange(regionId)) return done(true)
+      if (!this.#hasOpenRange(regionId)) return this.#end(round, true)
+      round.beginStamping()
       timestamps.fresh(ingestedTs => {
         if (ingestedTs === undefined) return again()
+        round.beginClosing()
         write(recordsOf({ kind: 'close', ingestedTs, safePoint: store.safePoint }), () => {
           // A merge may have added open ranges since.
-          done(!this.#hasOpenRange(regionId))
+          this.#end(round, !this.#hasOpenRange(regionId))
         })
       })
     })
