@@ -2,6 +2,7 @@
  * The layout of the log of `karst backup`. The `.meta` files of each store form a hash chain in their names, and the checkpoint
  * document names the last file of every chain. So a listing shows whether any file is missing.
  */
+import { assert } from '../../common/assert.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import type { Ts } from '../../common/ids.js'
@@ -188,8 +189,13 @@ export function prunableFiles(
     const [, storeId, sequence] = /^(\d+)-(\d+)-[\w-]+\.(?:log|meta)$/.exec(name) ?? []
     return Number(sequence) < (kept.get(Number(storeId)) ?? 0)
   }
+  const prunable = files.filter(({ name }) => isPrunable(name))
+  assert(
+    prunable.every(file => reachOf(file) <= baseTs),
+    'no file with a change after the base is pruned',
+  )
   return [
     ...[...dataNames].filter(isPrunable).map(name => `${logFolders.data}/${name}`),
-    ...files.filter(({ name }) => isPrunable(name)).map(({ name }) => `${logFolders.meta}/${name}`),
+    ...prunable.map(({ name }) => `${logFolders.meta}/${name}`),
   ]
 }

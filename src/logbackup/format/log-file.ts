@@ -21,7 +21,7 @@ export interface PartScope {
 }
 
 /** A part is closed at this size, which bounds the time for its checksum on the event loop. */
-const partBytes = 2 << 20
+export const usualPartBytes = 2 << 20
 /** The memory of a part apart from its entries, and about the size of its metadata. */
 const partOverheadBytes = 512
 
@@ -41,6 +41,11 @@ export class LogFileWriter {
   readonly #open = { write: new Map<string, PartWriter>(), default: new Map<string, PartWriter>() }
   /** The uncompressed size, with an allowance for each part. */
   bytes = 0
+  readonly #partBytes: number
+
+  constructor(partBytes = usualPartBytes) {
+    this.#partBytes = partBytes
+  }
 
   add(scope: PartScope, change: LoggedChange): void {
     const records = this.#writerOf(scope, 'write')
@@ -56,7 +61,7 @@ export class LogFileWriter {
 
   #writerOf(scope: PartScope, cf: Part['cf']): PartWriter {
     const open = this.#open[cf].get(scope.id)
-    if (open !== undefined && open.length < partBytes) return open
+    if (open !== undefined && open.length < this.#partBytes) return open
     const writer = new PartWriter()
     this.#open[cf].set(scope.id, writer)
     this.#parts.push({ scope, cf, writer })

@@ -28,7 +28,7 @@ export interface LogBackupHost {
   readonly ciphers: () => LogCiphers
   /** Whether TiDB's keys are in the V1 view. */
   readonly isV1: () => boolean
-  /** Loads the code that runs a task. It needs the gateway's protobuf definitions, which an idle store does not load. */
+  /** Loads the code that runs a task. It needs the protobuf definitions, which an idle store does not load. */
   // eslint-disable-next-line @typescript-eslint/consistent-type-imports -- an import statement would be a cycle
   readonly load: () => Promise<Pick<typeof import('./task-run.js'), 'TaskRun'>>
 }

@@ -1,4 +1,6 @@
+import { AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
+import { reportException } from '../../common/containment.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
@@ -8,6 +10,7 @@ import type { Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { sleep } from './api.js'
 import type { FlushedCheckpoints, RegionCheckpoint } from './api.js'
+import { BackupStatus } from './backup-status.js'
 import type { RunPorts, TaskRun } from './task-run.js'
 
 export interface LogBackupPorts extends Omit<RunPorts, 'led' | 'counters' | 'onFlushed' | 'onNews' | 'sync'> {
@@ -22,14 +25,20 @@ const eagerMs = 700
 const flushNowMsMax = 30_000
 const problemLengthMax = 1_000
 
-/** A store's part of log backup. While the cluster has a task, it syncs with PD, which holds the task and the checkpoint. */
+/**
+ * A store's part of log backup. backup-status.ts lists its states.
+ *
+ * PD holds the task and the checkpoint, and never calls a store. So while the cluster has a task, the store polls: one request reports its
+ * last flush and returns the task. Only one request is in flight, and its response is handled before the next is sent, so responses cannot
+ * overtake each other. The store keeps nothing on disk. After a restart it continues from PD's checkpoint.
+ */
 export class LogBackup implements FlushedCheckpoints {
   readonly #ports: LogBackupPorts
   readonly #led = new Map<RegionId, Region>()
   readonly #listeners = new Set<() => void>()
   readonly #counters = { changes: 0, bytes: 0, files: 0, errors: 0 }
-  /** The task that runs, with its definition. */
-  #running: { readonly task: LogTask; readonly run: TaskRun } | undefined
+  /** While it is `running`, it has the task with its definition. */
+  readonly #status = new BackupStatus<{ readonly task: LogTask; readonly run: TaskRun }>()
   /** The last flush. Its number keeps growing over all tasks, because PD ignores a report that is not newer. */
   #flush = { number: 0, revision: 0n, spans: [] as readonly CheckpointSpan[], head: '', atMs: Number.NEGATIVE_INFINITY }
   #syncing: Promise<boolean> | undefined
@@ -37,8 +46,8 @@ export class LogBackup implements FlushedCheckpoints {
   #syncedAtMs = Number.NEGATIVE_INFINITY
   #wantedTs = tsZero
   #ranges: LogTask['ranges'] = []
+  /** Whether the tick's timer is set. It stops with the first tick after the task has ended. */
   #isTicking = false
-  #isClosed = false
   /** PD's latest response. */
   state: Responses['SyncLogBackup'] | undefined
   /** The range destructions that are under way without being recorded. A task starts only after them. */
@@ -58,6 +67,10 @@ export class LogBackup implements FlushedCheckpoints {
         if (this.#led.has(parent.regionId)) this.#led.set(parent.regionId, parent)
       },
     })
+  }
+
+  get #running(): { readonly task: LogTask; readonly run: TaskRun } | undefined {
+    return this.#status.run
   }
 
   /** The task's ranges, in the keys of TiDB. */
@@ -113,25 +126,36 @@ export class LogBackup implements FlushedCheckpoints {
       await this.#follow(response)
       return true
     } catch (error) {
-      env.log('debug', 'log-backup.sync-failed', { reason: (error as Error).message })
+      if (error instanceof AssertionError) reportException(env, error)
+      else env.log('debug', 'log-backup.sync-failed', { reason: (error as Error).message })
       return false
     }
   }
 
   async #follow(response: Responses['SyncLogBackup']): Promise<void> {
-    const { env, host, changes } = this.#ports
+    const { changes } = this.#ports
     const { task } = response
-    if (this.#isClosed) return
+    if (this.#isClosed()) return
     this.state = response
     changes.configure({ recordsDestructions: task?.name === continuousTaskName })
     if (task?.revision !== this.#running?.task.revision || task?.isPaused === true) this.#endRun()
-    if (task === undefined) return
+    if (task === undefined) return this.#status.forgetTask()
+    if (this.#running === undefined) this.#status.awaitTask()
     if (task.info.length > 0) this.#ranges = task.ranges
     if (!this.#isTicking) this.#tick()
     if (this.#running !== undefined) return this.#running.run.onSynced(task, response)
     if (task.isPaused || task.info.length === 0 || this.unrecordedDestructions > 0) return
-    const { TaskRun } = await host.load()
-    if (this.#hasClosed()) return
+    this.#status.beginLoading()
+    try {
+      const loaded = await this.#ports.host.load()
+      if (!this.#isClosed()) this.#startRun(loaded.TaskRun, task, response)
+    } finally {
+      if (this.#status.name === 'loading') this.#status.failLoading()
+    }
+  }
+
+  #startRun(Run: typeof TaskRun, task: LogTask, response: Responses['SyncLogBackup']): void {
+    const { env } = this.#ports
     const onNews = (): void => {
       this.#syncedAtMs = Number.NEGATIVE_INFINITY
     }
@@ -157,26 +181,27 @@ export class LogBackup implements FlushedCheckpoints {
     env.log('info', 'log-backup.started', { task: task.name, checkpoint: task.checkpointTs })
     // After a pause, PD may still get the report of the last flush, so the chain continues from that.
     const head = this.#flush.revision === task.revision ? this.#flush.head : response.head
-    this.#running = { task, run: new TaskRun(ports, task, head) }
-    this.#running.run.want(response.wantedTs)
+    const run = new Run(ports, task, head)
+    this.#status.start({ task, run })
+    run.want(response.wantedTs)
     onNews()
   }
 
-  #hasClosed(): boolean {
-    return this.#isClosed
+  #isClosed(): boolean {
+    return this.#status.name === 'closed'
   }
 
   #endRun(): void {
     if (this.#running === undefined) return
     this.#ports.env.log('info', 'log-backup.ended', { task: this.#running.task.name })
     this.#running.run.close()
-    this.#running = undefined
+    this.#status.endRun()
     this.#flush = { ...this.#flush, spans: [] }
   }
 
   #tick(): void {
     const { env } = this.#ports
-    this.#isTicking = !this.#isClosed && this.state?.task !== undefined
+    this.#isTicking = this.#status.hasTask
     if (!this.#isTicking) return
     env.setTimer(tickMs, () => {
       this.#tick()
@@ -194,7 +219,7 @@ export class LogBackup implements FlushedCheckpoints {
   checkpointOf(regionId: RegionId, version: number): RegionCheckpoint {
     const feed = this.#running?.run.feeds?.get(regionId)
     if (feed === undefined) return { error: 'notLeader' }
-    return feed.region.epoch.version === version ? { ts: feed.flushedTs } : { error: 'epochNotMatch' }
+    return feed.region.epoch.version === version ? { ts: feed.position.flushedTs } : { error: 'epochNotMatch' }
   }
 
   onFlush(listener: () => void): () => void {
@@ -214,7 +239,7 @@ export class LogBackup implements FlushedCheckpoints {
       const run = this.#running?.run
       if (run?.feeds === undefined) return { name, failure: 'the task is not running' }
       run.feeds.update()
-      if ([...run.feeds.all].every(({ flushedTs }) => flushedTs >= ts)) return { name, failure: '' }
+      if ([...run.feeds.all].every(({ position }) => position.flushedTs >= ts)) return { name, failure: '' }
       run.want(ts)
       await sleep(env, tickMs)
     }
@@ -232,7 +257,7 @@ export class LogBackup implements FlushedCheckpoints {
   }
 
   close(): void {
-    this.#isClosed = true
     this.#endRun()
+    this.#status.close()
   }
 }

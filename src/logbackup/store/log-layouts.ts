@@ -1,4 +1,5 @@
 /** The files that a flush writes: in TiKV's layout for `br log`, and in the one of format/continuous.ts for `karst backup`. */
+import { assert } from '../../common/assert.js'
 import { toHex } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
@@ -14,11 +15,16 @@ import { encodeMetadata } from '../format/metadata.js'
 
 /** The contents of one flush. */
 export class Batch {
-  readonly rows = new LogFileWriter()
+  readonly rows: LogFileWriter
   /** For `br log`: TiDB's schema keys, which go into a file of their own. */
-  readonly schema = new LogFileWriter()
+  readonly schema: LogFileWriter
   readonly destructions: CheckpointSpan[] = []
   #destructionBytes = 0
+
+  constructor(partBytes: number) {
+    this.rows = new LogFileWriter(partBytes)
+    this.schema = new LogFileWriter(partBytes)
+  }
 
   addDestruction(destruction: CheckpointSpan): void {
     this.destructions.push(destruction)
@@ -85,7 +91,8 @@ export function brLayout(
   const uuid = (): string => toHex(random.bytes(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   return {
     head: '',
-    async filesOf({ rows, schema }, resolvedTs) {
+    async filesOf({ rows, schema, destructions }, resolvedTs) {
+      assert(destructions.length === 0, "TiKV's layout has no place for a range destruction")
       const sealed = []
       for (const [writer, folder] of [[rows, String(storeId)] as const, [schema, 'schema-meta'] as const]) {
         if (writer.bytes === 0) continue
@@ -127,7 +134,8 @@ export class ContinuousLayout implements LogLayout {
     return this.#last?.name ?? ''
   }
 
-  async filesOf({ rows, destructions }: Batch, checkpointTs: Ts): Promise<LogFile[]> {
+  async filesOf({ rows, schema, destructions }: Batch, checkpointTs: Ts): Promise<LogFile[]> {
+    assert(schema.bytes === 0, 'the layout of `karst backup` has no file for schema keys')
     const { storeId, codec, random, logKey } = this.#ports
     const path = dataPathOf(storeId, (this.#last?.sequence ?? 0) + 1, toHex(random.bytes(8)))
     const sealed = rows.bytes === 0 ? [] : [await rows.seal(codec, checkpointTs)]

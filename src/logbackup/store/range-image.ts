@@ -8,6 +8,8 @@ import { peerId } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey, singleKey } from '../../common/keys/key-range.js'
 import { readTs } from '../../common/keys/ts-codec.js'
+import { knob } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
@@ -20,8 +22,12 @@ import { readValues } from '../../txn/read/records.js'
 import type { KeySpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
 
-const pageRows = 4_096
-const pageBytes = 1 << 20
+export const imageKnobs = {
+  pageRows: knob('logbackup.image.page-rows', { usual: 4_096, least: 1 }),
+  pageBytes: knob('logbackup.image.page-bytes', { usual: 1 << 20, least: 1 }),
+  /** The long values that one read requests. */
+  pageValues: knob('logbackup.image.page-values', { usual: 256, least: 1 }),
+}
 const readTimeoutMs = 10_000
 
 export interface ImageRequest {
@@ -59,7 +65,10 @@ function versionBound(end: Uint8Array): Uint8Array {
 }
 
 /** Yields pages with the last put or delete of each key, under its engine key. A page may be empty. @throws Error */
-export async function* rangeImage(request: ImageRequest): AsyncGenerator<readonly LoggedChange[], void> {
+export async function* rangeImage(
+  request: ImageRequest,
+  { pageRows, pageBytes, pageValues }: KnobValues<typeof imageKnobs>,
+): AsyncGenerator<readonly LoggedChange[], void> {
   const { range, ts, oldestTs } = request
   const end = versionBound(range.end)
   /** The key whose last change has been found. Its older versions are skipped. */
@@ -93,7 +102,7 @@ export async function* rangeImage(request: ImageRequest): AsyncGenerator<readonl
     }
     yield complete
     while (long.length > 0) {
-      const keys = long.slice(0, 256).map(({ key, startTs }) => versionKey(key, startTs))
+      const keys = long.slice(0, pageValues).map(({ key, startTs }) => versionKey(key, startTs))
       const { values } = await read<ValuesPage>(request, (view, done) => {
         readValues(view, Cf.Default, keys, pageBytes, done)
       })

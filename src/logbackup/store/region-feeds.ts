@@ -1,15 +1,21 @@
+import { AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
+import { reportException } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
+import { ingestedRangesMax } from '../../common/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type { RegionStore } from '../../store/api.js'
 import type { BulkWrite, ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
 import type { CheckpointSpan, KeySpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
 import { coalesced, coveredTs, intersection, overlaps, spansOutside } from '../spans.js'
 import { sleep } from './api.js'
-import { rangeImage } from './range-image.js'
+import { FeedPosition } from './feed-position.js'
+import { imageKnobs, rangeImage } from './range-image.js'
 import type { TaskKeys } from './task-keys.js'
 
 /** Takes the changes of all regions. Keys are engine keys. */
@@ -38,40 +44,43 @@ export interface FeedPorts {
 /** The subscription of one region. */
 export interface RegionFeed {
   readonly region: Region
-  /** The sink has got every change up to here. */
-  positionTs: Ts
-  /** The position as of the last flush. */
-  flushedTs: Ts
+  readonly position: Pick<FeedPosition, 'loggedTs' | 'flushedTs'>
 }
 
 interface Feed extends RegionFeed {
+  readonly position: FeedPosition
   readonly range: KeySpan
   subscription: Subscription<Feed> | undefined
   resolvedTs: Ts
   /** It has had a resolved timestamp, so it sees each new ingest under the leader that performs it. */
   isFollowing: boolean
-  /** The bulk writes whose rows the sink still lacks. They hold `positionTs` back. */
+  /** The bulk writes whose rows the sink still lacks. They hold the position back. */
   readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
 }
 
-/** The spans that are remembered of regions that the store no longer leads. Without one, the changes are read again. */
-const endedMax = 1_024
+const feedKnobs = {
+  /** The spans that are remembered of regions that the store no longer leads. Without one, the changes are read again. */
+  endedMax: knob('logbackup.ended-spans', { usual: 1_024, least: 0 }),
+  imagesAtOnceMax: knob('logbackup.images-at-once', { usual: 2, least: 1 }),
+  /** A feed with more pending bulk writes starts again, and gets them from the region's history. A whole history must fit. */
+  bulkWritesMax: knob('logbackup.pending-bulk-writes', { usual: 256, least: ingestedRangesMax }),
+  ...imageKnobs,
+}
 /** An ingest responds before the timestamp of its end only after this long, or after a leader change (txn/ingest/ingest-recorder.ts). */
 const promptMs = 2_000
-const imagesAtOnceMax = 2
-/** A feed with more pending bulk writes starts again, and gets them from the region's history, which is bounded. */
-const bulkWritesMax = 256
 const retryMs = 500
 
-const spanOf = ({ region, positionTs }: Feed): CheckpointSpan => ({
-  start: region.startKey,
-  end: region.endKey,
-  ts: positionTs,
-})
+const spanOf = ({ region }: Feed, ts: Ts): CheckpointSpan => ({ start: region.startKey, end: region.endKey, ts })
 
-/** Follows the changes of the regions that a store leads, and tracks how far each has come. */
+/**
+ * Follows the changes of the regions that a store leads, and tracks how far each has come.
+ *
+ * A region's position is usually its resolved timestamp. An ingest or a range destruction brings no changes, so its rows have to be read
+ * from the engine, which takes a while. The position waits for that, while the region's commits keep flowing into the batch.
+ */
 export class RegionFeeds {
   readonly #ports: FeedPorts
+  readonly #limits: KnobValues<typeof feedKnobs>
   readonly #session: ChangeSession<Feed>
   readonly #feeds = new Map<RegionId, Feed>()
   /** The feeds that have a bulk write, except those whose rows are being read. */
@@ -84,11 +93,12 @@ export class RegionFeeds {
 
   constructor(ports: FeedPorts) {
     this.#ports = ports
+    this.#limits = knobValues(feedKnobs, ports.env.knobs)
     const { sink } = ports
     this.#session = ports.changes.open<Feed>('log backup', 'backup', {
-      onChanges: ({ regionId }, changes) => {
+      onChanges: ({ tag: feed }, changes) => {
         for (const { engineKey, startTs, commitTs, isDelete, value } of changes)
-          sink.add(regionId, { key: engineKey, startTs, commitTs, isDelete, value })
+          this.#add(feed, { key: engineKey, startTs, commitTs, isDelete, value })
         if (sink.isFull()) this.#session.pause()
       },
       onCaughtUp: () => {},
@@ -96,7 +106,7 @@ export class RegionFeeds {
         for (const { tag: feed } of subscriptions) {
           feed.resolvedTs = ts
           feed.isFollowing = true
-          if (feed.bulkWrites.length === 0) feed.positionTs = ts
+          if (feed.bulkWrites.length === 0) feed.position.advance(ts)
         }
       },
       onBulkWrite: ({ tag }, write) => {
@@ -129,7 +139,7 @@ export class RegionFeeds {
       if (region?.regionId === regionId) this.#subscribe(region)
     }
     for (const feed of this.#awaitingImage) {
-      if (this.#images === imagesAtOnceMax) break
+      if (this.#images === this.#limits.imagesAtOnceMax) break
       if (feed.resolvedTs >= feed.bulkWrites[0]!.doneTs) void this.#logBulkWrites(feed)
     }
   }
@@ -143,9 +153,8 @@ export class RegionFeeds {
     const feed: Feed = {
       region,
       range,
-      positionTs: ts,
+      position: new FeedPosition(ts, flushedTs),
       resolvedTs: ts,
-      flushedTs,
       isFollowing: false,
       subscription: undefined,
       bulkWrites: [],
@@ -160,14 +169,19 @@ export class RegionFeeds {
     feed.subscription = this.#session.subscribe({ ...request, ...range }, feed)
   }
 
+  #add(feed: Feed, change: LoggedChange): void {
+    feed.position.addRow(change.commitTs)
+    this.#ports.sink.add(feed.region.regionId, change)
+  }
+
   #end(feed: Feed): void {
     if (!this.#isLive(feed)) return
     feed.subscription?.close()
     this.#feeds.delete(feed.region.regionId)
     this.#awaitingImage.delete(feed)
-    const span = spanOf(feed)
+    const span = spanOf(feed, feed.position.loggedTs)
     if (span.ts <= laterTs(this.#ports.checkpointTs(), coveredTs(this.#ended, span))) return
-    if (this.#ended.push(span) > endedMax) this.#ended.shift()
+    if (this.#ended.push(span) > this.#limits.endedMax) this.#ended.shift()
   }
 
   #isLive(feed: Feed): boolean {
@@ -176,13 +190,13 @@ export class RegionFeeds {
 
   #onError(feed: Feed, error: StreamError): void {
     this.#end(feed)
-    if (error.kind === 'gap') this.#ports.onGap(feed.positionTs, error)
+    if (error.kind === 'gap') this.#ports.onGap(feed.position.loggedTs, error)
   }
 
   #onBulkWrite(feed: Feed, write: BulkWrite): void {
     if (write.kind === 'destruction' && this.#ports.sink.destroy === undefined && write.oldestTs > write.doneTs) return
     const isPrompt = feed.isFollowing && physicalOf(write.doneTs) - physicalOf(feed.resolvedTs) < promptMs
-    if (feed.bulkWrites.push({ ...write, isPrompt }) > bulkWritesMax) this.#end(feed)
+    if (feed.bulkWrites.push({ ...write, isPrompt }) > this.#limits.bulkWritesMax) this.#end(feed)
     else if (feed.bulkWrites.length === 1) this.#awaitingImage.add(feed)
   }
 
@@ -194,11 +208,12 @@ export class RegionFeeds {
       while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.doneTs) {
         await this.#logBulkWrite(feed, bulkWrites[0]!)
         const { doneTs } = bulkWrites.shift()!
-        if (bulkWrites.length === 0) feed.positionTs = feed.resolvedTs
-        else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) feed.positionTs = doneTs
+        if (bulkWrites.length === 0) feed.position.advance(feed.resolvedTs)
+        else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) feed.position.advance(doneTs)
       }
       this.problem = ''
     } catch (error) {
+      if (error instanceof AssertionError) reportException(this.#ports.env, error)
       await sleep(this.#ports.env, retryMs)
       const reason = `cannot read the rows of an ingest in region ${feed.region.regionId}: ${(error as Error).message}`
       this.problem = this.#isLive(feed) ? reason : ''
@@ -214,7 +229,7 @@ export class RegionFeeds {
    */
   async #logBulkWrite(feed: Feed, write: Feed['bulkWrites'][number]): Promise<void> {
     const { store, sink } = this.#ports
-    const { positionTs } = feed
+    const positionTs = feed.position.loggedTs
     const { doneTs, oldestTs, isPrompt } = write
     const range = intersection(write, feed.range)
     if (range === undefined) return
@@ -226,7 +241,9 @@ export class RegionFeeds {
     if (!needsAll()) return
     await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, !isPrompt)
     // This comes last, so that no flush has a destruction without the rows that have survived it.
-    if (this.#isLive(feed)) sink.destroy!(range, doneTs)
+    if (!this.#isLive(feed)) return
+    feed.position.addRow(doneTs)
+    sink.destroy!(range, doneTs)
   }
 
   /** @param keepsOwnTs  a version above the feed's position is also logged at its own timestamp */
@@ -237,12 +254,12 @@ export class RegionFeeds {
   ): Promise<void> {
     const { env, store, sink } = this.#ports
     const { region } = feed
-    for await (const page of rangeImage({ store, region, ...request })) {
+    for await (const page of rangeImage({ store, region, ...request }, this.#limits)) {
       while (this.#isLive(feed) && sink.isFull()) await sleep(env, 100)
       if (!this.#isLive(feed)) throw new Error('the subscription has ended')
       for (const change of page) {
-        sink.add(region.regionId, { ...change, commitTs: request.ts })
-        if (keepsOwnTs && change.commitTs > feed.positionTs) sink.add(region.regionId, change)
+        this.#add(feed, { ...change, commitTs: request.ts })
+        if (keepsOwnTs && change.commitTs > feed.position.loggedTs) this.#add(feed, change)
       }
     }
   }
@@ -252,11 +269,11 @@ export class RegionFeeds {
     const checkpointTs = this.#ports.checkpointTs()
     this.#ended = this.#ended.filter(({ ts }) => ts > checkpointTs)
     const feeds = [...this.#feeds.values()]
-    const spans = feeds.map(spanOf)
+    const spans = feeds.map(feed => spanOf(feed, feed.position.beginFlush()))
     return {
       spans: coalesced([...spans, ...this.#ended, ...spansOutside(this.#ports.keys.hull)]),
       commit: () => {
-        for (const [at, feed] of feeds.entries()) feed.flushedTs = spans[at]!.ts
+        for (const [at, feed] of feeds.entries()) feed.position.endFlush(spans[at]!.ts)
       },
     }
   }

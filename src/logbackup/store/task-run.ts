@@ -1,16 +1,20 @@
+import { assert, AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
+import { reportException } from '../../common/containment.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { ExternalStorageError } from '../../common/files/external-storage.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import type { EncryptPart, WritingKeys } from '../../kvproto/backup/log-keys.js'
 import type { RegionStore } from '../../store/api.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
+import { usualPartBytes } from '../format/log-file.js'
 import { decodeTask, encodeFailure } from '../task-info.js'
 import type { TaskDefinition } from '../task-info.js'
 import { sleep } from './api.js'
@@ -47,6 +51,7 @@ export interface RunPorts {
 
 /** A restore holds a whole file of `karst backup` in memory. */
 const continuousFileBytesMax = 16 << 20
+const partBytes = knob('logbackup.part-bytes', { usual: usualPartBytes, least: 1 })
 /** How long a flush waits for the regions that lag behind the others. It is also the least time between two flushes that are due. */
 const stragglerMs = 500
 /** How long the S3 client retries a request, before the failure counts here. */
@@ -55,7 +60,12 @@ const retryMsMax = 10_000
 /** Like TiKV, a store pauses a task of `br log` after so many failures in a row. */
 const failuresMax = 31
 
-/** Runs one revision of a task on a store, until it is paused, changed or stopped. It keeps at most two batches, both in memory. */
+/**
+ * Runs one revision of a task on a store, until it is paused, changed or stopped.
+ *
+ * It keeps at most two batches, both in memory: one that fills, and one that is being uploaded. They need no disk, because the engine still
+ * has every change after the checkpoint. One flush runs at a time, so that a reported position covers all earlier flushes too.
+ */
 export class TaskRun {
   readonly #ports: RunPorts
   /** The writes in progress. Each has its own signal, because one that lives for months would collect their listeners. */
@@ -68,7 +78,8 @@ export class TaskRun {
   #hasStopped = false
   #storage: Promise<LogStorage> | undefined
   #encrypter: Promise<() => EncryptPart> | undefined
-  #batch = new Batch()
+  readonly #partBytes: number
+  #batch: Batch
   #flushingBytes: number | undefined
   #isWritingCheckpoint = false
   #flushedAtMs = Number.NEGATIVE_INFINITY
@@ -85,6 +96,8 @@ export class TaskRun {
     this.#task = task
     this.#isContinuous = task.name === continuousTaskName
     const { env, host, storeId, clusterId } = ports
+    this.#partBytes = knobValue(partBytes, env.knobs)
+    this.#batch = new Batch(this.#partBytes)
     try {
       if (!host.settings().isEnabled)
         throw new Error('log-backup.enable is false on this store: set it, and restart the store')
@@ -211,13 +224,13 @@ export class TaskRun {
     const { continuousFlushIntervalMs, maxFlushIntervalMs } = host.settings()
     const intervalMs = this.#isContinuous ? continuousFlushIntervalMs : Math.ceil(0.8 * maxFlushIntervalMs)
     let newestTs = tsZero
-    for (const { positionTs } of feeds.all) newestTs = laterTs(newestTs, positionTs)
+    for (const { position } of feeds.all) newestTs = laterTs(newestTs, position.loggedTs)
     const multipleTs = composeTs(physicalOf(newestTs) - (physicalOf(newestTs) % intervalMs), 0)
     const targetTs = this.#wantedTs <= newestTs ? laterTs(multipleTs, this.#wantedTs) : multipleTs
     let [isAnyReady, isAnyLate] = [false, false]
-    for (const { positionTs, flushedTs } of feeds.all) {
-      if (flushedTs >= targetTs) continue
-      if (positionTs >= targetTs) isAnyReady = true
+    for (const { position } of feeds.all) {
+      if (position.flushedTs >= targetTs) continue
+      if (position.loggedTs >= targetTs) isAnyReady = true
       else isAnyLate = true
     }
     const nowMs = env.clock.monotonicMs()
@@ -229,12 +242,13 @@ export class TaskRun {
   }
 
   #flush(): void {
+    assert(this.#flushingBytes === undefined, 'a store runs one flush at a time')
     const { layout, feeds } = this.#parts!
     const { spans, commit } = feeds.snapshot()
     const checkpointTs = this.#checkpointTs
     let batch: Batch | undefined = this.#batch
     let files: LogFile[] = []
-    this.#batch = new Batch()
+    this.#batch = new Batch(this.#partBytes)
     this.#flushingBytes = batch.bytes
     this.#flushedAtMs = this.#ports.env.clock.monotonicMs()
     this.#dueSinceMs = undefined
@@ -304,6 +318,8 @@ export class TaskRun {
         return
       } catch (error) {
         if (this.#isStopped()) return
+        // Another attempt could report a flush that has broken an invariant as a success.
+        if (error instanceof AssertionError) return this.#fail('KV:LogBackup:Other', reportException(env, error))
         const reason = (error as Error).message
         counters.errors++
         if (this.#problems[step] === '') env.log('warn', 'log-backup.write-failed', { reason })
@@ -329,7 +345,7 @@ export class TaskRun {
     this.#hasStopped = true
     for (const write of this.#writes) write.abort()
     this.#parts?.feeds.close()
-    this.#batch = new Batch()
+    this.#batch = new Batch(this.#partBytes)
     this.#flushingBytes = undefined
     this.#storage?.then(
       storage => {
