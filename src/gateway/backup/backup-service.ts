@@ -1,4 +1,5 @@
 /** TiKV's Backup service. BR sends its ranges to every store, and then repeats the request for whatever no response has covered. */
+import { assert } from '../../common/assert.js'
 import { compareBytes, emptyBytes, equalBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { isRegionError } from '../../common/errors.js'
@@ -249,6 +250,10 @@ class BackupCall {
     const saved: Sent<pb.File>[] = []
     for (const { part: cf, bytes, sha256, crc64Xor, rows, rowBytes } of files) {
       const name = `${stem}_${cf}.sst`
+      assert(
+        saved.every(file => file.name !== name),
+        'no file of a set overwrites another',
+      )
       const encrypted = this.#cipherKey && (await this.exports.encrypt(this.#cipherKey, bytes))
       await this.storage.write(name, encrypted?.bytes ?? bytes, this.stream.call.signal)
       saved.push({

@@ -1,6 +1,8 @@
 /** `logbackup.LogBackup`: a store's flushed checkpoints, for TiDB's advancer. */
+import type { Env } from '../../common/env.js'
 import type { RegionId } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import type { FlushedCheckpoints } from '../../logbackup/store/api.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 import type {
@@ -16,13 +18,14 @@ import type { V1Keys } from '../keys/v1-keys.js'
 import { callErrorOf } from '../pd/pd-calls.js'
 
 export interface LogBackupServiceOptions {
+  readonly env: Env
   /** Returns undefined until the store has joined its cluster. If absent, the port does not offer the service. */
   readonly logBackup?: () => FlushedCheckpoints | undefined
   readonly v1Keys?: V1Keys | undefined
 }
 
 const subscribersMax = 64
-const eventsPerMessage = 1_024
+const messageEvents = knob('gateway.log-backup.message-events', { usual: 1_024, least: 1 })
 
 function eventsOf(spans: readonly CheckpointSpan[], v1Keys: V1Keys | undefined): Sent<FlushEvent>[] {
   return spans.flatMap(({ start, end, ts }) => {
@@ -42,8 +45,9 @@ function checkpointOf(log: FlushedCheckpoints, region: RegionIdentity): Sent<Reg
   return { region, err }
 }
 
-export function addLogBackupService(server: GrpcServer, { logBackup, v1Keys }: LogBackupServiceOptions): void {
+export function addLogBackupService(server: GrpcServer, { env, logBackup, v1Keys }: LogBackupServiceOptions): void {
   if (logBackup === undefined) return
+  const eventsPerMessage = knobValue(messageEvents, env.knobs)
   let subscribers = 0
   const opened = (): FlushedCheckpoints => {
     const log = logBackup()

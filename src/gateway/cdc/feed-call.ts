@@ -1,4 +1,5 @@
 /** One call of `EventFeed` or `EventFeedV2`: its subscriptions, on a session of the store's change stream. */
+import { assert } from '../../common/assert.js'
 import { compareBytes, concatBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { overQuota } from '../../common/flow/quota.js'
@@ -43,6 +44,8 @@ interface Followed extends Target {
   readonly share: Share
   readonly bytes: number
   subscription?: Subscription<Followed>
+  /** The last resolved timestamp that was passed to the output; 0 before the first. */
+  resolvedTs: bigint
   /** The range has no key in the region, so the consumer gets only resolved timestamps. */
   isEmpty?: true
 }
@@ -64,6 +67,11 @@ const batchesResolvedFrom = versionOf('4.0.8')
 /** Earlier consumers, and the Java clients, do not send a cluster id. */
 const sendsClusterIdFrom = versionOf('5.3.0')
 
+/**
+ * TiCDC treats a resolved timestamp as final, and a row at or below one as fatal. The call therefore asserts that order once more before
+ * the events leave the store. A failed assertion ends only this call. The order is tracked for each subscription and not for its ids, so
+ * a consumer may subscribe to a region again from any checkpoint.
+ */
 export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
   readonly #port: FeedPort
   readonly #call: MessageStream
@@ -135,7 +143,15 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
       version: Number(request.regionEpoch?.version ?? 0n),
       checkpointTs: request.checkpointTs as Ts,
     }
-    const followed: Followed = { regionId, requestId, position, filtersLoop: request.filterLoop, share, bytes }
+    const followed: Followed = {
+      regionId,
+      requestId,
+      position,
+      filtersLoop: request.filterLoop,
+      share,
+      bytes,
+      resolvedTs: 0n,
+    }
     this.#add(followed)
     followed.subscription = session.subscribe({ ...position, start: range.start, end, wantsOldValues: true }, followed)
     this.#call.retain((this.#retainedBytes += bytes))
@@ -200,6 +216,7 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
     this.#output.contained(() => {
       const { keys, consumers } = this.#port
       for (const { engineKey, startTs, commitTs, isDelete, value, oldValue, txnSource } of changes) {
+        assert(commitTs > tag.resolvedTs, 'no row is sent at or below a resolved timestamp that was sent')
         const isDropped = txnSource > (tag.filtersLoop ? 0n : loopSourceMax)
         const key = isDropped ? undefined : keys!.clientKey(engineKey)
         if (key === undefined) continue
@@ -226,7 +243,13 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
   }
 
   onResolved(ts: Ts, subscriptions: readonly Subscription<Followed>[]): void {
-    for (const { tag } of subscriptions) this.#output.addResolved(tag, ts)
+    this.#output.contained(() => {
+      for (const { tag } of subscriptions) {
+        assert(ts >= tag.resolvedTs, 'a resolved timestamp never goes back')
+        tag.resolvedTs = ts
+        this.#output.addResolved(tag, ts)
+      }
+    })
   }
 
   onError({ tag }: Subscription<Followed>, error: StreamError): void {

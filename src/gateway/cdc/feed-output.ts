@@ -1,5 +1,7 @@
 /** The responses of one change feed stream: batches of rows, paced resolved timestamps, and backpressure. */
+import { assert } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import type { ChangeDataEvent, Event, Row } from '../../kvproto/generated/cdcpb.js'
 import { messageOverheadBytes } from '../grpc/call.js'
 import type { MessageStream } from '../grpc/call.js'
@@ -19,6 +21,7 @@ export type ResolvedForm = 'single' | 'batched' | 'named'
 
 /** The size limit of a response, well below the 4 MiB that gRPC clients accept by default. A wider row is sent alone. */
 export const responseBytesMax = 1 << 20
+const responseBytes = knob('gateway.cdc.response-bytes', { usual: responseBytesMax, least: 1 })
 /** An upper bound of the encoded fields of a row or an event, besides keys and values. */
 const fieldBytes = 64
 /** The server stops reading requests while this much of their errors is unread. Rows do not count: a consumer may subscribe first. */
@@ -41,6 +44,7 @@ export class FeedOutput implements FeedFlow {
   readonly #call: MessageStream
   readonly #consumers: FeedConsumers
   readonly #onPaused: (isPaused: boolean) => void
+  readonly #responseBytes: number
   /** The next response. */
   #events: Sent<Event>[] = []
   #eventBytes = 0
@@ -62,6 +66,7 @@ export class FeedOutput implements FeedFlow {
     this.#call = call
     this.#consumers = consumers
     this.#onPaused = onPaused
+    this.#responseBytes = knobValue(responseBytes, env.knobs)
     this.connection = consumers.join(call.remote, this)
     this.isPaused = this.connection.isFull
   }
@@ -147,7 +152,7 @@ export class FeedOutput implements FeedFlow {
 
   /** Makes space in the next response. */
   #reserve(bytes: number): void {
-    if (this.#eventBytes + bytes > responseBytesMax) this.#flushEvents()
+    if (this.#eventBytes + bytes > this.#responseBytes) this.#flushEvents()
     this.#eventBytes += bytes
     this.#addUnread(bytes)
   }
@@ -174,8 +179,8 @@ export class FeedOutput implements FeedFlow {
     this.#addUnread(-bytes)
   }
 
-  /** The rows that the timestamps cover must have been written. */
   #flushResolved(): void {
+    assert(this.#events.length === 0, 'a resolved timestamp is written after the rows that it covers')
     this.#isResolvedOwed = false
     const regions = this.#resolved.size
     if (regions === 0) return

@@ -99,6 +99,31 @@ async function start(t: Test, view: Partial<FeedServiceOptions> = { v1Keys: v1 }
   return { dial: () => new RawGrpc(t, address), subscribe, sessions, consumers, server, errors, warnings }
 }
 
+t.test('a stream that breaks its order ends the call, but a consumer may subscribe again from anywhere', async t => {
+  const { subscribe, errors } = await start(t)
+  const request = { header, regionId: 5n, requestId: 9n, checkpointTs: 8n, register: {} }
+  for (const [fault, reason] of [
+    ['row', /no row is sent at or below a resolved timestamp/],
+    ['timestamp', /a resolved timestamp never goes back/],
+  ] as const) {
+    const { client, consumer, session, all } = await subscribe([request], multiplexed)
+    consumer.onResolved(ts(20n), all)
+    await client.untilResolved(20n)
+    client.send({ header, regionId: 5n, requestId: 9n, deregister: {} }, request)
+    await until(() => session.open.size === 1 && !session.open.has(all[0]!))
+    const again = [...session.open]
+    consumer.onChanges(again[0]!, [change('a')])
+    consumer.onResolved(ts(11n), again)
+    await until(() => client.batches.length === 2)
+    t.same(errors, [])
+    if (fault === 'row') consumer.onChanges(again[0]!, [change('b')])
+    else consumer.onResolved(ts(10n), again)
+    t.equal((await client.untilEnded()).code, Status.INTERNAL)
+    t.same([client.responses.length, session.open.size], [3, 0], 'nothing more was sent')
+    t.match(errors.splice(0), [['gateway.call-failed', { reason }]])
+  }
+})
+
 t.test('rows come in the order of the stream, before the timestamp that resolves them', async t => {
   const { subscribe } = await start(t)
   const request = { header, regionId: 5n, requestId: 9n, regionEpoch: { version: 3n }, checkpointTs: 8n, register: {} }
