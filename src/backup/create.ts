@@ -1,3 +1,4 @@
+import { assert } from '../common/assert.js'
 import { textKey, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/keys/key-codec.js'
@@ -79,6 +80,10 @@ export async function createBackup(
         ),
       )
     }
+    assert(
+      plan.ranges.every((_range, at) => at in parts),
+      'a manifest covers every range of its plan',
+    )
     const manifest: Manifest = {
       ts: plan.ts,
       clusterId,

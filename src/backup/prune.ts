@@ -1,4 +1,5 @@
 /** Deletes the backups and log files that no point of a recent period needs. */
+import { assert } from '../common/assert.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
@@ -53,6 +54,7 @@ export async function prune(storage: BackupStorage, { keepMs, isDryRun }: PruneO
   const newestTs = ends.reduce(laterTs, tsZero)
   const cutTs = composeTs(Math.max(0, Math.floor(physicalOf(newestTs) - keepMs)), 0)
   const kept = keptBackups(backups, logs, cutTs)
+  assert(kept.has(complete.at(-1)!.name), 'the newest complete backup is never pruned')
   const result = { keptFrom: timeText(cutTs), newest: timeText(newestTs), isDryRun }
   const warnings = blockingDamage(backups, logs, kept, cutTs).map(damage => `nothing can be deleted: ${damage}`)
   if (warnings.length > 0) return { ...result, backups: [], logs: [], files: 0, warnings }

@@ -1,4 +1,5 @@
 /** Finds the logs of a location, and the points that they can restore. */
+import { assert } from '../../common/assert.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
@@ -129,6 +130,7 @@ export function findPoint(storage: BackupStorage, logs: readonly Log[], wanted: 
     const base = log.bases.findLast(({ name, ts }) => ts <= toTs && (baseName ?? name) === name)
     if (base === undefined) continue
     if (wanted === 'latest' && baseName === undefined) checkIsNewest(logs, log)
+    assert(log.checkpoint.fromTs <= base.ts && toTs <= checkpointTs, "a restore stays within its log's interval")
     return { log, base, toTs }
   }
   const problems = logs.flatMap(log => log.problems.map(({ message }) => `\n${message}`)).join('')

@@ -5,6 +5,7 @@
  * their own commit timestamps. The newest version of a key thus wins in the target, in whatever order the rounds have it,
  * and a round may be written twice.
  */
+import { assert } from '../../common/assert.js'
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { logFolders } from '../../logbackup/format/continuous.js'
@@ -80,13 +81,19 @@ export async function replayLog(
   ports: ReplayPorts,
 ): Promise<number> {
   const { write, onRound, limits = roundLimits } = ports
+  // A resumed restore skips the files below `nextTs`, so none of them may come after the file that it was taken from.
+  const { files } = interval
+  assert(
+    files.every(({ minTs }, at) => at === 0 || files[at - 1]!.minTs <= minTs),
+    'the files of a log are replayed in the order of their oldest timestamps',
+  )
   const rounds = new Rounds(interval, destructions, limits)
   let written: Promise<void> = Promise.resolve()
-  while (rounds.next < interval.files.length) {
+  while (rounds.next < files.length) {
     const [read, earlier] = await Promise.allSettled([rounds.read(), written])
     if (earlier.status === 'rejected') throw earlier.reason
     if (read.status === 'rejected') throw read.reason
-    const progress = { files: rounds.next, nextTs: interval.files[rounds.next]?.minTs }
+    const progress = { files: rounds.next, nextTs: files[rounds.next]?.minTs }
     written = write(read.value).then(() => onRound?.(progress))
   }
   await written

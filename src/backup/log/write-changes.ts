@@ -1,4 +1,5 @@
 /** Sends logged changes to the leaders of their regions, with KvReplay. */
+import { assert } from '../../common/assert.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { PackedRows, rowHeaderBytes } from '../../common/encoding/rows.js'
 import { writeU32 } from '../../common/encoding/u32.js'
@@ -53,6 +54,10 @@ export function writeChanges(
   changes: readonly LoggedChange[],
   { lanes, pace }: WriteOptions,
 ): Promise<void> {
+  assert(
+    changes.every(({ key }, at) => at === 0 || compareBytes(changes[at - 1]!.key, key) < 0),
+    'the changes of a round have ascending, distinct keys',
+  )
   const runLength = Math.ceil(changes.length / lanes)
   const runs = Array.from({ length: lanes }, (_, lane) => changes.slice(lane * runLength, (lane + 1) * runLength))
   return inLanes(runs.values(), lanes, async run => {
