@@ -689,7 +689,9 @@ export class Peer extends PeerStatus implements Locality {
   withSignals(message: Message): Message {
     const { type } = message
     if (type === MessageType.HeartbeatResponse && this.isDamaged) return withDamagedRows(message)
-    const signalsSleep = this.isLeader ? type === MessageType.Heartbeat : type === MessageType.HeartbeatResponse && this.isAsleep
+    const signalsSleep = this.isLeader
+      ? type === MessageType.Heartbeat
+      : type === MessageType.HeartbeatResponse && this.isAsleep
     return signalsSleep ? withSleepIndex(message, this.sleepIndex) : message
   }
 
