@@ -5,6 +5,7 @@ import type { Ts } from '../../src/common/ids.js'
 import { BackupStatus } from '../../src/logbackup/store/backup-status.js'
 import { FeedPosition } from '../../src/logbackup/store/feed-position.js'
 import { describeFailure, encodeContinuousTask } from '../../src/logbackup/task-info.js'
+import { drawKnobs } from '../knobs.js'
 import { play } from '../pd/cluster-kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { SimLog } from './kit.js'
@@ -79,7 +80,7 @@ async function withSlowLoads(test: Parameters<typeof play>[0], script: (c: Clust
     }
     return { ...host, load }
   }
-  await play(test, { members: 1, stores: 3, logBackup }, async c => {
+  await play(test, { members: 1, stores: 3, logBackup, knobs: drawKnobs(test) }, async c => {
     await script(c, log)
     exceptions = [...c.logged].filter(line => line.endsWith(' request.exception'))
   })

@@ -20,6 +20,7 @@ import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
 import { features, ownFeatures } from '../../src/wire/features.js'
 import type { Requests } from '../../src/wire/messages.js'
+import { drawKnobs } from '../knobs.js'
 import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
 import { put as putMutation, TxnStores } from '../txn/stores.js'
@@ -208,6 +209,25 @@ t.test('ingests and range destructions reach the log', t =>
     t.same(await log.rows(), { b: 'again', c: 'c', i: 'i'.repeat(2_000) })
   }),
 )
+
+t.test('the rows of a bulk write are complete when every page and part holds one row', t => {
+  const names = ['image.page-rows', 'image.page-bytes', 'image.page-values', 'part-bytes', 'images-at-once']
+  const knobs = drawKnobs(t, { fixed: Object.fromEntries(names.map(name => [`logbackup.${name}`, 1])) })
+  return withLog(t, { ...oneStore, knobs }, async (c, log) => {
+    const commitTs = await c.pd.tso(1)
+    await log.start(c)
+    const put = putter(c.client())
+    const expected = { a: 'short', b: 'b'.repeat(2_000), c: 'c'.repeat(2_000), e: 'short', f: 'f'.repeat(2_000) }
+    for (const value of ['old', 'newer', 'newest']) await put('d', value)
+    const rows = Object.entries(expected).map(([key, value]) => ({ key: utf8(`x\0\0\0${key}`), value: utf8(value) }))
+    t.equal(
+      await toLeader(c, engineKey('a', 'x'), 'KvIngest', { commitTs, rows: PackedRows.of(rows), deletes: [] }),
+      '',
+    )
+    await log.catchUp(c)
+    t.same(await log.rows(), { ...expected, d: 'newest' })
+  })
+})
 
 t.test("a restarted store neither destroys nor replays before it knows the cluster's features", t =>
   withLog(t, oneStore, async (c, log) => {

@@ -10,6 +10,7 @@ import { Cf } from '../../../src/engine/api.js'
 import { changeOf } from '../../../src/mvcc/changes.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import type { RequestContext } from '../../../src/wire/messages.js'
+import { drawKnobs } from '../../knobs.js'
 import { rounds } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
@@ -129,7 +130,7 @@ async function disturb(c: Cluster): Promise<void> {
 
 for (let seed = 1; seed <= rounds(1, 30); seed++) {
   await t.test(`a fast and a slow consumer get the whole history, seed ${seed}`, t =>
-    play(t, { members: 1, stores: 3, seed }, async c => {
+    play(t, { members: 1, stores: 3, seed, knobs: drawKnobs(t) }, async c => {
       const from = await c.pd.tso(1)
       const followers = [new Follower(c, false), new Follower(c, true)]
       for (const follower of followers) void follower.follow(whole, from)
