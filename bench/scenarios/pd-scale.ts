@@ -80,15 +80,19 @@ async function hearAll(
     await inParallel(stores.length, 8, at => stores[at]!.tellAll())
     return (regions / (cpuSeconds(pid) - before)).toFixed(0)
   }
+  const hasMoved = async (): Promise<boolean> => (await leaderOf(processes, pd)) !== leader
   const first = await rate()
   for (const member of processes.members.filter(one => one !== leader)) {
-    await until('a member has all regions', async () => (await figureOf(member, 'pd_region_sync_regions')) === regions)
+    const hasAll = async (): Promise<boolean> => (await figureOf(member, 'pd_region_sync_regions')) === regions
+    // A member that has become the leader copies no regions.
+    await until('a member has all regions', async () => (await hasAll()) || (await hasMoved()))
   }
   const again = await rate()
+  const invalid = (await hasMoved()) ? "not measured: PD's leader moved" : undefined
   await pause(3_000)
   return [
-    ["new regions a second of the leader's processor time, while two members copy them", first],
-    ['heartbeats of known ones', again],
+    ["new regions a second of the leader's processor time, while two members copy them", invalid ?? first],
+    ['heartbeats of known ones', invalid ?? again],
     ['peak RSS of the members, MiB', processes.members.map(peakMib).join(', ')],
   ]
 }
