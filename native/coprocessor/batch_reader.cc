@@ -33,12 +33,12 @@ std::string ShapeOf(const Engine& engine, ScanOrder order, const Slice& columns)
 
 BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, const EngineSnapshot& snapshot,
                                      const Slice& columns, Position* position) {
-  const uint32_t rangesDone = position->rangesDone;
-  if (rangesDone >= ranges_.size()) return Read(position);
-  const size_t range = order_.isReverse ? ranges_.size() - 1 - rangesDone : rangesDone;
-  const Slice rangeStart = order_.isReverse ? ranges_.end(range) : ranges_.start(range);
-  const Slice rangeEnd = order_.isReverse ? ranges_.start(range) : ranges_.end(range);
-  const std::string from = position->key.empty() ? rangeStart.ToString() : position->key;
+  if (position->isDone()) return Read(position);
+  const uint32_t rangesDone = position->rangesDone();
+  const size_t range = position->range();
+  const Slice rangeStart = position->near();
+  const Slice rangeEnd = position->far();
+  const std::string from = position->key();
   // One row is cheaper to read than to find in the cache.
   if (decoder_.IsOneRow(ranges_.start(range), ranges_.end(range))) return Read(position);
   // A client can send a bound among the versions of one key. Other scans must not use the rows of such a scan, or stop at its bounds.
@@ -47,16 +47,16 @@ BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, c
   const std::string shape = ShapeOf(engine, order_, columns);
   const ReadPoint readAt{snapshot.finishedWrites, ~LoadBig64(request_.ts)};
   const ColumnCache::Found found = cache.Find(shape, from, readAt, heap_.size);
-  if (found.batch) return Replay(*found.batch, from, rangeEnd, position);
+  if (found.batch) return Replay(*found.batch, position);
 
   RowLog log;
   const bool isLimited = found.nextLarge && order_(*found.nextLarge, rangeEnd);
-  BatchResult result = isLimited ? ScanUpTo(from, *found.nextLarge, position, &log) : Scan(ranges_, position, &log);
+  BatchResult result = isLimited ? ScanUpTo(*found.nextLarge, position, &log) : Scan(ranges_, position, &log);
   if (source_.isOver() || result.hasMetNewer || result.status > RangeScan::kDone) return result;
 
   // A batch may go on into later ranges. Only its part in the first one is cached.
-  const bool endsRange = position->rangesDone > rangesDone;
-  const Slice to = endsRange ? rangeEnd : Slice(position->key);
+  const bool endsRange = position->rangesDone() > rangesDone;
+  const Slice to = endsRange ? rangeEnd : Slice(position->key());
   const size_t rows = endsRange ? Load<uint32_t>(result.rangeEnds.data()) : result.rows;
   const bool spansRanges = endsRange && rangesDone + 1 < ranges_.size();
   const bool isLarge = (spansRanges ? rows : result.steps) >= cache.largeSteps();
@@ -82,20 +82,23 @@ BatchResult BatchReader::Scan(const RangeList& ranges, Position* position, RowLo
           scan.processedBytes(), scan.stopKey(), scan.stopReason(), scan.rangeEnds()};
 }
 
-BatchResult BatchReader::ScanUpTo(const Slice& from, const Slice& limit, Position* position, RowLog* log) {
+BatchResult BatchReader::ScanUpTo(const Slice& limit, Position* position, RowLog* log) {
+  const Slice from = position->key();
   const std::string packed = order_.isReverse ? PackRange(limit, from) : PackRange(from, limit);
   RangeList part;
   part.Parse(packed);
   // What this scan learns about locks holds only up to the limit, so it has a position of its own.
-  Position inPart;
+  Position inPart(part, order_);
   BatchResult result = Scan(part, &inPart, log);
-  position->key = result.status == RangeScan::kDone ? limit.ToString() : inPart.key;
+  position->AdvanceTo(inPart.key());
   if (result.status == RangeScan::kDone) result.status = RangeScan::kMore;
   result.rangeEnds.clear();
   return result;
 }
 
-BatchResult BatchReader::Replay(const CachedBatch& batch, const Slice& from, const Slice& rangeEnd, Position* position) {
+BatchResult BatchReader::Replay(const CachedBatch& batch, Position* position) {
+  const Slice from = position->key();
+  const Slice rangeEnd = position->far();
   const CachedRows& rows = batch.rows;
   const bool reachesRangeEnd = !order_(batch.to, rangeEnd);
   const size_t first = from == batch.from ? 0 : rows.CountBefore(from, order_.isReverse);
@@ -110,14 +113,13 @@ BatchResult BatchReader::Replay(const CachedBatch& batch, const Slice& from, con
   result.processedBytes = static_cast<uint64_t>(std::llround(batch.bytesPerRow * static_cast<double>(result.rows)));
   result.steps = static_cast<uint32_t>(1 + result.rows + result.heapBytes / 512);
   if (end < available) {
-    position->key = rows.key(end);
-    if (order_.isReverse) position->key.append(kTimestampBytes + 1, '\xff');
+    position->AdvanceTo(order_.isReverse ? PastVersions(rows.key(end)) : rows.key(end));
   } else if (!reachesRangeEnd) {
-    position->key = batch.to;
+    position->AdvanceTo(batch.to);
   } else {
-    position->key.clear();
+    position->FinishRange();
     Append(&result.rangeEnds, static_cast<uint32_t>(result.rows));
-    if (++position->rangesDone == ranges_.size()) result.status = RangeScan::kDone;
+    if (position->isDone()) result.status = RangeScan::kDone;
   }
   return result;
 }

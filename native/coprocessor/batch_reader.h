@@ -33,10 +33,10 @@ class BatchReader {
 
  private:
   BatchResult Scan(const RangeList& ranges, Position* position, RowLog* log);
-  /** Scans from `from` to at most `limit`, which lies inside the current range. */
-  BatchResult ScanUpTo(const Slice& from, const Slice& limit, Position* position, RowLog* log);
-  /** Takes the batch's rows from `from` to at most `rangeEnd`, the far bound of the current range. */
-  BatchResult Replay(const CachedBatch& batch, const Slice& from, const Slice& rangeEnd, Position* position);
+  /** Scans from the position to at most `limit`, which lies inside the current range. */
+  BatchResult ScanUpTo(const Slice& limit, Position* position, RowLog* log);
+  /** Takes the batch's rows from the position to at most the end of the current range. */
+  BatchResult Replay(const CachedBatch& batch, Position* position);
 
   RecordSource& source_;
   const ReadRequest& request_;

@@ -10,14 +10,6 @@
 
 namespace karst::coprocessor {
 
-/** Orders the positions of a scan as the scan reaches them. */
-struct ScanOrder {
-  bool isReverse;
-  bool operator()(const Slice& left, const Slice& right) const {
-    return isReverse ? left.compare(right) > 0 : left.compare(right) < 0;
-  }
-};
-
 /** What a scan reads: an engine snapshot, at a timestamp. */
 struct ReadPoint {
   /** `EngineSnapshot::finishedWrites`. */

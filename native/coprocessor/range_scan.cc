@@ -7,8 +7,6 @@
 namespace karst::coprocessor {
 namespace {
 
-/** A scan steps over this many versions of a key, and seeks past the rest. */
-constexpr int kVersionStepsMax = 8;
 constexpr size_t kPrefetchBytes = 512;
 
 Slice WithoutTs(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
@@ -27,21 +25,9 @@ bool IsShortPut(const Slice& record, WriteRecord* write) {
 
 }  // namespace
 
-bool RangeList::Parse(const Slice& packed) {
-  if (packed.size() < 4) return false;
-  packed_ = packed;
-  count_ = Load<uint32_t>(packed.data());
-  return count_ > 0 && 4 * (2 * count_ + 2) <= packed.size();
-}
-
-Slice RangeList::Bound(size_t at) const {
-  const size_t end = std::min<size_t>(Load<uint32_t>(packed_.data() + 4 * (at + 2)), packed_.size());
-  const size_t start = std::min<size_t>(Load<uint32_t>(packed_.data() + 4 * (at + 1)), end);
-  return {packed_.data() + start, end - start};
-}
-
 RangeScan::RangeScan(RecordSource& source, const ReadRequest& request, const RangeList& ranges, RowDecoder& decoder, ColumnWriter& out)
     : source_(source), request_(request), ranges_(ranges), decoder_(decoder), out_(out), isReverse_(request.Has(ReadRequest::kReverse)),
+      stepsBeforeSeek_(source.engine().knobs().stepsBeforeSeek),
       low_(ranges.start(0).ToString()), high_(ranges.end(ranges.size() - 1).ToString()), reader_(source, request) {}
 
 std::string RangeScan::PositionBefore(const Slice& engineKey) const { return isReverse_ ? PastVersions(engineKey) : engineKey.ToString(); }
@@ -59,15 +45,14 @@ RangeScan::Status RangeScan::Run(size_t rowsMax, Position* position) {
 
 RangeScan::Status RangeScan::ScanRanges() {
   Position* const position = position_;
-  for (; position->rangesDone < ranges_.size(); position->rangesDone++, position->key.clear()) {
+  for (; !position->isDone(); position->FinishRange()) {
     if (steps_ >= request_.keysMax || source_.isOver()) return kMore;
-    const size_t range = isReverse_ ? ranges_.size() - 1 - position->rangesDone : position->rangesDone;
-    const Slice near = isReverse_ ? ranges_.end(range) : ranges_.start(range);
-    const Slice far = isReverse_ ? ranges_.start(range) : ranges_.end(range);
-    const Slice from = position->key.empty() ? near : Slice(position->key);
+    const size_t range = position->range();
+    const Slice from = position->key();
+    const Slice far = position->far();
     if (position->locks == Position::kUnknown || (position->locks == Position::kNext && IsBefore(position->nextLock, from))) FindLock(from);
     const bool mayBeLocked = position->locks == Position::kNext && IsBefore(position->nextLock, far);
-    const bool isLookUp = position->key.empty() && !mayBeLocked && decoder_.IsOneRow(ranges_.start(range), ranges_.end(range));
+    const bool isLookUp = !mayBeLocked && decoder_.IsOneRow(ranges_.start(range), ranges_.end(range)) && from == position->near();
     if (const auto status = isLookUp ? LookUp(ranges_.start(range)) : ScanRange(from, far)) return *status;
     const auto rows = static_cast<uint32_t>(out_.rows());
     rangeEnds_.append(reinterpret_cast<const char*>(&rows), sizeof rows);
@@ -105,7 +90,7 @@ std::optional<RangeScan::Status> RangeScan::ScanRange(const Slice& from, const S
     if (isFull) writes_->Suspend();
     steps_ += isPaused && hasVersions ? request_.keysMax : 1;
     if (const auto status = isFull ? kMore : ReadKey(hasVersions, mayBeLocked)) {
-      position_->key = PositionBefore(key_);
+      position_->AdvanceTo(PositionBefore(key_));
       return status;
     }
     if (mayBeLocked) FindLock(PositionAfter(key_));
@@ -123,10 +108,10 @@ void RangeScan::ReadPlainRows(const Slice& to) {
   writes_->Walk([&](rocksdb::Iterator& it) {
     const bool endsBeforeIterator = to != Slice(high_);
     uint32_t moves = 0;
-    for (int olderVersions = 0; out_.rows() < rowsMax_ && steps_ < request_.keysMax && it.Valid(); it.Next(), moves++) {
+    for (uint64_t olderVersions = 0; out_.rows() < rowsMax_ && steps_ < request_.keysMax && it.Valid(); it.Next(), moves++) {
       const Slice key = WithoutTs(it.key());
       if (moves > 0 && IsSameKey(key, key_)) {
-        if (++olderVersions > kVersionStepsMax) break;
+        if (++olderVersions > stepsBeforeSeek_) break;
         continue;
       }
       if (key.empty() || (endsBeforeIterator && key.compare(to) >= 0) || !ReadPlainRow(key, it.value())) break;
@@ -261,9 +246,9 @@ KeyReader::Found RangeScan::ReadForward() {
 
 /** Versions arrive oldest first, so the visible one is only known once the iterator has left it. */
 KeyReader::Found RangeScan::ReadBackward() {
-  int steps = 0;
+  uint64_t steps = 0;
   do {
-    if (steps++ == kVersionStepsMax || IsNewer(VersionTs(*writes_), request_.ts)) {
+    if (steps++ == stepsBeforeSeek_ || IsNewer(VersionTs(*writes_), request_.ts)) {
       record_.clear();
       break;
     }
@@ -286,8 +271,8 @@ KeyReader::Found RangeScan::SeekVersions() {
 }
 
 void RangeScan::SkipVersions() {
-  for (int steps = 0; IsVersionOf(*writes_, key_); steps++) {
-    if (steps < kVersionStepsMax) isReverse_ ? writes_->Previous() : writes_->Next();
+  for (uint64_t steps = 0; IsVersionOf(*writes_, key_); steps++) {
+    if (steps < stepsBeforeSeek_) isReverse_ ? writes_->Previous() : writes_->Next();
     else if (isReverse_) writes_->SeekBelow(key_);
     else writes_->Seek(PastVersions(key_));
   }

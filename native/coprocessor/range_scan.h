@@ -5,35 +5,10 @@
 
 #include "../mvcc/mvcc_reader.h"
 #include "../mvcc/skipping_rows.h"
+#include "position.h"
 #include "row_decoder.h"
 
 namespace karst::coprocessor {
-
-/** Sorted, disjoint, non-empty ranges of engine keys (LAYOUT.md). */
-class RangeList {
- public:
-  /** @returns false if the offsets are truncated */
-  bool Parse(const Slice& packed);
-  size_t size() const { return count_; }
-  Slice start(size_t range) const { return Bound(2 * range); }
-  Slice end(size_t range) const { return Bound(2 * range + 1); }
-
- private:
-  Slice Bound(size_t at) const;
-  Slice packed_;
-  size_t count_ = 0;
-};
-
-struct Position {
-  enum Locks : uint32_t { kUnknown, kNext, kNone };
-  /** Ranges that are finished, counted in scan order. */
-  uint32_t rangesDone = 0;
-  /** The rest of the current range starts here, or in reverse ends here. Empty: the whole range remains. */
-  std::string key;
-  Locks locks = kUnknown;
-  /** With `kNext`: no key before this one, in scan order, is locked. */
-  std::string nextLock;
-};
 
 /** The engine key of each row of a batch, and where its strings end in the heap. */
 struct RowLog {
@@ -106,6 +81,7 @@ class RangeScan {
   RowDecoder& decoder_;
   ColumnWriter& out_;
   const bool isReverse_;
+  const uint64_t stepsBeforeSeek_;
   /** From the start of the first range to the end of the last. */
   const std::string low_;
   const std::string high_;

@@ -35,8 +35,9 @@ bool ParsePosition(Slice previous, Position* position) {
   Slice key;
   Slice nextLock;
   if (summary.locks > Position::kNone || !TakeBytes(&previous, &key) || !TakeBytes(&previous, &nextLock)) return false;
-  *position = {summary.rangesDone, key.ToString(), static_cast<Position::Locks>(summary.locks), nextLock.ToString()};
-  return true;
+  position->locks = static_cast<Position::Locks>(summary.locks);
+  position->nextLock = nextLock.ToString();
+  return position->Restore(summary.rangesDone, key);
 }
 
 std::string Packed(const Summary& summary, std::initializer_list<Slice> parts) {
@@ -82,9 +83,6 @@ class Caches {
   int32_t last_ = 0;
 };
 
-/** Scans of more ranges are index look-ups, which rarely repeat. */
-constexpr size_t kCachedRangesMax = 16;
-
 /** RocksDB's thread-local counters cost a tenth of a scan, and nothing reads those of a worker. */
 void StopCounting() { rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable); }
 
@@ -105,24 +103,28 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
   ReadRequest request;
   RowDecoder decoder;
   RangeList ranges;
-  Position position;
   if (reader.snapshot == nullptr || !request.Parse(read.data, read.size) || request.keysMax == 0 ||
       !decoder.Parse(SliceOf(args.Bytes(3)), args.Bytes(7)) || !ranges.Parse(SliceOf(args.Bytes(4))) ||
-      !ParsePosition(SliceOf(args.Bytes(5)), &position) || !IsBatchSize(rowsMax, heap) || cancelled.size == 0) {
+      !IsBatchSize(rowsMax, heap) || cancelled.size == 0) {
     return Throw(env, Failure::Of(Code::invalid, "the arguments of scanColumns are malformed"));
+  }
+  Position position(ranges, {request.Has(ReadRequest::kReverse)});
+  if (!ParsePosition(SliceOf(args.Bytes(5)), &position)) {
+    return Throw(env, Failure::Of(Code::invalid, "the position of scanColumns is malformed"));
   }
   static_assert(sizeof(std::atomic<bool>) == 1);
   StopCounting();
   RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data), reader.snapshot.get());
   BatchReader batches(source, request, ranges, decoder, heap, static_cast<size_t>(rowsMax));
-  const std::shared_ptr<ColumnCache> cache = ranges.size() <= kCachedRangesMax ? Caches::All().Find(args.Int(10)) : nullptr;
+  const bool mayCache = ranges.size() <= reader.engine->knobs().cachedRangesMax;
+  const std::shared_ptr<ColumnCache> cache = mayCache ? Caches::All().Find(args.Int(10)) : nullptr;
   const BatchResult batch = cache ? batches.ReadThrough(*cache, *reader.engine, *reader.snapshot, SliceOf(args.Bytes(3)), &position)
                                   : batches.Read(&position);
   int32_t unused = 0;
   if (Failure failure = source.Outcome(&unused); !failure.ok()) return Throw(env, failure);
   const Summary summary{batch.status, Saturated(batch.rows), Saturated(batch.heapBytes), batch.hasMetNewer, batch.steps,
-                        batch.totalVersions, Saturated(batch.processedBytes), position.rangesDone, position.locks};
-  return BytesOf(env, Packed(summary, {position.key, position.nextLock, batch.stopKey, batch.stopReason, batch.rangeEnds}));
+                        batch.totalVersions, Saturated(batch.processedBytes), position.rangesDone(), position.locks};
+  return BytesOf(env, Packed(summary, {position.key(), position.nextLock, batch.stopKey, batch.stopReason, batch.rangeEnds}));
 }
 
 /** decodeColumns(columns, rows, rowsMax, blocks, heap): like scanColumns, for packed rows that another engine has read. */

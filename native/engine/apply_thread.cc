@@ -10,12 +10,6 @@
 #include "stager.h"
 
 namespace karst {
-namespace {
-
-/** A batch up to this size, met by an empty queue, costs less on the spot than a hop to another thread and back. */
-constexpr size_t kInlineBytesMax = 64 << 10;
-
-}  // namespace
 
 Failure EngineSession::Open(napi_env env, const EngineOptions& options, napi_value onDone, std::shared_ptr<EngineSession>* result) {
   std::shared_ptr<EngineSession> session(new EngineSession());
@@ -52,7 +46,7 @@ Failure EngineSession::TryWrite(const uint8_t* data, size_t size, bool* done) {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (!failure_.ok()) return failure_;
-    if (size > kInlineBytesMax || pendingApplies_ > 0) return {};
+    if (size > engine_->knobs().inlineBatchBytes || pendingApplies_ > 0) return {};
   }
   const rocksdb::Status status = engine_->Write(data, size, false);
   // A write stall, or a full disk: to be waited for on the apply thread, not on the event loop.

@@ -52,12 +52,6 @@ class CompactionsGiveWay : public rocksdb::EventListener {
   void OnSubcompactionBegin(const rocksdb::SubcompactionJobInfo&) override { LowerThreadPriority(); }
 };
 
-/**
- * Range tombstones in a memtable are sorted anew for the first read behind each write: 20 ms a read after some ten thousand.
- * With this many the memtable is flushed.
- */
-constexpr uint32_t kRangeTombstonesMax = 512;
-
 /** So many deletions among so many neighbours ask for a compaction: the head of a queue does not stay a field of them. */
 constexpr size_t kDeletionWindow = 32768;
 constexpr size_t kDeletionsInWindow = 16384;
@@ -143,7 +137,9 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   }
   cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};
   if (family == kFamilyDefault) cf.table_properties_collector_factories.push_back(NewExpiryCollectorFactory());
-  if (family == kFamilyWrite) cf.table_properties_collector_factories.push_back(NewRecentVersionsFactory());
+  if (family == kFamilyWrite) {
+    cf.table_properties_collector_factories.push_back(NewRecentVersionsFactory(options.knobs.listedVersionsMax));
+  }
   if (family == kFamilyDefault || family == kFamilyWrite) {
     cf.table_properties_collector_factories.push_back(NewVersionNotesFactory(family));
     cf.table_properties_collector_factories.push_back(NewRangeTombstoneCollectorFactory());
@@ -205,19 +201,21 @@ Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* resu
 Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* result) {
   if (HasLostCurrent(options.path)) return Failure::Of(Code::corruption, options.path + " holds data, and its file CURRENT is gone");
   if (Failure failure = CheckManifestKey(options); !failure.ok()) return failure;
-  const uint64_t rowBytes = options.blockCacheBytes / kRowsPart;
-  const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes, 4);
-  std::unique_ptr<Engine> engine(new Engine());
+  const uint64_t bothBytes = options.blockCacheBytes / kRowsPart;
+  const uint64_t rowBytes = options.caches.rows ? bothBytes - bothBytes / kNewestVersionsPart : 0;
+  const uint64_t newestBytes = options.caches.newestVersions ? bothBytes / kNewestVersionsPart : 0;
+  const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes - newestBytes, 4);
+  std::unique_ptr<Engine> engine(new Engine(options));
   engine->scale_ = options.scale;
-  engine->versions_ = std::make_shared<Versions>();
-  engine->scans_ = std::make_shared<ScanMemory>(*engine->versions_, options.scale);
+  engine->versions_ = std::make_shared<Versions>(options.knobs);
+  engine->scans_ = std::make_shared<ScanMemory>(*engine->versions_, options.knobs, options.scale);
   engine->writes_->SetListener(engine->scans_.get());
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
   engine->insertions_ = std::make_shared<InsertionLogs>();
   families[kFamilyWrite].options.memtable_factory = NewTreeMemtables(engine->insertions_);
-  engine->rows_ = std::make_unique<RowCache>(rowBytes - rowBytes / kNewestVersionsPart);
-  engine->newestVersions_ = std::make_unique<RowCache>(rowBytes / kNewestVersionsPart);
+  engine->rows_ = std::make_unique<RowCache>(rowBytes, options.knobs);
+  engine->newestVersions_ = std::make_unique<RowCache>(newestBytes, options.knobs);
   rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
   if (options.encrypted != nullptr) {
@@ -333,7 +331,7 @@ rocksdb::Status Engine::Write(const rocksdb::Slice& lead, const uint8_t* data, s
   locks.Done(sequence);
   newestVersions.Done(sequence);
   if (tombstones == 0) return status;
-  if (damage_->rangeTombstones.fetch_add(tombstones, std::memory_order_relaxed) + tombstones < kRangeTombstonesMax) return status;
+  if (damage_->rangeTombstones.fetch_add(tombstones, std::memory_order_relaxed) + tombstones < knobs_.rangeTombstonesMax) return status;
   // The batch is written, whatever becomes of the flush. If it cannot start, the next range tombstone tries again; if the disk has failed,
   // the next write says so.
   if (StartFlush().ok()) damage_->rangeTombstones.store(0, std::memory_order_relaxed);

@@ -21,6 +21,7 @@
 #include "file_tree.h"
 #include "../common/errors.h"
 #include "../mvcc/live_locks.h"
+#include "knobs.h"
 #include "row_cache.h"
 #include "table_counters.h"
 #include "write_tracker.h"
@@ -51,6 +52,8 @@ struct EngineOptions {
   int backgroundJobs = 2;
   /** Divides the sizes of files and levels, so that a test reaches the shape of a large store with little data. */
   uint64_t scale = 1;
+  EngineKnobs knobs;
+  EngineCaches caches;
   /** Null if the folder has no data keys. */
   std::shared_ptr<EncryptedFiles> encrypted;
 };
@@ -128,6 +131,8 @@ class Engine {
   uint64_t NextStagedFile() { return ++stagedFiles_; }
   /** A size that shapes the tree, divided by EngineOptions::scale. */
   uint64_t Scaled(uint64_t bytes) const { return bytes / scale_; }
+  const EngineKnobs& knobs() const { return knobs_; }
+  const EngineCaches& caches() const { return caches_; }
   FileTrees& files() const { return *files_; }
   TableCounters& counters() const { return *counters_; }
 
@@ -140,7 +145,10 @@ class Engine {
 
   /** Of CF lock. Whoever changes it says so there. */
   LiveLocks& locks() const { return locks_; }
-  void FillLocks() const { locks_.Fill(db_.get(), families_[kFamilyLock]); }
+  /** Until they are filled, the live locks know nothing, and every read looks in RocksDB. */
+  void FillLocks() const {
+    if (caches_.liveLocks) locks_.Fill(db_.get(), families_[kFamilyLock]);
+  }
   /** The ranges that scans have found empty. It listens to `writes`. */
   ScanMemory& scans() const { return *scans_; }
   /** The entries of the memtables of CF write, for searches by commit timestamp. */
@@ -168,8 +176,11 @@ class Engine {
   size_t snapshotCount() const;
 
  private:
-  Engine() = default;
+  explicit Engine(const EngineOptions& options)
+      : knobs_(options.knobs), caches_(options.caches), locks_(options.knobs) {}
   static Failure OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* engine);
+  const EngineKnobs knobs_;
+  const EngineCaches caches_;
   std::shared_ptr<EncryptedFiles> encrypted_;
   std::unique_ptr<rocksdb::Env> encryptedEnv_;
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();

@@ -62,9 +62,12 @@ Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
   return {};
 }
 
-/** engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged, scale): handle. Disk. */
+/**
+ * engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged, scale, knobs,
+ * caches, keyRing): handle. Disk.
+ */
 napi_value EngineOpen(napi_env env, napi_callback_info info) {
-  Args<9> args(env, info);
+  Args<11> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   EngineOptions options;
@@ -74,7 +77,10 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   options.blockCacheBytes = args.U64(2);
   options.backgroundJobs = std::max(1, args.Int(3));
   options.scale = std::max<uint64_t>(1, args.U64(7));
-  options.encrypted = EncryptedFilesOf(env, args.Raw(8));
+  if (!ParseKnobs(env, args.Raw(8), &options.knobs) || !ParseCaches(env, args.Raw(9), &options.caches)) {
+    return Throw(env, Failure::Of(Code::invalid, "a knob or a cache setting of the engine is missing"));
+  }
+  options.encrypted = EncryptedFilesOf(env, args.Raw(10));
   std::shared_ptr<EngineSession> session;
   if (Failure failure = EngineSession::Open(env, options, args.Raw(4), &session); !failure.ok()) return Throw(env, failure);
   session->compactor = std::make_unique<Compactor>(session->engine());

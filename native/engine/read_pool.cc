@@ -13,9 +13,6 @@ constexpr size_t kReadsMax = 4096;
 constexpr size_t kQueuedBytesMax = 16u << 20;
 /** Of answers that JS has not taken: then the threads wait. Each may be in the middle of one answer more. */
 constexpr size_t kDoneBytesMax = 16u << 20;
-/** Of answers told in one turn. */
-constexpr size_t kTellBytesMax = 1u << 20;
-constexpr size_t kTellReadsMax = 64;
 
 }  // namespace
 
@@ -124,7 +121,8 @@ void ReadPool::Tell(napi_env env, napi_value callback) {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (stopping_) return;
-    for (size_t bytes = 0; told.size() < kTellReadsMax && bytes < kTellBytesMax && !done_.empty(); done_.pop_front()) {
+    const EngineKnobs& knobs = engine_->knobs();
+    for (size_t bytes = 0; told.size() < knobs.deliveredReads && bytes < knobs.deliveredBytes && !done_.empty(); done_.pop_front()) {
       std::shared_ptr<ColdRead>& read = done_.front();
       doneBytes_ -= read->answer.size();
       if (open_.erase(read->id) == 0) continue;  // cancelled meanwhile

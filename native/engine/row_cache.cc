@@ -8,16 +8,12 @@
 namespace karst {
 namespace {
 
-/** Longer ones would push many others out, and looking them up is little beside copying them. */
-constexpr size_t kRowBytesMax = 4096;
 /** One slot of 8 for so many bytes of rows, or up to twice as many: with fewer, buckets would run over before the ring is full. */
 constexpr uint64_t kBytesPerSlot = 64;
 /** Of a word's 64 bits. The others count 2^51 bytes of rows. */
 constexpr uint32_t kTagBits = 16;
 constexpr uint64_t kTagMask = ~uint64_t{0} << (64 - kTagBits);
 constexpr uint64_t kPositionMax = ~kTagMask * 8;
-/** A row that has seen more ranges go is read anew. */
-constexpr size_t kForgottenMax = 16;
 
 uint64_t HashOf(const rocksdb::Slice& key) { return std::hash<std::string_view>()(std::string_view(key.data(), key.size())); }
 
@@ -31,7 +27,9 @@ uint64_t PositionOf(uint64_t word) { return (word & ~kTagMask) * 8; }
 
 }  // namespace
 
-RowCache::RowCache(uint64_t bytes) : ringBytes_(std::max<uint64_t>(bytes / 9, 8 << 10) * 8) {
+RowCache::RowCache(uint64_t bytes, const EngineKnobs& knobs)
+    : ringBytes_(std::max<uint64_t>(std::min(bytes, knobs.rowCacheBytes) / 9, 1 << 10) * 8),
+      rowBytesMax_(bytes == 0 ? 0 : knobs.cachedRowBytesMax), forgottenMax_(knobs.forgottenRangesMax) {
   const uint64_t slots = std::max<uint64_t>(PowerOfTwoBelow(ringBytes_ / kBytesPerSlot), kSlotsInBucket);
   bucketMask_ = slots / kSlotsInBucket - 1;
   ring_.reset(static_cast<uint8_t*>(std::calloc(ringBytes_, 1)));
@@ -80,7 +78,7 @@ void RowCache::Writing::ForgetRange(const rocksdb::Slice& start, const rocksdb::
   if (isEmpty_) return;
   const std::lock_guard<std::mutex> lock(rows_.mutex_);
   auto& forgotten = rows_.forgotten_;
-  if (forgotten.size() == kForgottenMax) {
+  if (forgotten.size() == rows_.forgottenMax_) {
     rows_.floor_ = std::max(rows_.floor_, forgotten.front().position);
     forgotten.erase(forgotten.begin());
   }
@@ -170,7 +168,7 @@ uint64_t RowCache::version() {
 }
 
 void RowCache::Add(const rocksdb::Slice& key, const rocksdb::Slice& value) {
-  if (key.size() + value.size() > kRowBytesMax - sizeof(Row) || ring_ == nullptr || index_ == nullptr) return;
+  if (sizeof(Row) + key.size() + value.size() > rowBytesMax_ || ring_ == nullptr || index_ == nullptr) return;
   const uint64_t size = (sizeof(Row) + key.size() + value.size() + 7) & ~uint64_t{7};
   const uint64_t hash = HashOf(key);
   // A key may come twice in one batch.

@@ -11,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "knobs.h"
+
 namespace karst {
 
 /**
@@ -22,7 +24,8 @@ namespace karst {
  */
 class RowCache {
  public:
-  explicit RowCache(uint64_t bytes);
+  /** @param bytes  0: it keeps no row */
+  RowCache(uint64_t bytes, const EngineKnobs& knobs);
   RowCache(const RowCache&) = delete;
 
   /** Around whatever changes CF default. Before it begins, its keys are forgotten. */
@@ -103,6 +106,8 @@ class RowCache {
   void Add(const rocksdb::Slice& key, const rocksdb::Slice& value);
 
   const uint64_t ringBytes_;
+  const uint64_t rowBytesMax_;
+  const uint64_t forgottenMax_;
   uint64_t bucketMask_ = 0;
   std::mutex mutex_;
   /** Zeroes, which the system gives out page by page. */

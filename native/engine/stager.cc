@@ -18,8 +18,6 @@ using rocksdb::Status;
 
 /** RocksDB leaves files of such names alone. */
 const char* const kFilePrefix = "staged-";
-/** Up to so much is written as a batch: thousands of small regions would leave as many files, which no compaction joins. */
-constexpr size_t kBatchBytesMax = 128 << 10;
 /** Index and filter of a file are in memory until it ends, and a compaction takes it as a whole. */
 constexpr uint64_t kFileBytesMax = 32 << 20;
 
@@ -71,7 +69,7 @@ class StagedRows {
     if (!status_.ok()) return status_;
     if (held_.empty()) held_ = std::move(batch);
     else held_ += batch;
-    if (files_.empty() && held_.size() <= engine_->Scaled(kBatchBytesMax)) return status_;
+    if (files_.empty() && held_.size() <= engine_->Scaled(engine_->knobs().stagedBatchBytes)) return status_;
     return status_ = ForEachRow(std::exchange(held_, {}), [this](int family, Slice key, Slice value) { return Put(family, key, value); });
   }
 

@@ -12,9 +12,6 @@
 namespace karst {
 namespace {
 
-/** A range of up to this many rows is deleted row by row: range tombstones slow down every later read of the memtable. */
-constexpr size_t kPointDeletesMax = 32;
-
 /** No key is so long that it could begin like this (raw keys: 8 KiB of user key, encoded in groups that end below 0xff). */
 const std::string kBehindEveryKey(64, '\xff');
 
@@ -50,7 +47,7 @@ bool FewKeys(const Engine& engine, int32_t cf, const rocksdb::Slice& start, cons
   options.max_skippable_internal_keys = 256;
   const auto it = NewCheckedIterator(engine.db(), options, engine.Family(cf));
   for (it->Seek(start); it->Valid(); it->Next()) {
-    if (keys->size() == kPointDeletesMax) return false;
+    if (keys->size() == engine.knobs().pointDeletesMax) return false;
     keys->push_back(it->key().ToString());
   }
   return it->status().ok();

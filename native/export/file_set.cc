@@ -10,8 +10,6 @@ constexpr size_t kTikvShortValueBytes = 255;
 /** The mode and the keyspace of a stored key. */
 constexpr size_t kKeyspacePrefixBytes = 4;
 constexpr size_t kExpiryBytes = 8;
-/** An iterator steps over this many rows, and seeks past more. */
-constexpr int kNearRows = 8;
 /** karst's raw rows have no versions. TiKV gives timestamp 1 to the rows that it converts from API V1. */
 constexpr const char* kRawTs = "\xff\xff\xff\xff\xff\xff\xff\xfe";
 
@@ -107,9 +105,9 @@ void FileSet::ReadVersions(Readers& readers) {
   const bool existed = spec_.isNative && isIncremental && readers.before.ReadVersions(rows, engineKey_) == KeyReader::kValue;
   if (isDeleted && (existed || !spec_.isNative)) AddDelete(source, deletedAt.data(), deletedAt.data() + kTimestampBytes);
   if (existed) digests_[1].AddVersion(storedKey_, {VersionTs(rows), kTimestampBytes}, &digests_[4]);
-  for (int steps = 0; IsVersionOf(rows, engineKey_); steps++) {
+  for (uint64_t steps = 0; IsVersionOf(rows, engineKey_); steps++) {
     bytesRead_ += rows.value().size();
-    if (steps < kNearRows) rows.Next();
+    if (steps < source.engine().knobs().stepsBeforeSeek) rows.Next();
     else rows.Seek(engineKey_ + std::string(kTimestampBytes + 1, '\xff'));
   }
 }
@@ -130,7 +128,8 @@ bool FileSet::FindValue(Readers& readers, const char* startTs, Slice* value) {
   scratchKey_.assign(engineKey_).append(startTs, kTimestampBytes);
   if (!readers.values) readers.values.emplace(readers.source, kFamilyDefault, std::string(), readers.end);
   Rows& values = *readers.values;
-  for (int steps = 0; steps < kNearRows && values.valid() && values.key().compare(scratchKey_) < 0; steps++) values.Next();
+  const uint64_t stepsMax = readers.source.engine().knobs().stepsBeforeSeek;
+  for (uint64_t steps = 0; steps < stepsMax && values.valid() && values.key().compare(scratchKey_) < 0; steps++) values.Next();
   if (!values.valid() || values.key() != scratchKey_) values.Seek(scratchKey_);
   if (values.valid() && values.key() == scratchKey_) {
     *value = values.value();

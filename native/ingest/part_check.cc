@@ -53,7 +53,7 @@ Status TrySeek(Engine* engine, const Part& part, const std::string& firstKey) {
 
 Status CheckPart(Engine* engine, const Part& part, uint64_t bytes) {
   std::string firstKey;
-  if (Status status = Verify(engine, part, &firstKey); !status.ok() || bytes <= kSmallIngestBytes) return status;
+  if (Status status = Verify(engine, part, &firstKey); !status.ok() || bytes <= engine->knobs().smallIngestBytes) return status;
   if (Status status = TryLink(engine, part); !status.ok()) return status;
   return TrySeek(engine, part, firstKey);
 }

@@ -221,7 +221,7 @@ Status ReadPart(const Engine* engine, const Part& part, const Slice& start, size
 }
 
 Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t bytes, const std::string& start, const std::string& end) {
-  if (bytes <= engine->Scaled(kSmallIngestBytes)) return IngestAsBatch(engine, parts);
+  if (bytes <= engine->Scaled(engine->knobs().smallIngestBytes)) return IngestAsBatch(engine, parts);
   MovedFiles moved(engine);
   std::map<int, rocksdb::IngestExternalFileArg> families;
   for (const Part& part : parts) {

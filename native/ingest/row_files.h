@@ -21,8 +21,6 @@ using Fields = std::vector<std::string>;
  */
 enum RowKind : uint8_t { kValues = 0, kDeletes = 1, kCommits = 2 };
 constexpr size_t kRowKinds = 3;
-/** Fewer rows are written as a batch, because thousands of small tables would leave as many files. */
-constexpr uint64_t kSmallIngestBytes = uint64_t{128} << 10;
 
 /** Writes one staged file. After a failure it must be destroyed, which deletes its parts unless it was sealed. */
 class RowFileWriter {

@@ -10,19 +10,10 @@
 namespace karst {
 namespace {
 
-constexpr size_t kWriteRangesBytes = size_t{8} << 20;
-constexpr size_t kLockRangesBytes = size_t{1} << 20;
-/** About 8,000 keys. A scan whose snapshot is older than the journal adds nothing. */
-constexpr size_t kJournalBytes = size_t{512} << 10;
 /** Even a scaled-down engine has space for a few ranges and keys. */
 constexpr size_t kScaledBytesMin = 1024;
 /** An estimate of the tree node, the list node and the string headers of a range. */
 constexpr size_t kRangeOverheadBytes = 208;
-/** The number of pieces that writes have left and no scan has used since, and how often each may be cut. */
-constexpr size_t kCutPiecesMax = 1024;
-constexpr uint32_t kCutsMax = 4096;
-/** A scan passes adjacent ranges one by one, so more than this many are merged. */
-constexpr size_t kAdjacentMax = 16;
 
 size_t ScaledBytes(size_t bytes, uint64_t scale) { return std::max<size_t>(bytes / scale, kScaledBytesMin); }
 
@@ -112,7 +103,7 @@ void EmptyRanges::Cut(const Slice& start, const Slice& end, uint64_t write) {
       continue;
     }
     if (range.cuts++ == 0) cut_.splice(cut_.begin(), used_, range.queued);
-    const bool isKept = range.cuts <= kCutsMax;
+    const bool isKept = range.cuts <= knobs_.cutsMax;
     if (isKept && !end.empty() && end.compare(range.end) < 0) Insert(end.ToString(), range, range.queued);
     if (isKept && start.compare(at->first) > 0) {
       SetEnd(range, start.ToString());
@@ -131,11 +122,11 @@ void EmptyRanges::Cut(const Slice& start, const Slice& end, uint64_t write) {
 void EmptyRanges::MergeAround(const std::string& position, uint64_t sequence) {
   auto at = FirstEndingAfter(position);
   if (at == ranges_.end()) return;
-  for (size_t steps = 0; steps < 2 * kAdjacentMax && at != ranges_.begin(); steps++, --at) {
+  for (size_t steps = 0; steps < 2 * knobs_.adjacentRangesMax && at != ranges_.begin(); steps++, --at) {
     if (std::prev(at)->second.end != at->first) break;
   }
   std::vector<Ranges::iterator> chain{at};
-  while (++at != ranges_.end() && chain.size() < 4 * kAdjacentMax && chain.back()->second.end == at->first) {
+  while (++at != ranges_.end() && chain.size() < 4 * knobs_.adjacentRangesMax && chain.back()->second.end == at->first) {
     chain.push_back(at);
   }
   const auto lossAt = [&](size_t index) {
@@ -148,7 +139,7 @@ void EmptyRanges::MergeAround(const std::string& position, uint64_t sequence) {
   while (chain.size() > 1) {
     size_t best = 0;
     for (size_t index = 1; index + 1 < chain.size(); index++) best = lossAt(index) < lossAt(best) ? index : best;
-    if (lossAt(best) >= 1 && chain.size() <= kAdjacentMax) return;
+    if (lossAt(best) >= 1 && chain.size() <= knobs_.adjacentRangesMax) return;
     Range& left = chain[best]->second;
     const Range& right = chain[best + 1]->second;
     left.since.ts = std::max(left.since.ts, right.since.ts);
@@ -189,13 +180,14 @@ EmptyRanges::Ranges::iterator EmptyRanges::Remove(Ranges::iterator range) {
 }
 
 void EmptyRanges::Evict() {
-  while (cut_.size() > kCutPiecesMax) Remove(ranges_.find(*cut_.back()));
+  while (cut_.size() > knobs_.cutPiecesMax) Remove(ranges_.find(*cut_.back()));
   while (bytes_ > bytesMax_) Remove(ranges_.find(*(used_.empty() ? cut_ : used_).back()));
 }
 
-ScanMemory::ScanMemory(const Versions& versions, uint64_t scale)
-    : versions_(versions), writes_(ScaledBytes(kWriteRangesBytes, scale), ScaledBytes(kJournalBytes, scale)),
-      locks_(ScaledBytes(kLockRangesBytes, scale), ScaledBytes(kJournalBytes, scale)) {}
+ScanMemory::ScanMemory(const Versions& versions, const EngineKnobs& knobs, uint64_t scale)
+    : versions_(versions),
+      writes_(knobs, ScaledBytes(knobs.writeRangesBytes, scale), ScaledBytes(knobs.journalBytes, scale)),
+      locks_(knobs, ScaledBytes(knobs.lockRangesBytes, scale), ScaledBytes(knobs.journalBytes, scale)) {}
 
 void ScanMemory::OnKey(uint64_t write, size_t family, bool isPut, const Slice& key) {
   if (family == kFamilyLock && isPut) locks_.OnWrite({write, key, {}, false});

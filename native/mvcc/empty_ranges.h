@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "../engine/knobs.h"
 #include "../engine/write_tracker.h"
 #include "write_journal.h"
 
@@ -49,7 +50,8 @@ class EmptyRanges {
     uint64_t jumps = 0;
   };
 
-  EmptyRanges(size_t bytesMax, size_t journalBytes) : bytesMax_(bytesMax), journal_(journalBytes) {}
+  EmptyRanges(const EngineKnobs& knobs, size_t bytesMax, size_t journalBytes)
+      : knobs_(knobs), bytesMax_(bytesMax), journal_(journalBytes) {}
 
   /** Call it before RocksDB applies the change. */
   void OnWrite(const WriteJournal::Entry& change);
@@ -90,6 +92,7 @@ class EmptyRanges {
   void Evict();
   Queue& QueueOf(const Range& range) { return range.cuts == 0 ? used_ : cut_; }
 
+  const EngineKnobs knobs_;
   const size_t bytesMax_;
   mutable std::mutex mutex_;
   WriteJournal journal_;
@@ -107,7 +110,7 @@ class Versions;
 class ScanMemory final : public WriteListener {
  public:
   /** @param scale  divides the limits, like EngineOptions::scale */
-  ScanMemory(const Versions& versions, uint64_t scale);
+  ScanMemory(const Versions& versions, const EngineKnobs& knobs, uint64_t scale);
 
   void OnKey(uint64_t write, size_t family, bool isPut, const rocksdb::Slice& key) override;
   void OnRange(uint64_t write, const rocksdb::Slice& start, const rocksdb::Slice& end) override;

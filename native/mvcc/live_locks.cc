@@ -11,17 +11,11 @@
 namespace karst {
 namespace {
 
-/** In memory, what belongs to a key included: a transaction of a million keys is not worth a hundred megabytes. */
-constexpr uint64_t kBytesMax = 8u << 20;
 constexpr uint64_t kBytesBesideKey = 128;
-/** Keys without a lock that are kept for readers of earlier states: some hundredths of a second of commits. */
-constexpr size_t kGoneMax = 1024;
-/** What was too much is not looked at again before so many have gone. */
-constexpr uint64_t kDeletesBeforeFill = kBytesMax / kBytesBesideKey / 2;
-/** The order is dropped after this many new keys without a range query. More keys than this stay sorted, so that sorting never takes long. */
-constexpr size_t kSortedFor = 4096;
 constexpr uint64_t kLives = UINT64_MAX;
 
+/** What was too much is not looked at again before so many have gone. */
+uint64_t DeletesBeforeFill(const EngineKnobs& knobs) { return knobs.liveLockBytes / kBytesBesideKey / 2; }
 uint64_t BytesOf(const std::string& key) { return key.size() + kBytesBesideKey; }
 
 }  // namespace
@@ -67,7 +61,7 @@ void LiveLocks::Writing::Done(uint64_t sequence) {
       locks_.Go(at->second, deleted.puts, sequence);
     }
   }
-  if (locks_.state_ == State::kKnown) locks_.ForgetOldest(kGoneMax);
+  if (locks_.state_ == State::kKnown) locks_.ForgetOldest(locks_.knobs_.goneLocksMax);
 }
 
 LiveLocks::Entry* LiveLocks::Lookup(const rocksdb::Slice& key) {
@@ -80,12 +74,12 @@ LiveLocks::Entry* LiveLocks::KeyOf(const rocksdb::Slice& key) {
   const auto [at, isNew] = keys_.try_emplace(wanted_.assign(key.data(), key.size()), Key{0, kLives});
   if (!isNew) return &*at;
   bytes_ += BytesOf(at->first);
-  if (bytes_ > kBytesMax) {
-    Lose(kDeletesBeforeFill);
+  if (bytes_ > knobs_.liveLockBytes) {
+    Lose(DeletesBeforeFill(knobs_));
     return nullptr;
   }
   if (sortedFor_ > 0) sorted_.emplace(at->first, &*at);
-  if (keys_.size() > kSortedFor) Sort();
+  if (keys_.size() > knobs_.sortedLocks) Sort();
   else if (sortedFor_ > 0 && --sortedFor_ == 0) sorted_.clear();
   return &*at;
 }
@@ -94,7 +88,7 @@ LiveLocks::Sorted& LiveLocks::Sort() {
   if (sortedFor_ == 0) {
     for (Entry& entry : keys_) sorted_.emplace(entry.first, &entry);
   }
-  sortedFor_ = kSortedFor;
+  sortedFor_ = knobs_.sortedLocks;
   return sorted_;
 }
 
@@ -172,9 +166,9 @@ void LiveLocks::Fill(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
       if (it->status().ok()) {
         state_ = State::kKnown;
         since_ = std::max(since_, snapshot->GetSequenceNumber());
-        ForgetOldest(kGoneMax);
+        ForgetOldest(knobs_.goneLocksMax);
       } else {
-        Lose(kDeletesBeforeFill);
+        Lose(DeletesBeforeFill(knobs_));
       }
     }
   }

@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "../engine/knobs.h"
+
 namespace karst {
 
 /**
@@ -25,7 +27,7 @@ namespace karst {
  */
 class LiveLocks {
  public:
-  LiveLocks() = default;
+  explicit LiveLocks(const EngineKnobs& knobs) : knobs_(knobs) {}
   LiveLocks(const LiveLocks&) = delete;
 
   /** Around whatever changes CF lock. It is told all changes in their order, before they are written. */
@@ -92,6 +94,7 @@ class LiveLocks {
   void ForgetOldest(size_t max);
   void Lose(uint64_t deletesBeforeFill);
 
+  const EngineKnobs knobs_;
   std::mutex mutex_;
   State state_ = State::kUnknown;
   Keys keys_;

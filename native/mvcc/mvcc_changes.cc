@@ -60,6 +60,7 @@ void ScanNewer(RecordSource& source, const rocksdb::ReadOptions& options, const 
   search.start = start.ToString();
   search.end = end.ToString();
   search.afterTs = TsAt(request.ts);
+  search.insertionsMax = source.engine().knobs().insertionsSearchedMax;
   std::string resume;
   uint32_t iterated = 0;
   if (!SearchIndexes(source.engine(), &search)) {

@@ -4,14 +4,6 @@
 #include <optional>
 
 namespace karst {
-namespace {
-
-/** From so many versions on, a reader goes where the last change is instead of walking there. */
-constexpr uint32_t kChangeJumpMin = 8;
-/** Newer versions are stepped over, and so many of them are jumped over. */
-constexpr int kStepsBeforeSeek = 8;
-
-}  // namespace
 
 bool IsVersionOf(Rows& rows, const Slice& engineKey) {
   const auto isOne = [&engineKey](const Slice& key) {
@@ -69,14 +61,14 @@ void KeyReader::SeekVersions(Rows& rows, const Slice& engineKey) {
 
 KeyReader::Found KeyReader::ReadVersions(Rows& rows, const Slice& engineKey) {
   newestTs_ = 0;
-  for (int steps = 0; IsVersionOf(rows, engineKey); steps++) {
+  for (uint64_t steps = 0; IsVersionOf(rows, engineKey); steps++) {
     if (steps == 0) newestTs_ = TsAt(VersionTs(rows));
     if (!IsNewer(VersionTs(rows), request_.ts)) break;
     if (request_.isolation == ReadRequest::kCommittedCheckTs) {
       commitTs_ = VersionTs(rows);
       return kNewer;
     }
-    if (steps < kStepsBeforeSeek) rows.Next();
+    if (steps < source_.engine().knobs().stepsBeforeSeek) rows.Next();
     else rows.Seek(VersionKey(engineKey, request_.ts));
   }
   while (IsVersionOf(rows, engineKey)) {
@@ -103,7 +95,7 @@ KeyReader::Found KeyReader::ReadVersions(Rows& rows, const Slice& engineKey) {
 bool KeyReader::StepBack(Rows& rows, const Slice& engineKey, const WriteRecord& record) {
   const char* change = record.lastChange();
   if (change != nullptr && IsTsZero(change)) return false;
-  if (change == nullptr || LoadBig32(change + kTimestampBytes) < kChangeJumpMin) {
+  if (change == nullptr || LoadBig32(change + kTimestampBytes) < source_.engine().knobs().changeJumpMin) {
     rows.Next();
     return true;
   }

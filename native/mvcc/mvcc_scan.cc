@@ -13,12 +13,6 @@
 namespace karst {
 namespace {
 
-constexpr uint32_t kKeysAtOnce = 256;
-constexpr size_t kLocksAtOnce = 64;
-constexpr size_t kLockBytesAtOnce = 1u << 20;
-/** Versions of a key that a walk steps over before it jumps. */
-constexpr int kStepsBeforeSeek = 8;
-
 Slice EngineKeyOf(const Slice& versionKey) { return {versionKey.data(), versionKey.size() - std::min(versionKey.size(), kTimestampBytes)}; }
 
 struct HeldLock {
@@ -29,7 +23,8 @@ struct HeldLock {
 class Scan {
  public:
   Scan(RecordSource& source, const ReadRequest& request, const Slice& start, const Slice& end, const Sink& sink)
-      : source_(source), request_(request), isReverse_(request.Has(ReadRequest::kReverse)), farEnd_((isReverse_ ? start : end).ToString()),
+      : source_(source), knobs_(source.engine().knobs()),
+        request_(request), isReverse_(request.Has(ReadRequest::kReverse)), farEnd_((isReverse_ ? start : end).ToString()),
         reader_(source, request), keys_(source, kFamilyWrite, start.ToString(), end.ToString(), request.ts), answer_(sink),
         from_((isReverse_ ? end : start).ToString()) {}
 
@@ -75,6 +70,7 @@ class Scan {
   }
 
   RecordSource& source_;
+  const EngineKnobs& knobs_;
   const ReadRequest& request_;
   const bool isReverse_;
   const std::string farEnd_;
@@ -145,7 +141,7 @@ bool Scan::Walk(bool isBounded) {
     // The first walk may have jumped over an empty range that is gone by now, and the second one must get as far.
     while (isBounded && !keys_.stoppedAt().empty() && IsInside(EngineKeyOf(keys_.stoppedAt()))) keys_.GoOn();
     const bool isThere = keys_.valid() && (!isBounded || IsInside(EngineKeyOf(keys_.key())));
-    if (!isBounded && (!isThere || looked == kKeysAtOnce)) {
+    if (!isBounded && (!isThere || looked == knobs_.scanKeys)) {
       isAtFarEnd_ = !isThere && keys_.stoppedAt().empty();
       isTired_ = !isThere && !isAtFarEnd_;
       if (isAtFarEnd_) seen_ = farEnd_;
@@ -204,8 +200,8 @@ bool Scan::Take(KeyReader::Found found, const HeldLock* lock) {
 
 /** Behind all versions of the key. */
 void Scan::Leave() {
-  for (int steps = 0; IsVersionOf(keys_, engineKey_); steps++) {
-    if (steps == kStepsBeforeSeek) {
+  for (uint64_t steps = 0; IsVersionOf(keys_, engineKey_); steps++) {
+    if (steps == knobs_.stepsBeforeSeek) {
       if (isReverse_) keys_.SeekBelow(engineKey_);
       else keys_.Seek(PastVersions(engineKey_));
     } else if (isReverse_) {
@@ -226,7 +222,7 @@ bool Scan::LookAtLocks(const std::vector<std::string>& keys, bool hasMore) {
     if (!source_.Get(kFamilyLock, key, &record)) continue;
     locks_.push_back({key, record.ToString()});
     bytes += key.size() + record.size();
-    if (bytes <= kLockBytesAtOnce || &key == &keys.back()) continue;
+    if (bytes <= knobs_.scanLockBytes || &key == &keys.back()) continue;
     seen_ = Behind(key);
     isTired_ = isAtFarEnd_ = false;
     return true;
@@ -244,7 +240,7 @@ bool Scan::CollectLocks(SkippingRows& rows, const std::string& from, bool isDown
   rows.Start(from, isDownwards);
   for (size_t bytes = 0; rows.valid(); rows.Skip()) {
     rows.EndRun();
-    if (locks_.size() == kLocksAtOnce || bytes > kLockBytesAtOnce) return false;
+    if (locks_.size() == knobs_.scanLocks || bytes > knobs_.scanLockBytes) return false;
     locks_.push_back({rows.key().ToString(), rows.value().ToString()});
     bytes += rows.key().size() + rows.value().size();
     isDownwards ? rows.Previous() : rows.Next();
@@ -262,7 +258,7 @@ bool Scan::FindLocks() {
   const std::string& high = isReverse_ ? from_ : seen_;
   if (source_.isOver() || (!high.empty() && low >= high)) return false;
   std::vector<std::string> keys;
-  const LiveLocks::Answer known = source_.FindLocks(low, high, isReverse_, kLocksAtOnce, &keys);
+  const LiveLocks::Answer known = source_.FindLocks(low, high, isReverse_, knobs_.scanLocks, &keys);
   if (known != LiveLocks::Answer::kUnknown) return LookAtLocks(keys, known == LiveLocks::Answer::kMore);
   SkippingRows rows(source_, kFamilyLock, low, high, kTsMax);
   const bool isReadAgain = WalkLocks(rows, low, high);

@@ -15,10 +15,7 @@ const char* const kProperty = "karst.recent";
 constexpr int kLogicalBits = 18;
 /** Table properties stay in memory, so a file lists few versions, and none that is older than this when the file is written. */
 constexpr uint64_t kListedSecondsMax = 300;
-constexpr size_t kListedMax = 512;
 constexpr size_t kListedBytesMax = size_t{32} << 10;
-/** The number of a memtable's entries that one search examines at most. */
-constexpr uint32_t kLogEntriesMax = 1U << 16;
 /** Follows the user key in a memtable entry: the sequence number and the type. */
 constexpr size_t kTagBytes = 8;
 
@@ -43,6 +40,7 @@ void Append(Number number, std::string* text) {
 
 class RecentVersionsCollector : public rocksdb::TablePropertiesCollector {
  public:
+  explicit RecentVersionsCollector(size_t listedMax) : listedMax_(listedMax) {}
   const char* Name() const override { return kProperty; }
 
   rocksdb::Status AddUserKey(const Slice& key, const Slice& /*value*/, rocksdb::EntryType type, rocksdb::SequenceNumber /*sequence*/,
@@ -57,7 +55,7 @@ class RecentVersionsCollector : public rocksdb::TablePropertiesCollector {
     listed_.push_back({ts, key.ToString()});
     std::push_heap(listed_.begin(), listed_.end(), IsNewerVersion);
     listedBytes_ += key.size();
-    while (listed_.size() > kListedMax || listedBytes_ > kListedBytesMax) DropOldest();
+    while (listed_.size() > listedMax_ || listedBytes_ > kListedBytesMax) DropOldest();
     return {};
   }
 
@@ -93,6 +91,7 @@ class RecentVersionsCollector : public rocksdb::TablePropertiesCollector {
     listed_.pop_back();
   }
 
+  const size_t listedMax_;
   /** The wall clock only decides how much is listed. A wrong one makes searches slower, not incomplete. */
   uint64_t oldestListedTs_ = ((static_cast<uint64_t>(std::time(nullptr)) - kListedSecondsMax) * 1000) << kLogicalBits;
   /** All versions above it are listed. */
@@ -104,10 +103,14 @@ class RecentVersionsCollector : public rocksdb::TablePropertiesCollector {
 
 class RecentVersionsFactory : public rocksdb::TablePropertiesCollectorFactory {
  public:
+  explicit RecentVersionsFactory(size_t listedMax) : listedMax_(listedMax) {}
   const char* Name() const override { return kProperty; }
   rocksdb::TablePropertiesCollector* CreateTablePropertiesCollector(Context /*context*/) override {
-    return std::make_unique<RecentVersionsCollector>().release();
+    return std::make_unique<RecentVersionsCollector>(listedMax_).release();
   }
+
+ private:
+  const size_t listedMax_;
 };
 
 /** For the files of releases that listed no versions. */
@@ -157,7 +160,7 @@ bool InsertionLog::Search(VersionSearch* search) const {
   const Block* older = newest;
   for (uint32_t entries = 0; older != nullptr && older->newestTs.load(std::memory_order_relaxed) > search->afterTs;) {
     entries += Block::kEntries;
-    if (entries > kLogEntriesMax) return false;
+    if (entries > search->insertionsMax) return false;
     older = older->previous;
   }
   for (const Block* block = newest; block != older; block = block->previous) {
@@ -182,7 +185,7 @@ bool InsertionLogs::Search(VersionSearch* search) const {
   return std::all_of(logs_.begin(), logs_.end(), [search](const InsertionLog* log) { return log->Search(search); });
 }
 
-std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewRecentVersionsFactory() { return std::make_shared<RecentVersionsFactory>(); }
+std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewRecentVersionsFactory(size_t listedMax) { return std::make_shared<RecentVersionsFactory>(listedMax); }
 
 bool SearchTable(const rocksdb::TableProperties& table, VersionSearch* search) {
   const auto found = table.user_collected_properties.find(kProperty);

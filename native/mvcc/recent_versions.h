@@ -19,6 +19,8 @@ struct VersionSearch {
   /** Empty: unbounded. */
   std::string end;
   uint64_t afterTs = 0;
+  /** The number of a memtable's entries that the search examines at most. */
+  uint64_t insertionsMax = 0;
   std::vector<std::string> found;
   /** The number of keys that were offered. */
   uint32_t examined = 0;
@@ -55,7 +57,7 @@ class InsertionLogs {
   std::vector<const InsertionLog*> logs_;
 };
 
-std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewRecentVersionsFactory();
+std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewRecentVersionsFactory(size_t listedMax);
 
 /** Searches a table file's properties. @returns false if they do not suffice, so that the file must be iterated */
 bool SearchTable(const rocksdb::TableProperties& table, VersionSearch* search);

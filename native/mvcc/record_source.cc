@@ -7,11 +7,7 @@
 namespace karst {
 namespace {
 
-/** Of a read on the JS thread: some 240 keys one by one, or thousands of neighbours; about a millisecond at most. */
-constexpr uint64_t kHotSteps = 4096;
 constexpr uint32_t kCancelPollSteps = 1024;
-/** Deleted rows that one walk passes before it says where it is: some 10 ms of a read thread. */
-constexpr uint64_t kHiddenMax = 64u << 10;
 /** How much of a key or record an error message shows. */
 constexpr size_t kShownBytes = 64;
 
@@ -50,7 +46,7 @@ LiveLocks::Answer RecordSource::FindLocks(const std::string& low, const std::str
 bool RecordSource::Spend(uint32_t steps) {
   const uint64_t before = steps_;
   steps_ += steps;
-  if (isHot_ && steps_ > kHotSteps) Fail(rocksdb::Status::Incomplete());
+  if (isHot_ && steps_ > engine_.knobs().hotSteps) Fail(rocksdb::Status::Incomplete());
   if (before / kCancelPollSteps != steps_ / kCancelPollSteps && cancelled_ != nullptr && cancelled_->load(std::memory_order_relaxed)) {
     Fail(rocksdb::Status::Aborted("the read was cancelled"));
   }
@@ -123,7 +119,7 @@ void Rows::Walk(const std::function<uint32_t(rocksdb::Iterator&)>& walk) {
   if (source_.Spend(steps)) Settle(true);
 }
 
-bool Rows::hasPassedMany() const { return hidden_ >= source_.engine_.Scaled(kHiddenMax); }
+bool Rows::hasPassedMany() const { return hidden_ >= source_.engine_.Scaled(source_.engine_.knobs().hiddenRowsMax); }
 
 void Rows::GoOn() {
   const std::string at = stoppedAt_;

@@ -8,24 +8,18 @@
 namespace karst {
 namespace {
 
-/** A run looks for a known range after this many steps, so scattered deleted rows cost neither a lock nor a seek. */
-constexpr uint64_t kLookupSteps = 16;
-/** A cheaper run is not remembered. */
-constexpr uint64_t kRunStepsMin = 32;
-/** The number of tombstones between two pauses. The minimum is above what RocksDB steps over within one key. */
-constexpr uint64_t kPauseSteps = 256;
+/** The least number of tombstones between two pauses, also in a scaled engine. RocksDB steps over fewer within one key. */
 constexpr uint64_t kPauseStepsMin = 32;
-/** Limits how long one scan holds the ranges' mutex. */
-constexpr size_t kFoundMax = 256;
 
 }  // namespace
 
 SkippingRows::SkippingRows(RecordSource& source, size_t family, const std::string& low, const std::string& high,
                            const char* ts)
-    : Rows(source, family, low, high, std::max(kPauseStepsMin, source.engine().Scaled(kPauseSteps))), source_(source) {
+    : Rows(source, family, low, high, std::max(kPauseStepsMin, source.engine().Scaled(source.engine().knobs().runPauseSteps))),
+      source_(source), knobs_(source.engine().knobs()) {
   const EngineSnapshot* snapshot = source.snapshot();
   // A scan that sees only some versions of a key cannot tell whether the key is empty.
-  if (snapshot == nullptr || DividesVersions(low) || DividesVersions(high)) return;
+  if (snapshot == nullptr || !source.engine().caches().emptyRanges || DividesVersions(low) || DividesVersions(high)) return;
   ranges_ = &source.engine().scans().RangesOf(family);
   read_ = {TsAt(ts), snapshot->snapshot->GetSequenceNumber(), snapshot->finishedWrites};
 }
@@ -57,7 +51,7 @@ void SkippingRows::Suspend() {
 
 void SkippingRows::EndRun() {
   if (!std::exchange(isInRun_, false)) return;
-  if (endSteps_ - startSteps_ >= source_.engine().Scaled(kRunStepsMin)) EndPiece();
+  if (endSteps_ - startSteps_ >= source_.engine().Scaled(knobs_.runStepsMin)) EndPiece();
   else found_.resize(runFirst_);
 }
 
@@ -70,7 +64,7 @@ void SkippingRows::Remember() {
 void SkippingRows::SkipRun() {
   while (!source_.isOver()) {
     if (stoppedAt().empty()) {
-      if (!isInRun_ || !valid() || source_.steps() - lookupSteps_ <= source_.engine().Scaled(kLookupSteps)) return;
+      if (!isInRun_ || !valid() || source_.steps() - lookupSteps_ <= source_.engine().Scaled(knobs_.runLookupSteps)) return;
       if (!JumpFrom(Before(key()))) return;
       continue;
     }
@@ -115,7 +109,7 @@ void SkippingRows::EndPiece() {
   const std::string& end = isReverse_ ? pieceFrom_ : pieceTo_;
   // A malformed key may begin like another one, and its position would then lie among that key's versions.
   const bool isValid = !start.empty() && start < end && !DividesVersions(start) && !DividesVersions(end);
-  if (isValid && found_.size() < kFoundMax) found_.push_back({start, end, pieceTs_});
+  if (isValid && found_.size() < knobs_.runsFoundMax) found_.push_back({start, end, pieceTs_});
   pieceTo_.clear();
   pieceTs_ = 0;
 }

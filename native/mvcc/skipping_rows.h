@@ -42,6 +42,7 @@ class SkippingRows : public Rows {
   std::string Before(const rocksdb::Slice& key) const;
 
   RecordSource& source_;
+  const EngineKnobs& knobs_;
   /** nullptr: this scan neither uses nor adds ranges. */
   EmptyRanges* ranges_ = nullptr;
   ScanPoint read_;

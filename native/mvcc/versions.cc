@@ -11,10 +11,6 @@ namespace {
 
 /** More than this waits for the loop only when it is far behind. */
 constexpr size_t kWaitingBytesMax = 8u << 20;
-/** A filter hands over what it has found from so much on, and at its end. */
-constexpr size_t kHandOverBytes = 64u << 10;
-/** An iterator keeps memtables and files alive, so a filter releases its own after this many records. */
-constexpr uint32_t kRecordsPerIterator = 4096;
 
 uint64_t TsOf(const char* bytes) { return __builtin_bswap64(Load<uint64_t>(bytes)); }
 
@@ -32,7 +28,7 @@ class VersionFilter : public rocksdb::CompactionFilter {
   const char* Name() const override { return "karst.versions"; }
 
   Decision FilterV2(int, const Slice& key, ValueType type, const Slice& value, std::string*, std::string*) const override {
-    if (++records_ % kRecordsPerIterator == 0) live_.reset();
+    if (++records_ % versions_->knobs().filterRecordsPerIterator == 0) live_.reset();
     if (type != ValueType::kValue || key.size() <= kTimestampBytes) return Decision::kKeep;
     const Slice engineKey(key.data(), key.size() - kTimestampBytes);
     if (engineKey != Slice(engineKey_)) {
@@ -78,7 +74,7 @@ class VersionFilter : public rocksdb::CompactionFilter {
     char length[4];
     Store<uint32_t>(length, static_cast<uint32_t>(engineKey_.size()));
     found_.append(length, sizeof length).append(engineKey_);
-    if (found_.size() >= kHandOverBytes) HandOver();
+    if (found_.size() >= versions_->knobs().garbageBatchBytes) HandOver();
   }
 
   void HandOver() const {

@@ -11,6 +11,8 @@
 
 #include "../engine/engine.h"
 
+#include "../engine/knobs.h"
+
 namespace karst {
 
 /**
@@ -25,6 +27,9 @@ using Garbage = std::string;
 class Versions {
  public:
   static constexpr uint64_t kNone = UINT64_MAX;
+
+  explicit Versions(const EngineKnobs& knobs) : knobs_(knobs) {}
+  const EngineKnobs& knobs() const { return knobs_; }
 
   /** Call it before a horizon is set. Both must stay valid until the last compaction has ended. */
   void Attach(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
@@ -43,6 +48,7 @@ class Versions {
   Garbage Take();
 
  private:
+  const EngineKnobs knobs_;
   rocksdb::DB* db_ = nullptr;
   rocksdb::ColumnFamilyHandle* family_ = nullptr;
   std::atomic<uint64_t> horizon_{kNone};

@@ -15,7 +15,10 @@ import { CoprocessorMetrics } from './metrics.js'
 import type { TaskData, TaskSpec } from './pool/messages.js'
 import { WorkerPool } from './pool/worker-pool.js'
 import type { PoolOutcome } from './pool/worker-pool.js'
+import { knobValues } from '../common/knobs.js'
 import { ColumnCache } from './scan/column-cache.js'
+import { scanKnobs } from './scan/scan-knobs.js'
+import type { ScanLimits } from './scan/scan-knobs.js'
 import { areInRegion, normalizeRanges, packRanges } from './scan/ranges.js'
 import { givenPage, readPage } from './scan/row-pages.js'
 import type { PageRequest, RowPage } from './scan/row-pages.js'
@@ -47,6 +50,7 @@ export class CoprocessorService implements Coprocessor {
   readonly #options: CoprocessorOptions
   readonly #pool: WorkerPool
   readonly #cache: ColumnCache
+  readonly #limits: ScanLimits
   readonly #metrics = new CoprocessorMetrics()
   readonly #running = new InFlightSet<Running>()
   #deadlineTimer: Timer | undefined
@@ -56,7 +60,8 @@ export class CoprocessorService implements Coprocessor {
   constructor(options: CoprocessorOptions) {
     this.#options = options
     this.#pool = new WorkerPool(options.env, options.settings)
-    this.#cache = new ColumnCache(options.settings.cacheBytes)
+    this.#limits = knobValues(scanKnobs, options.env.knobs)
+    this.#cache = new ColumnCache(options.settings.cacheBytes, this.#limits.largeBatchSteps)
   }
 
   // Hot path: measure changes with bench sql.
@@ -215,7 +220,7 @@ export class CoprocessorService implements Coprocessor {
   /** If the read fails, the request ends here, and the worker gets a last page whose result nobody uses. */
   #readPage(running: Running, view: RegionView, pin: Pin, at: ReadAt, request: PageRequest): RowPage {
     try {
-      if (this.#running.has(running)) return readPage(pin, at, running.ranges, request)
+      if (this.#running.has(running)) return readPage(pin, at, running.ranges, request, this.#limits)
     } catch (thrown) {
       if (thrown instanceof StorageError)
         this.#conclude(running, { kind: 'storageError', code: thrown.code, reason: thrown.message }, view, pin)

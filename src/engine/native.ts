@@ -1,6 +1,8 @@
 import { loadAddon } from '#first-use'
 import { StorageError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
+import type { KnobValues } from '../common/knobs.js'
+import type { EngineCaches, engineKnobs } from './engine-knobs.js'
 
 /** Completed reads as a flat list, with four fields each: id, result, error and blocks read. */
 export type ReadField = number | Uint8Array | Error | undefined
@@ -28,6 +30,8 @@ export interface Addon {
     onRead: (fields: readonly ReadField[]) => void,
     onStaged: (errors: readonly (Error | undefined)[]) => void,
     scale: number,
+    knobs: KnobValues<typeof engineKnobs>,
+    caches: EngineCaches,
     keyRing?: object,
   ): number
   engineClose(engine: number): void

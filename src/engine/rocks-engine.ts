@@ -2,6 +2,8 @@ import { assert } from '../common/assert.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { tsBytes, tsZero, writeTs } from '../common/keys/ts-codec.js'
+import { knobValues } from '../common/knobs.js'
+import type { Knobs } from '../common/knobs.js'
 import { StorageError } from '../common/errors.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { Cf, cfNames, wholeValue } from './api.js'
@@ -23,6 +25,8 @@ import type {
   StageDone,
   ValuesPage,
 } from './api.js'
+import { allCaches, engineKnobs } from './engine-knobs.js'
+import type { EngineCaches } from './engine-knobs.js'
 import type { KeyRing } from './key-ring.js'
 import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
@@ -37,6 +41,10 @@ export interface RocksEngineOptions {
   readonly backgroundJobs?: number
   /** For tests: divides the sizes of files and levels, so that little data has the shape of a large store. */
   readonly scale?: number
+  /** `env.knobs`, which only tests have. */
+  readonly knobs?: Knobs | undefined
+  /** Default: all are on. */
+  readonly caches?: EngineCaches | undefined
   /** Called when a background write or flush fails. No later submit is acknowledged. Default: the error is thrown asynchronously. */
   readonly onError?: (error: StorageError) => void
   /** The folder's data keys, which the first opener must pass. */
@@ -98,6 +106,8 @@ export class RocksEngine implements Engine {
         fields => this.reads.onRead(fields),
         errors => this.#staging.onDone(errors),
         options.scale ?? 1,
+        knobValues(engineKnobs, options.knobs),
+        options.caches ?? allCaches,
         options.keys?.handle,
       )
     } catch (error) {

@@ -431,7 +431,7 @@ class StoreSlot implements ClusterStore {
       openStorage: async (env, onDiskError) =>
         this.folder === undefined
           ? this.#disk.open(env)
-          : await openStoreOnDisk(settings.dataDir, settings, onDiskError),
+          : await openStoreOnDisk(settings.dataDir, { ...settings, knobs: env.knobs }, onDiskError),
       onFatal: error => {
         if (this.#node === node) onFatal(this.name, error)
       },

@@ -2,10 +2,12 @@
 import { knob } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { taskKnobs } from '../plan/task.js'
+import { scanKnobs } from '../scan/scan-knobs.js'
 import { decodedCacheKnobs } from '../tipb/decoded-cache.js'
 
 export const workerKnobs = {
   ...taskKnobs,
+  ...scanKnobs,
   ...decodedCacheKnobs,
   /** A worker interleaves up to this many tasks. */
   slots: knob('coprocessor.mailbox.slots', { usual: 16, least: 1 }),

@@ -28,7 +28,7 @@ export class TaskLoop implements WorkerState {
   readonly lane: LaneName
   readonly limits: WorkerLimits
   readonly mailbox: Mailbox
-  readonly memory = new BatchMemoryPool()
+  readonly memory: BatchMemoryPool
   readonly #port: MessagePort
   /** The tasks that need another slice, oldest first. */
   readonly #runs: TaskRun[] = []
@@ -49,6 +49,7 @@ export class TaskLoop implements WorkerState {
   ) {
     this.lane = lane
     this.limits = limits
+    this.memory = new BatchMemoryPool(limits.heapBytes)
     this.mailbox = new Mailbox(limits, memory)
     this.#port = port
   }

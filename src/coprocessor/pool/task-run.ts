@@ -139,8 +139,11 @@ export class TaskRun {
     const { snapshot, ranges, partsMax = 1 } = this.#spec
     if (snapshot === undefined || rangeCountOf(ranges) !== 1) return []
     const engine = this.#worker.engineAt(snapshot.path)
-    return splitKeysOf(rangeAt(ranges, 0), Math.min(wanted, partsMax), ({ start, end }) =>
-      engine.approximateBytes(Cf.Write, start, end),
+    return splitKeysOf(
+      rangeAt(ranges, 0),
+      Math.min(wanted, partsMax),
+      ({ start, end }) => engine.approximateBytes(Cf.Write, start, end),
+      this.#worker.limits.partBytesMin,
     )
   }
 
@@ -150,10 +153,12 @@ export class TaskRun {
     if (snapshot === undefined)
       return new PageReader(ranges, descending, request => this.#worker.fetchPage(this.slot, request))
     const engine = this.#worker.engineAt(snapshot.path).handle
-    const read = { engine, snapshot: snapshot.id, at, ranges, descending, cancelled: this.#cancelled, cache }
+    const { limits } = this.#worker
+    const stepsMax = limits.batchSteps
+    const read = { engine, snapshot: snapshot.id, at, ranges, descending, cancelled: this.#cancelled, cache, stepsMax }
     const reader = new SnapshotReader(read)
     const columns = columnsOf(scan).length
-    if (this.#worker.lane === 'short') return new LoggingReader(reader, columns)
+    if (this.#worker.lane === 'short') return new LoggingReader(reader, columns, limits)
     return scanned === undefined ? reader : new ContinuingReader(reader, columns, scanned)
   }
 

@@ -1,4 +1,5 @@
 import { batchRowsMax } from '../expr/vector.js'
+import { usualScanLimits } from './scan-knobs.js'
 
 /** Views of one column's block (native/LAYOUT.md). */
 export interface ColumnBlock {
@@ -13,8 +14,6 @@ export interface ColumnBlock {
 }
 
 const blockBytes = 17 * batchRowsMax + 8
-/** A batch ends when its strings fill the heap. The heap grows only for a single row that is larger. */
-const heapBytes = 1 << 20
 /** Memory for up to this many columns is reused, so that a small request allocates none. */
 const reusedColumns = 32
 const reusedMax = 4
@@ -22,13 +21,18 @@ const reusedMax = 4
 /** The memory that native code writes a batch into. */
 export class BatchMemory {
   readonly blocks: Uint8Array
-  heap = Buffer.allocUnsafeSlow(heapBytes)
-  heapView = new DataView(this.heap.buffer)
+  heap: Buffer
+  heapView: DataView
   /** Counts the batches that this memory has held. */
   batchNumber = 0
   readonly #columns: ColumnBlock[] = []
 
-  constructor(readonly capacity: number) {
+  constructor(
+    readonly capacity: number,
+    readonly initialHeapBytes = usualScanLimits.heapBytes,
+  ) {
+    this.heap = Buffer.allocUnsafeSlow(initialHeapBytes)
+    this.heapView = new DataView(this.heap.buffer)
     this.blocks = new Uint8Array(capacity * blockBytes)
   }
 
@@ -45,7 +49,7 @@ export class BatchMemory {
   }
 
   growHeap(bytes: number): void {
-    this.heap = Buffer.allocUnsafeSlow(Math.max(bytes, this.heap.length + heapBytes))
+    this.heap = Buffer.allocUnsafeSlow(Math.max(bytes, this.heap.length + this.initialHeapBytes))
     this.heapView = new DataView(this.heap.buffer)
   }
 }
@@ -54,14 +58,21 @@ export class BatchMemory {
 export class BatchMemoryPool {
   readonly #free: BatchMemory[] = []
 
+  constructor(readonly heapBytes = usualScanLimits.heapBytes) {}
+
   take(columns: number): BatchMemory {
     return (
-      (columns <= reusedColumns ? this.#free.pop() : undefined) ?? new BatchMemory(Math.max(columns, reusedColumns))
+      (columns <= reusedColumns ? this.#free.pop() : undefined) ??
+      new BatchMemory(Math.max(columns, reusedColumns), this.heapBytes)
     )
   }
 
   release(memory: BatchMemory): void {
-    if (memory.capacity === reusedColumns && memory.heap.length === heapBytes && this.#free.length < reusedMax)
+    if (
+      memory.capacity === reusedColumns &&
+      memory.heap.length === memory.initialHeapBytes &&
+      this.#free.length < reusedMax
+    )
       this.#free.push(memory)
   }
 }

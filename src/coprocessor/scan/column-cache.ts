@@ -1,4 +1,5 @@
 import { addon } from '../../engine/native.js'
+import { usualScanLimits } from './scan-knobs.js'
 
 /** A store's handle of its cache of decoded batches (native/coprocessor/column_cache.h). */
 export class ColumnCache {
@@ -7,7 +8,7 @@ export class ColumnCache {
   /** @param largeSteps  a batch that took fewer steps to read is cached only next to a larger one */
   constructor(
     readonly bytesMax: number,
-    readonly largeSteps = 256,
+    readonly largeSteps = usualScanLimits.largeBatchSteps,
   ) {}
 
   /** The number by which a worker's scan finds the cache, or 0 if the cache is off. The first call opens it. */

@@ -5,6 +5,7 @@ import { readU32 } from '../../common/encoding/u32.js'
 import { addon } from '../../engine/native.js'
 import { afterVersions } from '../../mvcc/keys.js'
 import type { BatchMemory } from './batch-memory.js'
+import { assertProgress } from './progress.js'
 import { rangeAt, rangeCountOf } from './ranges.js'
 import type { PageRequest, RowPage } from './row-pages.js'
 import { BlockedError } from './row-source.js'
@@ -19,6 +20,7 @@ export class PageReader implements BatchReader {
   resume: Uint8Array | undefined
   pending: Promise<void> | undefined
   #page: RowPage = { rows: emptyBytes, rowRanges: [], next: { rangesDone: 0, key: undefined }, blocked: undefined }
+  #pageStart: Uint8Array | undefined
   /** The rows of the page that have been delivered, and their bytes. */
   #rows = 0
   #bytes = 0
@@ -30,13 +32,14 @@ export class PageReader implements BatchReader {
     readonly fetch: FetchPage,
   ) {
     this.rangeCounts = new Array<number>(rangeCountOf(ranges)).fill(0)
-    this.resume = this.#pageEnd()
+    this.resume = this.#pageStart = this.#pageEnd()
   }
 
   read(columns: Uint8Array, rowsMax: number, { blocks, heap }: BatchMemory): BatchSummary | undefined {
     const { rows, rowRanges, next, blocked } = this.#page
     if (this.#rows === rowRanges.length) {
       if (blocked !== undefined) throw new BlockedError(blocked)
+      assertProgress(this.#pageStart, this.#pageEnd(), { rows: this.#rows, descending: this.descending })
       this.pending ??= this.fetch({ from: next, descending: this.descending, rowsMax }).then(page => {
         this.#take(page)
       })
@@ -61,6 +64,7 @@ export class PageReader implements BatchReader {
   }
 
   #take(page: RowPage): void {
+    this.#pageStart = this.#pageEnd()
     this.#page = page
     this.#rows = 0
     this.#bytes = 0

@@ -2,9 +2,8 @@
 import { compareBytes, fromHex, toHex } from '../../common/encoding/bytes.js'
 import type { EngineRange } from '../../common/keys/key-codec.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import { usualScanLimits } from './scan-knobs.js'
 
-/** The smallest part of a divided range. Scanning a smaller one would take less time than the request for it. */
-export const partBytesMin = 512 << 10
 /** Keys are told apart by this many bytes after the common prefix of the range's bounds. */
 const digitBytes = 24
 /** The tolerated error, as a fraction of a part's size. */
@@ -19,6 +18,7 @@ export function splitKeysOf(
   range: EngineRange,
   partsMax: number,
   bytesOf: (range: EngineRange) => number,
+  partBytesMin = usualScanLimits.partBytesMin,
 ): Uint8Array[] {
   const total = bytesOf(range)
   const parts = Math.min(partsMax, Math.floor(total / partBytesMin))

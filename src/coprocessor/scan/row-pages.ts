@@ -5,6 +5,8 @@ import { PackedRows } from '../../common/encoding/rows.js'
 import type { ReadAt, ReadRow } from '../../mvcc/read.js'
 import { scanKeys } from '../../mvcc/reader.js'
 import type { RecordSource } from '../../mvcc/source.js'
+import { usualScanLimits } from './scan-knobs.js'
+import type { ScanLimits } from './scan-knobs.js'
 
 export interface PagePosition {
   /** Ranges that are finished, counted in scan order. */
@@ -29,11 +31,6 @@ export interface RowPage {
   readonly blocked: KeyError | undefined
 }
 
-const pageBytesMax = 1 << 20
-/** Bounds the time for which one page blocks the event loop. */
-const pageKeysMax = 1_024
-const pageRangesMax = 256
-
 /** Wraps the rows that a request carries as the only page of a single-range scan. */
 export const givenPage = ({ bytes, length }: PackedRows): RowPage => ({
   rows: new Uint8Array(bytes),
@@ -47,6 +44,7 @@ export function readPage(
   at: ReadAt,
   ranges: readonly EngineRange[],
   request: PageRequest,
+  limits: ScanLimits = usualScanLimits,
 ): RowPage {
   const { from, descending } = request
   const rows: ReadRow[] = []
@@ -54,8 +52,8 @@ export function readPage(
   let { rangesDone, key } = from
   let blocked: KeyError | undefined
   let bytes = 0
-  const rangesEnd = Math.min(ranges.length, rangesDone + pageRangesMax)
-  while (rangesDone < rangesEnd && rows.length < request.rowsMax && bytes < pageBytesMax) {
+  const rangesEnd = Math.min(ranges.length, rangesDone + limits.pageRanges)
+  while (rangesDone < rangesEnd && rows.length < request.rowsMax && bytes < limits.pageBytes) {
     const index = descending ? ranges.length - 1 - rangesDone : rangesDone
     const range = { ...ranges[index]!, ...(key !== undefined && { [descending ? 'end' : 'start']: key }) }
     const found = scanKeys(source, {
@@ -64,8 +62,8 @@ export function readPage(
       kind: 'scan',
       isReverse: descending,
       rowsMax: request.rowsMax - rows.length,
-      bytesMax: pageBytesMax - bytes,
-      keysMax: pageKeysMax,
+      bytesMax: limits.pageBytes - bytes,
+      keysMax: limits.pageKeys,
       keysOnly: false,
       sampleStep: 0,
     })

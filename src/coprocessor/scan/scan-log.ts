@@ -5,6 +5,8 @@
 import { batchRowsMax } from '../expr/vector.js'
 import type { BatchMemory } from './batch-memory.js'
 import type { BatchReader } from './row-source.js'
+import { usualScanLimits } from './scan-knobs.js'
+import type { ScanLimits } from './scan-knobs.js'
 import type { SnapshotReader } from './snapshot-reader.js'
 import type { BatchSummary } from './summary.js'
 
@@ -16,10 +18,6 @@ export interface ScannedBatch {
   /** The used part of each column's block, and then of the heap. It owns its buffer. */
   readonly cells: Uint8Array
 }
-
-/** The limits of one scan's log. What lies beyond them is read again. */
-export const loggedBytesMax = 4 << 20
-const loggedBatchesMax = 64
 
 /** The runs of bytes that a batch occupies (native/LAYOUT.md). */
 function partsOf(memory: BatchMemory, columns: number, { rows, heapBytes }: BatchSummary): Uint8Array[] {
@@ -44,6 +42,7 @@ export class LoggingReader implements BatchReader {
   constructor(
     readonly reader: SnapshotReader,
     readonly columns: number,
+    readonly limits: ScanLimits = usualScanLimits,
   ) {}
 
   get resume(): Uint8Array | undefined {
@@ -67,12 +66,13 @@ export class LoggingReader implements BatchReader {
   }
 
   #logLast(): void {
-    if (this.#last === undefined || this.#bytes > loggedBytesMax || this.#log.length === loggedBatchesMax) return
+    const { loggedBytes, loggedBatches } = this.limits
+    if (this.#last === undefined || this.#bytes > loggedBytes || this.#log.length === loggedBatches) return
     const { rowsMax, summary, memory } = this.#last
     this.#last = undefined
     const parts = partsOf(memory, this.columns, summary)
     const bytes = parts.reduce((sum, { length }) => sum + length, 0)
-    if ((this.#bytes += bytes) > loggedBytesMax) return
+    if ((this.#bytes += bytes) > loggedBytes) return
     const cells = Buffer.allocUnsafeSlow(bytes)
     let at = 0
     for (const part of parts) {

@@ -5,13 +5,12 @@ import { addon, storageError } from '../../engine/native.js'
 import { blockedRead, packedRows } from '../../mvcc/packed-read.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { BatchMemory } from './batch-memory.js'
+import { assertProgress } from './progress.js'
 import { rangeAt, rangeCountOf } from './ranges.js'
 import { BlockedError } from './row-source.js'
 import type { BatchReader } from './row-source.js'
+import { usualScanLimits } from './scan-knobs.js'
 import { BatchStatus, BatchSummary } from './summary.js'
-
-/** The work of one native call, visible rows or not: about a millisecond. */
-const stepsPerBatch = 4_096
 
 export interface SnapshotRead {
   /** This thread's handle of the engine. */
@@ -25,6 +24,8 @@ export interface SnapshotRead {
   readonly cancelled: Uint8Array
   /** From `ColumnCache.open`. Without it, the scan bypasses the column cache. */
   readonly cache?: number | undefined
+  /** `ScanLimits.batchSteps`. */
+  readonly stepsMax?: number | undefined
 }
 
 /** Scans a RocksDB snapshot in native code. */
@@ -52,12 +53,12 @@ export class SnapshotReader implements BatchReader {
       isReverse: read.descending,
       rowsMax: 1,
       bytesMax: 0,
-      keysMax: stepsPerBatch,
+      keysMax: read.stepsMax ?? usualScanLimits.batchSteps,
       keysOnly: false,
       sampleStep: 0,
     }).request()
     this.rangeCounts = new Array<number>(rangeCountOf(read.ranges)).fill(0)
-    this.resume = this.#rangeStart()
+    this.resume = this.#isDone ? undefined : rangeAt(read.ranges, this.#range)[read.descending ? 'end' : 'start']
   }
 
   read(columns: Uint8Array, rowsMax: number, { blocks, heap }: BatchMemory): BatchSummary {
@@ -103,15 +104,16 @@ export class SnapshotReader implements BatchReader {
       counted = readU32(rangeEnds, at)
     }
     if (rows > counted) this.rangeCounts[this.#range]! += rows - counted
-    this.resume = position.length > 0 ? position : this.#rangeStart()
+    const resume = this.#isDone ? undefined : position
+    assertProgress(this.resume, resume, { rows, descending: this.#read.descending })
+    this.resume = resume
   }
 
   get #range(): number {
     return this.#read.descending ? this.rangeCounts.length - 1 - this.#rangesDone : this.#rangesDone
   }
 
-  #rangeStart(): Uint8Array | undefined {
-    if (this.#rangesDone === this.rangeCounts.length) return undefined
-    return rangeAt(this.#read.ranges, this.#range)[this.#read.descending ? 'end' : 'start']
+  get #isDone(): boolean {
+    return this.#rangesDone === this.rangeCounts.length
   }
 }

@@ -14,6 +14,8 @@ import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { allowedLocationsRule, backupFields, backupSettings } from './backup-fields.js'
 import type { BackupSettings } from './backup-fields.js'
+import type { EngineCaches } from '../../engine/engine-knobs.js'
+import { cacheFields, engineCaches } from './cache-fields.js'
 import { cdcFields, cdcSettings } from './cdc-fields.js'
 import type { CdcSettings } from './cdc-fields.js'
 import { hostListRule, logFields, securityFields, sizes } from './common-fields.js'
@@ -240,6 +242,7 @@ const storageFields: readonly Field[] = [
       "Size of the block cache, of which a quarter caches single rows. A larger cache saves disk reads, and is most of a busy store's " +
       'memory. 0: a tenth of the available memory, between 64 MiB and 1 GiB. "45%" is a share of the available memory.',
   },
+  ...cacheFields,
   {
     key: 'rocksdb.write-buffer-size',
     kind: 'size',
@@ -585,6 +588,7 @@ export interface StoreSettings {
   /** The disk space that the store may use; 0 for the whole disk. */
   readonly capacityBytes: number
   readonly blockCacheBytes: number
+  readonly caches: EngineCaches
   readonly memtableBytes: number
   readonly backgroundJobs: number
   readonly logSegmentBytes: number
@@ -626,6 +630,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     budgets: budgetSettings(values, 'server.'),
     capacityBytes: values.number('raftstore.capacity'),
     blockCacheBytes: values.number('storage.block-cache.capacity'),
+    caches: engineCaches(values),
     memtableBytes: values.number('rocksdb.write-buffer-size'),
     backgroundJobs: values.number('rocksdb.max-background-jobs'),
     logSegmentBytes: values.number('raft-engine.target-file-size'),

@@ -2,7 +2,9 @@ import { join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { StorageError } from '../../common/errors.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
+import type { EngineCaches } from '../../engine/engine-knobs.js'
 import { MemEngine } from '../../engine/mem-engine.js'
 import { MemRaftLog } from '../../engine/mem-raft-log.js'
 import { versionRules } from '../../mvcc/gc.js'
@@ -59,6 +61,10 @@ export interface StoreSizes extends LogSizes {
   readonly capacityBytes?: number
   /** For tests and `karst bench shape`: divides the sizes of memtables, files and levels. No setting has it. */
   readonly scale?: number
+  /** `env.knobs`, which only tests have. */
+  readonly knobs?: Knobs | undefined
+  /** Absent: all are on. */
+  readonly caches?: EngineCaches
 }
 
 /** Called when a background write fails. No later write is acknowledged, and the process must exit. */
@@ -141,11 +147,13 @@ export async function openStoreOnDisk(
   try {
     const { openRocksEngine } = await import('../../engine/rocks-engine.js')
     const { fastCrc32c } = await import('../../engine/native.js')
-    const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1 } = sizes
+    const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1, knobs, caches } = sizes
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'),
       memtableBytes: Math.ceil(memtableBytes / scale),
       scale,
+      knobs,
+      caches,
       blockCacheBytes: cacheBytesOf(blockCacheBytes),
       backgroundJobs,
       keys: encryption.ring,

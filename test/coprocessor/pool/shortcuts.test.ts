@@ -11,7 +11,8 @@ import { BatchMemoryPool } from '../../../src/coprocessor/scan/batch-memory.js'
 import { isDescending } from '../../../src/coprocessor/scan/column-list.js'
 import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError, ScanSource } from '../../../src/coprocessor/scan/row-source.js'
-import { ContinuingReader, loggedBytesMax, LoggingReader } from '../../../src/coprocessor/scan/scan-log.js'
+import { ContinuingReader, LoggingReader } from '../../../src/coprocessor/scan/scan-log.js'
+import { usualScanLimits } from '../../../src/coprocessor/scan/scan-knobs.js'
 import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
 import { RequestType, runRequest } from '../../../src/coprocessor/tipb/request.js'
 import { decodeDagRequest } from '../../../src/coprocessor/tipb/dag-request.js'
@@ -280,5 +281,5 @@ void t.test('a scan that continues reads from the engine only what is not in its
     t.equal(plain.reads - continued.reads, saved, about)
   }
   const bytes = logOf(2, []).reduce((sum, { cells }) => sum + cells.length, 0)
-  t.ok(bytes > loggedBytesMax / 2 && bytes <= loggedBytesMax, 'the log is bounded')
+  t.ok(bytes > usualScanLimits.loggedBytes / 2 && bytes <= usualScanLimits.loggedBytes, 'the log is bounded')
 })

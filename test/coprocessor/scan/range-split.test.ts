@@ -2,9 +2,12 @@ import t from 'tap'
 import { compareBytes, concatBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import { decodeBytes, encodeBytes } from '../../../src/common/encoding/memcomparable.js'
-import { partBytesMin, splitKeysOf } from '../../../src/coprocessor/scan/range-split.js'
+import { splitKeysOf } from '../../../src/coprocessor/scan/range-split.js'
+import { usualScanLimits } from '../../../src/coprocessor/scan/scan-knobs.js'
 import { fc } from '../../fast-check.js'
 import { rounds } from '../../long.js'
+
+const { partBytesMin } = usualScanLimits
 
 const table = { start: encodeBytes(utf8('t_r')), end: encodeBytes(utf8('t_s')) }
 const keyOf = (suffix: Uint8Array): Uint8Array => encodeBytes(concatBytes(utf8('t_r'), suffix))
