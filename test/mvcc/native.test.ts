@@ -7,6 +7,7 @@ import { ts } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
 import type { EngineReader, Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
+import type { Knobs } from '../../src/common/knobs.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { packedPrefetch, packedRows } from '../../src/mvcc/packed-read.js'
@@ -18,6 +19,7 @@ import { bytesText, describeKeyError } from '../../src/mvcc/text.js'
 import type { Random } from '../../src/common/env.js'
 import { flushed, temporaryFolder } from '../engine/helpers.js'
 import { rounds } from '../long.js'
+import { drawKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
 import { ChangingKeys, holdManyLocks } from './changing-keys.js'
 import { randomGet, randomHistories, randomKey, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
@@ -163,9 +165,9 @@ function write(engine: RocksEngine, records: readonly HistoryRecord[], isThere: 
   engine.write(batch.finish())
 }
 
-async function withEngine(run: (engine: RocksEngine) => void | Promise<void>, scale = 1): Promise<void> {
+async function withEngine(run: (engine: RocksEngine) => void | Promise<void>, scale = 1, knobs?: Knobs): Promise<void> {
   const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: folder.path, scale })
+  const engine = openRocksEngine({ path: folder.path, scale, knobs })
   try {
     await run(engine)
   } finally {
@@ -261,5 +263,19 @@ void t.test('scans of old and new snapshots while mostly deleted keys change', {
         t.ok(engine.stats().emptyRanges!.jumps > 0, `scale ${scale}: ${engine.stats().emptyRanges!.jumps} jumps`)
       }, scale)
     }
+  }
+})
+
+void t.test('the same with drawn knobs', { timeout: 24 * 3_600_000 }, async t => {
+  for (let seed = firstSeed; seed < firstSeed + Math.ceil(histories / 500) && t.passing(); seed++) {
+    await t.test(`--seed=${seed}`, t =>
+      withEngine(
+        async engine => {
+          t.equal(await new ChangingKeys(engine, seed).run(), undefined)
+        },
+        1,
+        drawKnobs(t, { seed }).forNode('store'),
+      ),
+    )
   }
 })

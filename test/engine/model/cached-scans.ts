@@ -9,6 +9,11 @@ import { ColumnCache } from '../../../src/coprocessor/scan/column-cache.js'
 import { encodeColumnList } from '../../../src/coprocessor/scan/column-list.js'
 import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'
+import { knobValues } from '../../../src/common/knobs.js'
+import type { Knobs } from '../../../src/common/knobs.js'
+import { scanKnobs } from '../../../src/coprocessor/scan/scan-knobs.js'
+import type { ScanLimits } from '../../../src/coprocessor/scan/scan-knobs.js'
+import { BatchStatus } from '../../../src/coprocessor/scan/summary.js'
 import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
 import type { SnapshotRead } from '../../../src/coprocessor/scan/snapshot-reader.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
@@ -20,7 +25,7 @@ import type { Store } from './store.js'
 const scansPerCheck = 6
 const keyCount = regionCount * keysPerRegion
 const columns = encodeColumnList({ kind: 'pairs' }, KeyCodec.unprefixed.layout)
-const memory = new BatchMemory(2)
+const usualMemory = new BatchMemory(2)
 
 interface Held {
   readonly engine: RocksEngine
@@ -33,13 +38,19 @@ interface Held {
  */
 export class CachedScans {
   readonly #cache = new ColumnCache(1 << 20, 4)
+  readonly #limits: Pick<ScanLimits, 'heapBytes' | 'batchSteps'>
   readonly #random = seededRandom(1)
   readonly #held = new Map<Store, Held[]>()
   /** The highest timestamp that a step has named, in milliseconds. */
   #now = 0
 
   /** @param snapshotsMax  older snapshots of each store to keep, whose scans both read and fill the cache */
-  constructor(readonly snapshotsMax: number) {}
+  constructor(
+    readonly snapshotsMax: number,
+    knobs: Knobs | undefined,
+  ) {
+    this.#limits = knobValues({ heapBytes: scanKnobs.heapBytes, batchSteps: scanKnobs.batchSteps }, knobs)
+  }
 
   get hits(): number {
     return this.#cache.metrics()['coprocessor_column_cache_hits_total']!
@@ -84,7 +95,10 @@ export class CachedScans {
       cancelled: new Uint8Array(1),
     }
     const expected = scanned(read)
-    const actual = scanned({ ...read, cache: this.#cache.open() }, 1 + random.below(keysPerRegion))
+    const { heapBytes, batchSteps } = this.#limits
+    const cached = { ...read, cache: this.#cache.open(), stepsMax: batchSteps }
+    const memory = heapBytes === usualMemory.initialHeapBytes ? usualMemory : new BatchMemory(2, heapBytes)
+    const actual = scanned(cached, 1 + random.below(keysPerRegion), memory)
     // A missing value fails a whole batch, with the rows before it.
     if (actual === expected || (actual.endsWith(missingValue) && expected.endsWith(missingValue))) return
     // The compaction filter ignores snapshots, so it may just have changed an old one. A store refuses such a read.
@@ -104,7 +118,7 @@ function randomRanges(random: Random): EngineRange[] {
 }
 
 /** The rows, followed by the obstacle that ended the scan, or else by what the scan reports about them. */
-function scanned(read: SnapshotRead, rowsMax = keyCount): string {
+function scanned(read: SnapshotRead, rowsMax = keyCount, memory = usualMemory): string {
   const reader = new SnapshotReader(read)
   const found: string[] = []
   const cell = (column: number, row: number): Uint8Array => {
@@ -115,6 +129,7 @@ function scanned(read: SnapshotRead, rowsMax = keyCount): string {
     let hasMetNewer = false
     while (reader.resume !== undefined) {
       const summary = reader.read(columns, rowsMax, memory)
+      if (summary.status === BatchStatus.heapTooSmall) memory.growHeap(summary.heapBytes)
       hasMetNewer ||= summary.hasMetNewer
       for (let row = 0; row < summary.rows; row++) found.push(describeRow(cell(0, row), 0, cell(1, row)))
     }

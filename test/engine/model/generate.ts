@@ -9,8 +9,10 @@ const allKeys = { from: 0, to: regionCount * keysPerRegion }
 const allEntries = 1_000
 const allTimers = 100
 
+/** Four seeds in five also draw the knobs. */
 export function planOf(seed: number): Plan {
-  return new Generator(seededRandom(seed)).plan()
+  const plan = new Generator(seededRandom(seed)).plan()
+  return seed % 5 === 0 ? plan : { ...plan, knobs: seed }
 }
 
 type Choice = readonly [weight: number, draw: () => readonly Step[]]

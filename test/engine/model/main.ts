@@ -43,7 +43,8 @@ async function runSeeds(from: number, seeds: number): Promise<boolean> {
       continue
     }
     failed++
-    if (flags['no-shrink']) console.log(`seed ${seed} failed: ${failure.message}`)
+    if (flags['no-shrink'])
+      console.log([`seed ${seed} failed: ${failure.message}`, ...(failure.knobs ?? [])].join('\n  '))
     else console.log(describeFailure(seed, await shrink({ plan, failure }, runPlan, shrinkMsMax)))
   }
   const { user, system } = process.cpuUsage()

@@ -7,6 +7,7 @@ import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { PackedRows } from '../../../src/common/encoding/rows.js'
 import { Cf } from '../../../src/engine/api.js'
 import { shortValueBytesMax } from '../../../src/mvcc/write.js'
+import { DrawnKnobs } from '../../../src/sim/drawn-knobs.js'
 import { recordsOf } from '../../../src/txn/direct-ingest.js'
 import { seededRandom } from '../../raft/random.js'
 import { flushed } from '../helpers.js'
@@ -30,6 +31,8 @@ export interface Failure {
   /** The number of steps that ran, including the one that failed. */
   readonly steps: number
   readonly message: string
+  /** The knobs that had other values than the usual ones. */
+  readonly knobs?: readonly string[]
 }
 
 /** How often something happened, such as an accepted ingest. It shows that the seeds reach what they are meant to. */
@@ -39,13 +42,17 @@ export type Counts = Record<string, number>
 const parentFolder = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
 
 /** After the last step, it reads every replica at every timestamp that matters. */
-export async function runPlan({ engines, steps }: Plan, counts: Counts = {}): Promise<Failure | undefined> {
+export async function runPlan(plan: Plan, counts: Counts = {}): Promise<Failure | undefined> {
+  const { engines, steps } = plan
+  const knobs = plan.knobs === undefined ? undefined : new DrawnKnobs(plan.knobs)
   const folder = mkdtempSync(join(parentFolder, 'karst-model-'))
   let onError: (error: unknown) => void = () => {}
   const backgroundError = new Promise<never>((_, reject) => (onError = reject))
-  const stores = engines.map((shape, id) => new Store(join(folder, String(id)), shape, onError))
+  const stores = engines.map(
+    (shape, id) => new Store(join(folder, String(id)), shape, onError, knobs?.forNode(`store-${id}`)),
+  )
   // Snapshots change what compactions remove, which hides some bugs. So only a third of the plans keep any.
-  const cachedScans = new CachedScans(engines[0].memtableBytes > 1 << 20 ? 3 : 0)
+  const cachedScans = new CachedScans(engines[0].memtableBytes > 1 << 20 ? 3 : 0, knobs?.forNode('scans'))
   const cluster = new Cluster(stores, counts, cachedScans)
   let begun = 0
   try {
@@ -60,7 +67,11 @@ export async function runPlan({ engines, steps }: Plan, counts: Counts = {}): Pr
       counts['jumps over empty ranges'] = (counts['jumps over empty ranges'] ?? 0) + engine.stats().emptyRanges!.jumps
     return undefined
   } catch (error) {
-    return { steps: begun, message: error instanceof Error ? error.message : String(error) }
+    return {
+      steps: begun,
+      message: error instanceof Error ? error.message : String(error),
+      knobs: knobs?.describe() ?? [],
+    }
   } finally {
     counts['cached batches'] = (counts['cached batches'] ?? 0) + cachedScans.hits
     cachedScans.close()

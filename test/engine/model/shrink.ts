@@ -57,7 +57,8 @@ function simpler(step: Step): Step[] {
 export function describeFailure(seed: number, { plan, failure }: Failed): string {
   return [
     `seed ${seed} failed: ${failure.message}`,
-    `{"engines":${JSON.stringify(plan.engines)},"steps":[`,
+    ...(failure.knobs ?? []).map(line => `  knob ${line}`),
+    `${JSON.stringify({ ...plan, steps: undefined }).slice(0, -1)},"steps":[`,
     plan.steps.map(step => `  ${JSON.stringify(step)}`).join(',\n'),
     ']}',
     `Replay the seed: npm run test:model -- --from ${seed} --seeds 1`,

@@ -78,14 +78,16 @@ export interface EngineShape {
 export interface Plan {
   readonly engines: readonly [EngineShape, EngineShape]
   readonly steps: readonly Step[]
+  /** The seed of the engines' and the scans' knobs. Absent: the usual values. */
+  readonly knobs?: number
 }
 
-export const encryptedPlan = ({ engines: [first, second], steps }: Plan): Plan => ({
+export const encryptedPlan = ({ engines: [first, second], ...rest }: Plan): Plan => ({
   engines: [
     { ...first, isEncrypted: true },
     { ...second, isEncrypted: true },
   ],
-  steps,
+  ...rest,
 })
 
 /** Steps count time in milliseconds, so that the engine's estimates of garbage, which ignore the logical part, tell them apart. */

@@ -6,6 +6,7 @@ import { Cf } from '../../../src/engine/api.js'
 import type { StagedFile } from '../../../src/engine/api.js'
 import { BatchWriter, putsOf, readBatch } from '../../../src/engine/batch-writer.js'
 import type { KeyRing } from '../../../src/engine/key-ring.js'
+import type { Knobs } from '../../../src/common/knobs.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
 import { rowFamilies } from '../../../src/store/apply/applier.js'
@@ -51,7 +52,7 @@ export function deleteRows({ start, end }: { start: Uint8Array; end: Uint8Array 
 }
 
 export class Store {
-  readonly #options: EngineShape & { readonly path: string }
+  readonly #options: EngineShape & { readonly path: string; readonly knobs: Knobs | undefined }
   readonly #onError: (error: unknown) => void
   readonly #keys: KeyRing | undefined
   /** By region. A replica that is replaced gets a new object. */
@@ -65,10 +66,10 @@ export class Store {
   engine: RocksEngine
   process: Process
 
-  constructor(path: string, shape: EngineShape, onError: (error: unknown) => void) {
+  constructor(path: string, shape: EngineShape, onError: (error: unknown) => void, knobs?: Knobs) {
     this.#onError = onError
     this.#keys = shape.isEncrypted === true ? testRing(3) : undefined
-    this.#options = { ...shape, path }
+    this.#options = { ...shape, path, knobs }
     this.engine = this.#open()
     for (let region = 0; region < regionCount; region++) {
       this.engine.write(withApplied(new BatchWriter(), region, 0))
