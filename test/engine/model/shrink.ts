@@ -1,4 +1,5 @@
 /** Reduces a failing plan to a few steps. */
+import { shrinkSteps } from '../../shrink.js'
 import type { Failure } from './run.js'
 import { entriesOf } from './steps.js'
 import type { Plan, Step } from './steps.js'
@@ -10,32 +11,8 @@ export interface Failed {
 
 type Run = (plan: Plan) => Promise<Failure | undefined>
 
-/**
- * Removes steps, and simplifies the remaining ones, for as long as the plan still fails and `msMax` has not passed. RocksDB's threads
- * make some failures depend on timing. Those shrink less well, but the result is always a plan that has failed.
- */
-export async function shrink({ plan, failure }: Failed, run: Run, msMax = Infinity): Promise<Failed> {
-  const deadline = performance.now() + msMax
-  let steps = plan.steps.slice(0, failure.steps)
-  const tryPlan = async (candidate: readonly Step[]): Promise<boolean> => {
-    const found = performance.now() < deadline ? await run({ ...plan, steps: candidate }) : undefined
-    if (found === undefined) return false
-    steps = candidate.slice(0, found.steps)
-    failure = found
-    return true
-  }
-  for (let before; before !== steps; ) {
-    before = steps
-    for (const groupOf of groupings)
-      for (const group of new Set(steps.map(groupOf))) await tryPlan(steps.filter(step => groupOf(step) !== group))
-    for (let length = Math.ceil(steps.length / 4); length >= 1; length >>= 1)
-      for (let at = steps.length - length; at >= 0; at = Math.min(at, steps.length) - length)
-        await tryPlan(steps.toSpliced(at, length))
-    for (let at = 0; at < steps.length; at++)
-      for (const step of simpler(steps[at]!)) if (await tryPlan(steps.with(at, step))) break
-  }
-  return { plan: { ...plan, steps }, failure }
-}
+export const shrink = (failed: Failed, run: Run, msMax = Infinity): Promise<Failed> =>
+  shrinkSteps(failed, run, { groupings, simpler }, msMax)
 
 /** Most failures need one region and a few kinds of steps, so whole groups are removed first. */
 const groupings: readonly ((step: Step) => unknown)[] = [
