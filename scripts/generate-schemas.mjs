@@ -1,10 +1,11 @@
 #!/usr/bin/env node
-// schemas/*.fbs -> src/wire/generated/: layouts.ts, which the verifier checks, and codec.ts, the readers and writers of karst's types.
+// schemas/*.fbs -> src/wire/generated/: layouts.ts, which the verifier checks, codec.ts, the readers and writers of karst's types,
+// and messages.ts, the kind and the plain types of each rpc.
 // `--check` writes nothing and fails when what is committed is not what comes out.
 import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { emitCodec, emitLayouts } from './schemas/emit.mjs'
+import { emitCodec, emitLayouts, emitMessages } from './schemas/emit.mjs'
 import { parseSchemas } from './schemas/parse.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -18,7 +19,7 @@ function fail(text) {
 }
 
 const schema = parseSchemas(paths.map(path => ({ name: basename(path), text: readFileSync(path, 'utf8') })))
-const files = new Map([['layouts.ts', emitLayouts(schema)], ['codec.ts', emitCodec(schema)]])
+const files = new Map([['layouts.ts', emitLayouts(schema)], ['codec.ts', emitCodec(schema)], ['messages.ts', emitMessages(schema)]])
 
 if (process.argv.includes('--check')) {
   const committed = new Set(readdirSync(target))

@@ -6,7 +6,7 @@ const header = '// Generated from schemas/*.fbs by scripts/generate-schemas.mjs.
 const scheduleTypes = ['DecisionRecord', 'HotRegion', 'OperatorRecord', 'RegionFlow', 'Rejection', 'SchedulerStatus', 'StoreLoad', 'StoreProgress',
   'StoreStatus']
 const queryTypes = ['PlanColumn', 'PlanExpression', 'PlanNode', 'PlanStep', 'QueryPlan', 'QueryResult', 'ResultChunk', 'ResultColumn']
-/** Our own types for tables that are not the request or response of an RPC. */
+/** Our own types for tables that are not the request or response of an RPC. A table that is not listed gets a generated type. */
 const ownTypes = {
   ...Object.fromEntries([...scheduleTypes, ...queryTypes].map(name => [name, name])),
   Epoch: 'Epoch', PeerRef: 'PeerRef', RequestContext: 'RequestContext', RequestExtras: 'RequestExtras', PeerInfo: 'PeerInfo', StoreMeta: 'StoreMeta',
@@ -49,7 +49,7 @@ function typeOf(schema, name) {
   if (request) return `Requests['${request.name}']`
   const response = schema.rpcs.find(rpc => rpc.response === name)
   if (response) return `Responses['${response.name}']`
-  throw new Error(`table ${name}: nobody uses it, or ownTypes in scripts/schemas/emit.mjs lacks it`)
+  return `plain.${name}`
 }
 
 const isResponse = table => table.fields[0]?.type === 'ServerError' && table.fields[0].camel === 'error'
@@ -112,6 +112,55 @@ function layoutLines(schema, table) {
   return lines
 }
 
+// ---- messages.ts
+
+/** The names of our own types, by the file that declares them. */
+const types = { errors: ['ServerError'], region: ['Epoch', 'PeerRef', 'Region'], keyErrors: ['KeyError', 'LockInfo', 'WaitForEntry'],
+  reads: ['ReadAt', 'ReadStatistics'], txnMessages: ['LockedKeyAnswer', 'LockQueue', 'ReplicaRead', 'SafeTsChange', 'TxnFate'], messages: [
+  'Empty', 'Hello', 'Member', 'ReceivedOperator', 'PeerInfo', 'RaftEnvelope', 'RegionBeat', 'RequestContext', 'RequestExtras', 'Requests', 'Responses', 'RpcName',
+  'SplitIds', 'StoreMeta', 'StoreStats', 'StoreHealth', 'HealthProblem',
+  'LedRegions', 'GcBarrier', 'HoldingLock'] }
+const blockTypes = {
+  Keys: 'readonly Uint8Array[]', PackedKeys: 'PackedKeys', Values: 'readonly (Uint8Array | undefined)[]', Pairs: 'readonly RawPair[]',
+  Rows: 'PackedRows', Region: 'Region', Regions: 'readonly Region[]', Route: 'RegionRoute', Routes: 'readonly RegionRoute[]',
+  Envelope: 'RaftEnvelope', Envelopes: 'readonly RaftEnvelope[]', Timestamps: 'readonly Ts[]', Mutations: 'readonly Mutation[]',
+}
+
+function plainType(schema, field) {
+  if (field.attributes.block) return blockTypes[suffixOf(field)]
+  if (field.attributes.record) return 'Readonly<Record<string, string>>'
+  const item = ownTypes[field.type] ?? field.type
+  return {
+    Bool: 'boolean', U32: 'number', U64: 'number', F64: 'number', U64Big: 'bigint', Name: `layouts.${field.type}Name`, Bytes: 'Uint8Array',
+    String: 'string', Strings: 'readonly string[]', U64s: 'readonly number[]', Table: item, Struct: item,
+    Tables: `readonly (${item})[]`, Structs: `readonly ${item}[]`,
+  }[kindOf(schema, field)]
+}
+
+export function emitMessages(schema) {
+  const byRpc = (name, doc, valueOf) => [`/** ${doc} */`, `export interface ${name} {`, ...schema.rpcs.map(rpc => `  ${rpc.name}: ${valueOf(rpc)}`), '}', '']
+  const fieldLine = field => mayBeAbsent(schema, field)
+    ? `  readonly ${field.camel}?: ${plainType(schema, field)} | undefined` : `  readonly ${field.camel}: ${plainType(schema, field)}`
+  const text = [
+    ...byRpc('SchemaKinds', 'The frame kind of each rpc.', rpc => rpc.kind),
+    ...byRpc('SchemaRequests', 'The type of each request, unless ../messages.ts narrows it.', rpc => ownTypes[rpc.request] ?? rpc.request),
+    ...byRpc('SchemaResponses', 'The type of each response, unless ../messages.ts narrows it.', rpc => ownTypes[rpc.response] ?? rpc.response),
+    ...[...schema.tables.values()].filter(table => !ownTypes[table.name]).flatMap(table =>
+      [`export interface ${table.name} {`, ...table.fields.slice(isResponse(table) ? 1 : 0).map(fieldLine), '}']),
+  ].join('\n')
+  const imports = Object.entries({
+    '../../common/cluster/region': types.region, '../../common/encoding/packed-keys': ['PackedKeys'], '../../common/encoding/rows': ['PackedRows'],
+    '../../common/errors': types.errors, '../../common/ids': ['Ts'], '../../common/keys/key-error': types.keyErrors,
+    '../../common/metrics/request-trace': ['Waterfall'], '../../mvcc/commands': ['Mutation'], '../../mvcc/read': types.reads,
+    '../messages': [...types.messages, 'RawPair', 'RegionRoute'], '../query-messages': queryTypes, '../schedule-messages': scheduleTypes,
+    '../txn-messages': types.txnMessages,
+  }).flatMap(([path, names]) => {
+    const used = names.filter(name => new RegExp(`: .*\\b${name}\\b`).test(text))
+    return used.length === 0 ? [] : [`import type { ${used.join(', ')} } from '${path}.js'`]
+  })
+  return [header, ...imports, "import type * as layouts from './layouts.js'", '', text, ''].join('\n')
+}
+
 // ---- codec.ts
 
 export function emitCodec(schema) {
@@ -123,11 +172,6 @@ export function emitCodec(schema) {
     body.push(...writerLines(schema, table, used), '', ...readerLines(schema, table, used), '')
   }
   body.push(...rpcLines(schema))
-  const types = { errors: ['ServerError'], region: ['Epoch', 'PeerRef', 'Region'], keyErrors: ['KeyError', 'LockInfo', 'WaitForEntry'],
-    reads: ['ReadAt', 'ReadStatistics'], txnMessages: ['LockedKeyAnswer', 'LockQueue', 'ReplicaRead', 'SafeTsChange', 'TxnFate'], messages: [
-    'Empty', 'Hello', 'Member', 'ReceivedOperator', 'PeerInfo', 'RaftEnvelope', 'RegionBeat', 'RequestContext', 'RequestExtras', 'Requests', 'Responses', 'RpcName',
-    'SplitIds', 'StoreMeta', 'StoreStats', 'StoreHealth', 'HealthProblem',
-    'LedRegions', 'GcBarrier', 'HoldingLock'] }
   const text = body.join('\n')
   const usedNames = [...used, ...Object.values(types).flat()]
   const only = list => list.filter(name => usedNames.includes(name) && new RegExp(`\\b${name}\\b`).test(text)).join(', ')
@@ -150,7 +194,8 @@ export function emitCodec(schema) {
     "import { flattenKeyError, restoreKeyError } from '../txn-variants.js'",
     "import { flattenOperator, flattenServerError, restoreOperator, restoreServerError } from '../variants.js'",
     "import type { FrameWriter } from '../frame-writer.js'",
-    layouts ? "import * as layouts from './layouts.js'" : '', '', text].join('\n').replace(/\n*$/, '\n')
+    layouts ? "import * as layouts from './layouts.js'" : '',
+    ...(/\bplain\./.test(text) ? ["import type * as plain from './messages.js'"] : []), '', text].join('\n').replace(/\n*$/, '\n')
 }
 
 function structLines(schema, struct) {

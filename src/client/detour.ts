@@ -1,8 +1,8 @@
 import type { Env } from '../common/env.js'
-import { listedRole } from '../common/roles.js'
 import { attemptOf } from '../transport/api.js'
 import type { CallOptions, CallResult, RpcChannel } from '../transport/api.js'
 import type { Requests, RpcName } from '../wire/messages.js'
+import { rowOf } from '../wire/requests.js'
 
 /** Opens a channel to the node at `target`, through the node at `via` (transport/incoming/tunnel.ts). */
 export type OpenTunnel = (via: string, target: string) => RpcChannel
@@ -150,7 +150,7 @@ class TunnelChannel implements RpcChannel {
     done: (result: CallResult<N>) => void,
   ): void {
     // Send admin requests directly. Without TLS they are allowed only over the client's own loopback connection.
-    if (this.#parts.isNode !== true && listedRole(name) === 'admin')
+    if (this.#parts.isNode !== true && rowOf(name).role === 'admin')
       return this.#parts.direct.send(name, request, options, done)
     this.#calls++
     this.#parts.onRequest()

@@ -8,8 +8,6 @@ export const isRole = (text: string): text is Role => (roles as readonly string[
 export const includesRole = (held: Role, needed: Role): boolean => roles.indexOf(held) >= roles.indexOf(needed)
 
 interface Routes {
-  /** The request names of the binary protocol. */
-  readonly binary: string
   /** Method names, by service. */
   readonly grpc: Readonly<Record<string, string>>
   /** Paths, by method. A path that ends in `*` also covers everything below it. The longest match counts. */
@@ -22,10 +20,6 @@ const underPd = (paths: string): string => paths.replace(/\S+/g, '/pd/api/v1/$&'
 const table: Readonly<Record<Role, Routes>> = {
   // Readers resolve the locks that they meet, and watches hold GC with expiring barriers.
   'read-only': {
-    binary: `Ping RawGet RawBatchGet RawScan RawGetTtl RawExport KvGet KvScan KvBufferGet KvInspect KvWatch Query GetSafeTs ListLockWaits
-      KvScanLock SurveyLocks KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KvPessimisticRollback ListPeers StoreVitals
-      Tso GetMembers IsBootstrapped GetStores GetRegion GetPreviousRegion GetRegionById ScanRegions GetHealth GetGcStatus SetGcBarrier
-      GetPlacement CheckPlacement GetScheduling GetOperators Explain GetHotRegions ListSubscriptions GetEvents`,
     grpc: {
       // Each command in BatchCommands is checked under the name of its unary method.
       'tikvpb.Tikv': `BatchCommands RawGet RawBatchGet RawScan RawBatchScan RawGetKeyTTL RawChecksum KvGet KvBatchGet KvScan
@@ -52,8 +46,6 @@ const table: Readonly<Record<Role, Routes>> = {
     },
   },
   'read-write': {
-    binary: `RawPut RawDelete RawBatchPut RawBatchDelete RawDeleteRange RawCas KvPrewrite KvPessimisticLock KvTxnHeartBeat KvCommit
-      KvBatchRollback KvFlush SplitRegion ScatterRegions`,
     grpc: {
       'tikvpb.Tikv': `RawPut RawDelete RawBatchPut RawBatchDelete RawDeleteRange RawCompareAndSwap KvPrewrite KvPessimisticLock
         KvTxnHeartBeat KvCommit KvBatchRollback KvFlush BroadcastTxnStatus SplitRegion`,
@@ -62,14 +54,6 @@ const table: Readonly<Record<Role, Routes>> = {
     http: { POST: underPd('regions/split regions/scatter') },
   },
   admin: {
-    // From ReportWaits on, these are requests between nodes, which also need the cluster secret (transport/auth/access.ts).
-    binary: `StageRows StageBackup IngestFiles KvReplay
-      KvDeleteRange RaiseSafePoint TransferLeader CheckRegion AddOperator ChangeScheduling SetPlacement SetStoreLabels PutStore
-      AddMember RemoveMember ReplaceMember TransferPdLeader SetLeaderPriority KvIngest RawIngest PdExport PdIngest CompactRange Configure
-      ControlLogBackup ReportEvents
-      Export ReportWaits TellSafeTs KvReadIndex GetDigest SurveyReplicas Salvage WarmLog SnapshotBegin SnapshotChunk SnapshotEnd JoinMember
-      SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
-      ReportSplit DelegateSnapshot PrepareIngest ReadStagedFile RequestSnapshot SyncLogBackup`,
     grpc: {
       'tikvpb.Tikv':
         'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
@@ -98,9 +82,8 @@ const words = (text: string): readonly string[] => text.trim().split(/\s+/)
 
 /** Every entry of the table. A route is written `RawGet`, `/tikvpb.Tikv/RawGet` or `GET /status`. */
 export const routeEntries: readonly (readonly [route: string, role: Role])[] = roles.flatMap(role => {
-  const { binary, grpc, http } = table[role]
+  const { grpc, http } = table[role]
   return [
-    ...words(binary),
     ...Object.entries(grpc).flatMap(([service, names]) => words(names).map(name => `/${service}/${name}`)),
     ...Object.entries(http).flatMap(([method, paths]) => words(paths).map(path => `${method} ${path}`)),
   ].map(route => [route, role] as const)
@@ -140,10 +123,9 @@ export class Identity {
   }
 
   /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
-  denial(requested: string): string | undefined {
+  denial(requested: string, needs: Role = listedRole(requested) ?? 'admin'): string | undefined {
     if (this.role === 'admin') return undefined
     const { commonName, role } = this
-    const needs = listedRole(requested) ?? 'admin'
     if (includesRole(role, needs)) return undefined
     const route = requested.substring(0, loggedRouteLengthMax)
     this.#onDenied({ commonName, role, route, needs })

@@ -2,7 +2,8 @@ import type { RequestError, ServerError } from '../common/errors.js'
 import { limits } from '../common/flow/limits.js'
 import { err, ok } from '../common/result.js'
 import type { StoreId } from '../common/ids.js'
-import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../transport/api.js'
+import { handlersOf } from '../transport/api.js'
+import type { RpcHandler, RpcHandlerContext } from '../transport/api.js'
 import { hasFeature } from '../wire/features.js'
 import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta } from '../wire/messages.js'
 import type { PdCommand } from './core/commands.js'
@@ -70,7 +71,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 export class PdServer {
   readonly #node: MemberNode
   readonly #membership: Membership
-  readonly handlers: RpcHandlers
+  readonly handlers
 
   constructor(node: MemberNode, origin: PdOrigin, greetings: Greetings) {
     this.#node = node
@@ -158,9 +159,9 @@ export class PdServer {
     })
   }
 
-  #memberHandlers(greetings: Greetings): RpcHandlers {
+  #memberHandlers(greetings: Greetings) {
     const { changes } = this.#membership
-    return {
+    return handlersOf({
       GetMembers: (_request, respond, { role, nodeId, isForwarded }) => {
         if (role === 'store') greetings.onSearch(nodeId, isForwarded)
         respond(
@@ -197,11 +198,11 @@ export class PdServer {
       SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, request, respond) => {
         respond(ok(routes.feed.read(routes.tree, request)))
       }),
-    }
+    })
   }
 
-  #clusterHandlers(): RpcHandlers {
-    return {
+  #clusterHandlers() {
+    return handlersOf({
       Ping: (request, respond) => {
         respond(ok({ sentAtMs: request.sentAtMs, wallMs: this.#node.env.clock.wallMs() }))
       },
@@ -246,11 +247,11 @@ export class PdServer {
           )
         })
       }),
-    }
+    })
   }
 
-  #storeHandlers(): RpcHandlers {
-    return {
+  #storeHandlers() {
+    return handlersOf({
       PutStore: this.#asLeader<'PutStore'>((leadership, request, respond, context) => {
         const put = (): void => {
           this.#putStore(leadership, request, respond, context)
@@ -290,7 +291,7 @@ export class PdServer {
           },
         )
       }),
-    }
+    })
   }
 
   readonly #putStore: LeaderHandler<'PutStore'> = (leadership, request, respond, context) => {
@@ -311,9 +312,9 @@ export class PdServer {
     })
   }
 
-  #regionHandlers(): RpcHandlers {
+  #regionHandlers() {
     const { config } = this.#node
-    return {
+    return handlersOf({
       RegionHeartbeat: this.#asVerifiedLeader<'RegionHeartbeat'>((leadership, request, respond) => {
         const response = leadership.regionHeartbeat(request)
         const isInherited = request.led !== undefined && leadership.routes.onDigest(request.led, response.knowsAll)
@@ -373,23 +374,23 @@ export class PdServer {
       GetHealth: this.#asLeader<'GetHealth'>((leadership, _request, respond) => {
         respond(ok(leadership.health.describe()))
       }),
-    }
+    })
   }
 
   /** RaiseSafePoint has to reach the stores, so server/pd/gc-requests.ts serves it. */
-  #gcHandlers(): RpcHandlers {
-    return {
+  #gcHandlers() {
+    return handlersOf({
       GetGcStatus: this.#asLeader<'GetGcStatus'>(({ gc }, { isPoll }, respond) => {
         respond(ok(gc.status(isPoll)))
       }),
       SetGcBarrier: this.#asLeader<'SetGcBarrier'>(({ gc }, request, respond) => {
         gc.setBarrier(request, respond)
       }),
-    }
+    })
   }
 
-  #placementHandlers(): RpcHandlers {
-    return {
+  #placementHandlers() {
+    return handlersOf({
       GetPlacement: this.#asLeader<'GetPlacement'>(({ placement }, _request, respond) => {
         respond(ok({ rules: placement.describe() }))
       }),
@@ -402,7 +403,7 @@ export class PdServer {
       SetStoreLabels: this.#asLeader<'SetStoreLabels'>(({ placement }, request, respond) => {
         placement.labelStore(request, respond)
       }),
-    }
+    })
   }
 
   get #nowMs(): number {

@@ -13,7 +13,7 @@ import { batchRecordHeaderBytes, BatchOp, Cf } from '../engine/api.js'
 import type { ScanPage } from '../engine/api.js'
 import { allocateRecords, readFailure, readLater } from '../store/api.js'
 import type { RegionStore } from '../store/api.js'
-import type { RpcHandlers } from '../transport/api.js'
+import { handlersOf } from '../transport/api.js'
 import { engineKeyOf, isExpired, isWellFormed } from './codec.js'
 import { checkKey } from './limits.js'
 
@@ -26,65 +26,71 @@ export const checkRawRow = (key: Uint8Array, value: Uint8Array | undefined): Req
     ? undefined
     : { kind: 'InvalidArgument', reason: "a value is not in RawExport's format" })
 
-export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
-  RawExport: ({ context, start, end: wantedEnd }, respond) => {
-    store.read(context, singleKey(start), viewed => {
-      if (!viewed.ok) return respond(viewed)
-      const view = viewed.value
-      const end = endWithin(wantedEnd, view.region)
-      if (end.length > 0 && compareBytes(start, end) >= 0)
-        return respond(ok({ rows: PackedRows.of([]), resume: undefined }))
-      readLater<ScanPage>(
-        view,
-        done => view.reader.scanLater({ cf: Cf.Default, start, end, ...page, isOnce: true }, done),
-        found => {
-          const live = found.rows.filter(
-            ({ key, value }) => !isTxnValueKey(key.length) && !isExpired(value, view.nowMs),
-          )
-          // A restore would refuse such a row, so it must not get into a backup.
-          const bad = live.find(({ key, value }) => !isWellFormed(value) || decodeBytes(key)?.taken !== key.length)
-          if (bad !== undefined)
-            return respond(err(readFailure(view, new BadRecordError(`the raw row ${toHex(bad.key)} is malformed`))))
-          const resume = !found.more
-            ? undefined
-            : found.resume === undefined
-              ? afterKey(found.rows.at(-1)!.key)
-              : copyBytes(found.resume)
-          respond(ok({ rows: PackedRows.of(live.map(({ key, value }) => ({ key: ceilDecoded(key), value }))), resume }))
-        },
-        respond,
-      )
-    })
-  },
+export const bulkRawHandlers = (store: RegionStore) =>
+  handlersOf({
+    RawExport: ({ context, start, end: wantedEnd }, respond) => {
+      store.read(context, singleKey(start), viewed => {
+        if (!viewed.ok) return respond(viewed)
+        const view = viewed.value
+        const end = endWithin(wantedEnd, view.region)
+        if (end.length > 0 && compareBytes(start, end) >= 0)
+          return respond(ok({ rows: PackedRows.of([]), resume: undefined }))
+        readLater<ScanPage>(
+          view,
+          done => view.reader.scanLater({ cf: Cf.Default, start, end, ...page, isOnce: true }, done),
+          found => {
+            const live = found.rows.filter(
+              ({ key, value }) => !isTxnValueKey(key.length) && !isExpired(value, view.nowMs),
+            )
+            // A restore would refuse such a row, so it must not get into a backup.
+            const bad = live.find(({ key, value }) => !isWellFormed(value) || decodeBytes(key)?.taken !== key.length)
+            if (bad !== undefined)
+              return respond(err(readFailure(view, new BadRecordError(`the raw row ${toHex(bad.key)} is malformed`))))
+            const resume = !found.more
+              ? undefined
+              : found.resume === undefined
+                ? afterKey(found.rows.at(-1)!.key)
+                : copyBytes(found.resume)
+            respond(
+              ok({ rows: PackedRows.of(live.map(({ key, value }) => ({ key: ceilDecoded(key), value }))), resume }),
+            )
+          },
+          respond,
+        )
+      })
+    },
 
-  RawIngest: ({ context, rows: packed }, respond) => {
-    const { batchKeysMax: max, entryBytesMax } = limits
-    if (packed.length > max)
-      return respond(err({ kind: 'LimitExceeded', limit: 'batchKeysMax', actual: packed.length, max }))
-    if (packed.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request has no rows' }))
-    const rows = packed.unpack()
-    for (const { key, value } of rows) {
-      const refusal = checkRawRow(key, value)
-      if (refusal !== undefined) return respond(err(refusal))
-    }
-    const keys = rows.map(({ key }) => engineKeyOf(key))
-    const bytes = rows.reduce((sum, { value }, at) => sum + batchRecordHeaderBytes + keys[at]!.length + value.length, 0)
-    if (bytes > entryBytesMax)
-      return respond(err({ kind: 'LimitExceeded', limit: 'entryBytesMax', actual: bytes, max: entryBytesMax }))
-    const records = allocateRecords(bytes)
-    const view = new DataView(records.buffer, records.byteOffset, bytes)
-    let at = 0
-    for (const [index, { value }] of rows.entries()) {
-      const key = keys[index]!
-      view.setUint32(at, BatchOp.Put | (Cf.Default << 8), true)
-      view.setUint32(at + 4, key.length, true)
-      view.setUint32(at + 8, value.length, true)
-      records.set(key, (at += batchRecordHeaderBytes))
-      records.set(value, (at += key.length))
-      at += value.length
-    }
-    store.write(context, rangeOfKeys(keys), records, written => {
-      respond(written.ok ? ok({}) : written)
-    })
-  },
-})
+    RawIngest: ({ context, rows: packed }, respond) => {
+      const { batchKeysMax: max, entryBytesMax } = limits
+      if (packed.length > max)
+        return respond(err({ kind: 'LimitExceeded', limit: 'batchKeysMax', actual: packed.length, max }))
+      if (packed.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request has no rows' }))
+      const rows = packed.unpack()
+      for (const { key, value } of rows) {
+        const refusal = checkRawRow(key, value)
+        if (refusal !== undefined) return respond(err(refusal))
+      }
+      const keys = rows.map(({ key }) => engineKeyOf(key))
+      const bytes = rows.reduce(
+        (sum, { value }, at) => sum + batchRecordHeaderBytes + keys[at]!.length + value.length,
+        0,
+      )
+      if (bytes > entryBytesMax)
+        return respond(err({ kind: 'LimitExceeded', limit: 'entryBytesMax', actual: bytes, max: entryBytesMax }))
+      const records = allocateRecords(bytes)
+      const view = new DataView(records.buffer, records.byteOffset, bytes)
+      let at = 0
+      for (const [index, { value }] of rows.entries()) {
+        const key = keys[index]!
+        view.setUint32(at, BatchOp.Put | (Cf.Default << 8), true)
+        view.setUint32(at + 4, key.length, true)
+        view.setUint32(at + 8, value.length, true)
+        records.set(key, (at += batchRecordHeaderBytes))
+        records.set(value, (at += key.length))
+        at += value.length
+      }
+      store.write(context, rangeOfKeys(keys), records, written => {
+        respond(written.ok ? ok({}) : written)
+      })
+    },
+  })

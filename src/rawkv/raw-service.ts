@@ -8,7 +8,8 @@ import type { Result } from '../common/result.js'
 import { knobValues } from '../common/knobs.js'
 import { allocateRecords, localTtlClock } from '../store/api.js'
 import type { RegionStore, TtlClock } from '../store/api.js'
-import type { RpcHandlerContext, RpcHandlers } from '../transport/api.js'
+import { handlersOf } from '../transport/api.js'
+import type { RpcHandlerContext } from '../transport/api.js'
 import type { RawPair, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import { engineKeyOf, engineKeysOf, entryTtlMax, roundedDown } from './codec.js'
 import { decodeCasResult, foundMalformed } from './evaluator.js'
@@ -38,9 +39,9 @@ const unconfirmed: Result<never, ServerError> = err({
  * The raw API of one store. It validates every request before Raft sees it, and converts wire keys to engine keys. A range's
  * start key must be in the request's region, and its end is clipped to the region and the keyspace.
  */
-export function createRawHandlers(store: RegionStore, env: Env, ttlClock = localTtlClock(env)): RpcHandlers {
+export function createRawHandlers(store: RegionStore, env: Env, ttlClock = localTtlClock(env)) {
   const service = new RawService(store, env, ttlClock)
-  return {
+  return handlersOf({
     RawGet: (request, respond, context) => service.get(request, respond, context),
     RawPut: (request, respond, context) => service.put(request, respond, context),
     RawDelete: (request, respond, context) => service.delete(request, respond, context),
@@ -51,7 +52,7 @@ export function createRawHandlers(store: RegionStore, env: Env, ttlClock = local
     RawDeleteRange: (request, respond, context) => service.deleteRange(request, respond, context),
     RawCas: (request, respond, context) => service.compareAndSwap(request, respond, context),
     RawGetTtl: (request, respond, context) => service.getTtl(request, respond, context),
-  }
+  })
 }
 
 class RawService {

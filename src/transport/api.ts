@@ -90,7 +90,15 @@ export type RpcHandler<N extends RpcName> = (
   context: RpcHandlerContext,
 ) => void
 
-export type RpcHandlers = { readonly [N in RpcName]?: RpcHandler<N> }
+/** A handler for each of these requests. */
+export type HandlersOf<Names extends RpcName> = { readonly [N in Names]: RpcHandler<N> }
+export type RpcHandlers = Partial<HandlersOf<RpcName>>
+
+/**
+ * Types a group of handlers by the names that it has. Leave the type of the result to inference: where a server joins its groups, the
+ * compiler can then check that every request in the table has a handler.
+ */
+export const handlersOf = <Names extends RpcName>(handlers: HandlersOf<Names>): HandlersOf<Names> => handlers
 
 /** Sends Raft messages without acknowledgement. A region's appends stay in order. All are dropped while the target is disconnected. */
 export interface RaftLinks {

@@ -4,7 +4,6 @@ import type { Region } from '../common/cluster/region.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { RegionObserver, RegionStore } from '../store/api.js'
-import type { RpcHandlers } from '../transport/api.js'
 import type { Responses } from '../wire/messages.js'
 import type { RangeReads } from './api.js'
 import { Commits } from './commit/commits.js'
@@ -38,7 +37,7 @@ import type { FindDetector } from './lock-wait/wait-reports.js'
 import { WatchHub } from './watch/watch-hub.js'
 import { CommandRunner } from './requests/command-runner.js'
 import { keyHandlers, lockWaitHandlers, resolvedTsHandlers } from './requests/handlers.js'
-import type { KeyRequests } from './requests/handlers.js'
+import type { KeyRequests, TxnHandlers } from './requests/handlers.js'
 import { IngestRequests } from './requests/ingest-requests.js'
 import { ReadRequests } from './requests/read-requests.js'
 import { ResolveRequests } from './requests/resolve-requests.js'
@@ -65,7 +64,7 @@ export interface TxnPorts {
 
 /** A store's transaction service. */
 export interface Txns extends RangeReads {
-  readonly handlers: RpcHandlers
+  readonly handlers: TxnHandlers
   readonly ingestGuards: IngestGuards
   readonly changes: ChangeStream
   /** The timestamp up to which the local replica serves reads without contacting the leader; 0 if there is none. */
@@ -149,7 +148,7 @@ export function openTxns(ports: TxnPorts): Txns {
     resolve: new ResolveRequests({ env, commands, reads, locks }),
     ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, hub, subscriptions, recorder }),
   }
-  const handlers: RpcHandlers = {
+  const handlers: TxnHandlers = {
     ...resolvedTsHandlers({ timestamps, delayed, hub, safe }),
     ...lockWaitHandlers(waits, detector),
     ...keyHandlers(requests, reads),

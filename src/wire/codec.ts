@@ -37,6 +37,10 @@ for (const codec of Object.values(rpcCodecs)) codecs[codec.kind] = codec as unkn
 /** @param kind the kind of a request or response frame */
 export const rpcNameOf = (kind: number): RpcName | undefined => names[kind & ~responseBit]
 
+/** Whether a request's response lists transactional errors. */
+export const hasKeyErrors = (name: RpcName): boolean =>
+  rpcCodecs[name].responseLayout.fields.some(({ path }) => path === 'errors')
+
 // ---- encode: each function appends one frame, or appends nothing and returns the exceeded limit
 
 function finish(w: FrameWriter, write: () => number): LimitExceeded | undefined {

@@ -59,9 +59,5 @@ export interface StoreVitals {
   readonly feeds?: { readonly subscriptions: number; readonly delayMs: number } | undefined
 }
 
-/** Whether a request is a client's read or write. A watch is excluded, because it waits on purpose. */
-export const isDataRequest = (kind: string): boolean =>
-  /^(Raw|Kv)/.test(kind) && kind !== 'KvWatch' && kind !== 'KvReadIndex'
-
 export const worstOf = <T extends SlowRequest>(requests: readonly T[], count: number): T[] =>
   [...requests].sort((left, right) => right.waterfall.totalMs - left.waterfall.totalMs).slice(0, count)

@@ -46,7 +46,6 @@ export interface MaintenanceRequests {
     readonly version: number
   }
   CheckRegion: { readonly context: RequestContext; readonly safePoint: Ts }
-  CompactRange: { readonly start: Uint8Array; readonly end: Uint8Array; readonly isPoll: boolean }
   Configure: { readonly changes: string; readonly encryption?: string | undefined }
   GetDigest: { readonly regionId: RegionId; readonly index: LogIndex; readonly outcome?: CheckOutcome | undefined }
 }
@@ -55,7 +54,6 @@ export interface MaintenanceResponses {
   SurveyReplicas: { readonly storeId: StoreId; readonly replicas: readonly ReplicaReport[] }
   Salvage: { readonly regions: readonly Region[] }
   CheckRegion: { readonly region: Region; readonly index: LogIndex; readonly replicas: readonly ReplicaVerdict[] }
-  CompactRange: { readonly pending: number; readonly failed: number; readonly diskBytes: number }
   Configure: { readonly values: string; readonly online: string; readonly encryption?: string | undefined }
   /** The replica's digest for a consistency check. `state` is unknown, running, done, unreadable or skipped. */
   GetDigest: { readonly state: string; readonly reason: string; readonly parts: readonly string[] }

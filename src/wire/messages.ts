@@ -11,6 +11,7 @@ import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/encoding/rows.js'
 import type { Traffic } from '../common/cluster/traffic.js'
 import type { Explainable, RequestContext, RequestExtras } from './context.js'
+import type { SchemaRequests, SchemaResponses } from './generated/messages.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { GcBarrier, GcStatus, PdPosition } from './pd-state-messages.js'
 import type { QueryRequests, QueryResponses } from './query-messages.js'
@@ -301,8 +302,8 @@ export interface StoreSurvey {
   readonly historySinceMs?: number | undefined
 }
 
-/** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-export interface Requests
+/** The requests whose types say more than their schemas can, such as that a number is a region's id. */
+interface NarrowedRequests
   extends TxnRequests,
     BulkRequests,
     LogBackupRequests,
@@ -332,10 +333,9 @@ export interface Requests
   SplitRegion: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
   ListPeers: { readonly regionId: RegionId }
-  /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
-  ListSubscriptions: { readonly subscriptionsMax: number }
   GetEvents: EventQuery
   ReportEvents: EventReport
+  /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
   StoreVitals: { readonly slowMax: number; readonly slowWithinMs: number }
   // Requests to PD.
   GetMembers: Empty
@@ -397,7 +397,7 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses
+interface NarrowedResponses
   extends TxnResponses,
     BulkResponses,
     LogBackupResponses,
@@ -427,7 +427,7 @@ export interface Responses
   ListPeers: { readonly peers: readonly PeerInfo[] }
   ListSubscriptions: SubscriptionList
   GetEvents: EventList
-  ReportEvents: Responses['ReportSplit']
+  ReportEvents: Empty
   StoreVitals: StoreVitals
   /** `generation` increases each time PD is rebuilt from the stores. */
   GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
@@ -501,7 +501,11 @@ export interface Responses
   }
 }
 
-export type RpcName = keyof Requests & keyof Responses
+/** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
+export interface Requests extends NarrowedRequests, Omit<SchemaRequests, keyof NarrowedRequests> {}
+export interface Responses extends NarrowedResponses, Omit<SchemaResponses, keyof NarrowedResponses> {}
+
+export type RpcName = keyof SchemaRequests
 export type RpcResult<N extends RpcName> = Result<Responses[N], ServerError>
 
 export type { RaftEnvelope }
@@ -537,125 +541,8 @@ export interface Hello {
   readonly forwardedFor?: string | undefined
 }
 
-/** The kind numbers of frames. A response has its request's kind with the top bit (0x80) set. */
-// Kinds 6 and 7 are in segments.ts.
-export const FrameKind = {
-  Hello: 1,
-  Raft: 2,
-  ProtocolError: 3,
-  Cancel: 4,
-  Proof: 5,
-  RawGet: 16,
-  RawPut: 17,
-  RawDelete: 18,
-  RawBatchGet: 19,
-  RawBatchPut: 20,
-  RawBatchDelete: 21,
-  RawScan: 22,
-  RawDeleteRange: 23,
-  RawCas: 24,
-  RawGetTtl: 25,
-  StageRows: 26,
-  IngestFiles: 27,
-  PrepareIngest: 28,
-  ReadStagedFile: 29,
-  RequestSnapshot: 30,
-  SplitRegion: 32,
-  TransferLeader: 33,
-  ListPeers: 34,
-  SnapshotBegin: 40,
-  SnapshotChunk: 41,
-  SnapshotEnd: 42,
-  WarmLog: 43,
-  SurveyStore: 48,
-  CompactRange: 39,
-  Configure: 99,
-  DelegateSnapshot: 47,
-  CheckRegion: 35,
-  GetDigest: 36,
-  SurveyReplicas: 37,
-  Salvage: 38,
-  StoreVitals: 49,
-  KvIngest: 44,
-  KvReplay: 50,
-  RawIngest: 45,
-  RawExport: 46,
-  PdExport: 54,
-  PdIngest: 55,
-  SyncLogBackup: 53,
-  ControlLogBackup: 125,
-  Export: 56,
-  StageBackup: 31,
-  PollOperators: 57,
-  GetScheduling: 58,
-  ChangeScheduling: 59,
-  GetOperators: 60,
-  Explain: 61,
-  ScatterRegions: 62,
-  GetHotRegions: 63,
-  GetMembers: 64,
-  IsBootstrapped: 65,
-  Bootstrap: 66,
-  AllocId: 67,
-  PutStore: 68,
-  GetStores: 69,
-  StoreHeartbeat: 70,
-  RegionHeartbeat: 71,
-  AskSplit: 72,
-  ReportSplit: 73,
-  GetRegion: 74,
-  GetPreviousRegion: 75,
-  GetRegionById: 76,
-  ScanRegions: 77,
-  Tso: 78,
-  AddOperator: 79,
-  GetHealth: 80,
-  JoinMember: 81,
-  ReplaceMember: 82,
-  AddMember: 83,
-  RemoveMember: 84,
-  TransferPdLeader: 85,
-  GreetMember: 86,
-  SyncRegions: 87,
-  SyncHeat: 91,
-  SetLeaderPriority: 98,
-  GetGcStatus: 88,
-  SetGcBarrier: 89,
-  RaiseSafePoint: 90,
-  GetPlacement: 92,
-  SetPlacement: 93,
-  CheckPlacement: 94,
-  SetStoreLabels: 95,
-  Ping: 96,
-  ForwardHttp: 97,
-  KvGet: 100,
-  KvScan: 101,
-  KvPrewrite: 102,
-  KvPessimisticLock: 103,
-  KvPessimisticRollback: 104,
-  KvTxnHeartBeat: 105,
-  KvCheckTxnStatus: 106,
-  KvCheckSecondaryLocks: 107,
-  KvCommit: 108,
-  KvCleanup: 109,
-  KvBatchRollback: 110,
-  KvScanLock: 111,
-  KvResolveLock: 112,
-  KvFlush: 113,
-  KvBufferGet: 114,
-  KvInspect: 115,
-  ReportWaits: 116,
-  ListLockWaits: 117,
-  KvDeleteRange: 118,
-  SurveyLocks: 120,
-  TellSafeTs: 119,
-  GetSafeTs: 121,
-  KvWatch: 122,
-  KvReadIndex: 123,
-  ListSubscriptions: 124,
-  GetEvents: 51,
-  ReportEvents: 52,
-  Query: 126,
-} as const satisfies Record<RpcName | 'Hello' | 'Raft' | 'ProtocolError' | 'Cancel' | 'Proof', number>
+/** The kinds of control frames. Kinds 6 and 7 are in segments.ts, 8 is in steady-frame.ts, and those of requests are in requests.ts. */
+export const FrameKind = { Hello: 1, Raft: 2, ProtocolError: 3, Cancel: 4, Proof: 5 } as const
+/** A response has its request's kind with this bit set. */
 export const responseBit = 0x80
 export const protocolVersion = 1

@@ -54,3 +54,6 @@ export function anchors(text: string): Set<string> {
 }
 
 export const exists = (path: string): boolean => existsSync(join(root, path))
+
+export const markdownTable = (head: readonly string[], rows: readonly (readonly (string | number)[])[]): string =>
+  [head, head.map(() => '---'), ...rows].map(cells => `| ${cells.join(' | ')} |`).join('\n')

@@ -3,6 +3,7 @@ import t from 'tap'
 import { limits } from '../../src/common/flow/limits.js'
 import { errorKindNumbers } from '../../src/wire/generated/layouts.js'
 import { FrameKind } from '../../src/wire/messages.js'
+import { requestRows } from '../../src/wire/requests.js'
 import { pagePath, renewed, sections } from './sections.js'
 
 const page = readFileSync(pagePath, 'utf8')
@@ -21,8 +22,8 @@ t.test('nothing is missing', async t => {
     const row = number === 64 ? `**${kind}** (64:` : `| ${number} | \`${kind}\` |`
     t.ok(now.includes(row), `error ${kind}`)
   }
-  for (const [name, kind] of Object.entries(FrameKind)) {
-    t.ok(kind < 16 ? now.includes(`${name}`) : now.includes(`| ${kind} | \`${name}\` |`), `kind ${name}`)
-  }
+  for (const name of Object.keys(FrameKind)) t.ok(now.includes(name), `kind ${name}`)
+  for (const { name, kind } of requestRows) t.ok(now.includes(`| ${kind} | \`${name}\` |`), `kind ${name}`)
+  t.notMatch(now, /\bundefined\b/)
   for (const name of Object.keys(limits)) t.ok(now.includes(`\`${name}\``), `limit ${name}`)
 })

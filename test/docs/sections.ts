@@ -1,19 +1,22 @@
 /** The generated parts of docs/wire-protocol.md: from the schemas, the limits and the real encoders. */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { limits } from '../../src/common/flow/limits.js'
 import { logicalMax } from '../../src/pd/core/tso.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import { ttlSecondsMax } from '../../src/rawkv/limits.js'
 import { splitKeysMax } from '../../src/server/store/store-services.js'
-import { rolesFor } from '../../src/transport/auth/access.js'
-import type { RpcName } from '../../src/wire/messages.js'
+import { rpcCodecs } from '../../src/wire/generated/codec.js'
+import type { Sender, Server } from '../../src/wire/request-row.js'
+import { requestRows } from '../../src/wire/requests.js'
 import { examples } from './examples.js'
+import { markdownTable } from './markdown.js'
 
 /** From dist/test/docs/. */
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 export const pagePath = `${root}docs/wire-protocol.md`
-const schemaText = [
+/** The order of the schemas on the page. Those that are not listed follow. */
+const schemaOrder = [
   'common',
   'kv',
   'txn',
@@ -31,44 +34,55 @@ const schemaText = [
   'events',
   'ingest',
   'query',
-].map(name => ({
+]
+const schemaNames = readdirSync(`${root}schemas`).flatMap(file => /^(.+)\.fbs$/.exec(file)?.[1] ?? [])
+const schemaText = [...new Set([...schemaOrder, ...schemaNames.sort()])].map(name => ({
   name,
   text: readFileSync(`${root}schemas/${name}.fbs`, 'utf8'),
 }))
 
-const kindNames: Readonly<Record<string, string>> = {
-  kv: 'store',
-  txn: 'store',
-  pd: 'PD',
-  pd_members: 'PD',
-  schedule: 'PD',
-  snapshot: 'store',
-  survey: 'store',
-  upkeep: 'store',
-  vitals: 'store',
-  feed: 'store',
-  log_backup: 'PD',
-  events: 'PD',
-  common: 'both',
+const servers: Readonly<Record<Server, string>> = { store: 'store', storeProcess: 'store', pd: 'PD', pdPeer: 'PD' }
+const senders: Readonly<Record<Sender, string>> = {
+  anybody: 'any',
+  admins: 'admins',
+  stores: '`store`',
+  anyStore: '`store`',
+  pd: '`pd`',
 }
-
-function askedBy(name: string): string {
-  const roles = rolesFor(name as RpcName)
-  return roles === 'anybody' ? 'any' : typeof roles === 'string' ? roles : roles.map(role => `\`${role}\``).join(', ')
-}
+const snakeCase = (name: string): string => name.replace(/[A-Z]/g, letter => `_${letter.toLowerCase()}`)
 
 function kinds(): string {
-  const rows = schemaText.flatMap(({ name, text }) =>
-    [...text.matchAll(/^ {2}(\w+)\((\w+)\):(\w+) \(kind: "(\d+)"\);/gm)].map(([, rpc, request, response, kind]) => ({
-      kind: Number(kind),
-      row: `| ${kind} | \`${rpc}\` | ${kindNames[name]} | ${askedBy(rpc ?? '')} | \`${request}\` | \`${response}\` |`,
-    })),
+  const rows = requestRows
+    .toSorted((left, right) => left.kind - right.kind)
+    .map(({ kind, name, server, from, role, writes, response, keys }) => [
+      kind,
+      `\`${name}\``,
+      [...new Set(server.map(one => servers[one]))].join(', '),
+      senders[from],
+      role,
+      writes ? 'yes' : 'no',
+      response.label,
+      Object.entries(keys)
+        .flatMap(([field, use]) => (use === 'noKey' ? [] : [`\`${snakeCase(field)}\``]))
+        .join(', '),
+      `\`${rpcCodecs[name].requestLayout.name}\``,
+      `\`${rpcCodecs[name].responseLayout.name}\``,
+    ])
+  return markdownTable(
+    [
+      'kind',
+      'name',
+      'served by',
+      'allowed roles',
+      'TLS role',
+      'writes',
+      'response',
+      'keys in',
+      'request table',
+      'response table',
+    ],
+    rows,
   )
-  return [
-    '| kind | name | served by | allowed roles | request table | response table |',
-    '|---|---|---|---|---|---|',
-    ...rows.sort((left, right) => left.kind - right.kind).map(({ row }) => row),
-  ].join('\n')
 }
 
 function limitRows(): string {

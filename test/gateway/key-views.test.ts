@@ -70,6 +70,10 @@ await t.test('the V2 view cannot reach V1 keys', async t => {
     (await v2.call('RawGet', { context: { ...context, apiVersion: 2 }, key: bytes('x\xff\xff\xfeany') })).error,
     /reserved for API V1/,
   )
+  t.match(
+    (await v2.call('MvccGetByKey', { context: { ...context, apiVersion: 2 }, key: bytes('x\xff\xff\xfeany') })).error,
+    /reserved for API V1/,
+  )
   t.equal((await v2.call('UnsafeDestroyRange', { startKey: bytes('x'), endKey: bytes('y') })).error, '')
   t.equal((await v1.call('KvScan', { context, limit: 9, version })).pairs.length, 1)
   t.same((await v1.call('RawGet', { context, key })).value, value)

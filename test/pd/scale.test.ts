@@ -68,7 +68,7 @@ t.test('timestamps: requests and timestamps a second in one process', async t =>
   const group = new Group(world, 1)
   group.startAll()
   const { node } = group.awaitLeader()
-  const handler = node!.server.handlers.Tso!
+  const handler = node!.server.handlers.Tso
   const context = { remote: 't', role: 'client' as const, nodeId: 0, features: 0n, arrivedAtMs: 0 }
   let answered = 0
   const requests = 300_000

@@ -6,7 +6,7 @@ import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import type { Region } from '../../src/common/cluster/region.js'
 import { engineKeyOf, userKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { createRawHandlers } from '../../src/rawkv/raw-service.js'
-import type { RpcHandler } from '../../src/transport/api.js'
+import type { RpcHandler, RpcHandlers } from '../../src/transport/api.js'
 import type { RequestContext, RpcName, RpcResult, Requests } from '../../src/wire/messages.js'
 import { FakeStore } from './fake-store.js'
 import { TestEnv } from '../world.js'
@@ -41,7 +41,7 @@ function setUp() {
     isWrittenAtOnce: true,
   }
   async function call<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
-    const handler = handlers[name] as RpcHandler<N> | undefined
+    const handler = (handlers as RpcHandlers)[name] as RpcHandler<N> | undefined
     let answers = 0
     const answer = new Promise<RpcResult<N>>(resolve =>
       handler!(

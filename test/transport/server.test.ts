@@ -6,7 +6,7 @@ import { transportLimits } from '../../src/transport/limits.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import type { FrameError } from '../../src/wire/frame.js'
-import { FrameKind } from '../../src/wire/messages.js'
+import { rowOf } from '../../src/wire/requests.js'
 import type { Hello, RaftEnvelope, RpcResult } from '../../src/wire/messages.js'
 import { crc32c } from '../../src/wire/crc32c.js'
 import { context, envelopes } from '../wire/samples.js'
@@ -123,7 +123,7 @@ t.test('every kind of malformed frame closes only its connection, and is counted
     ['BadBody', patched(request, 15, 0xff, true), 'an id over 2^53'],
     ['UnknownKind', emptyFrame(0, 1), 'kind 0'],
     ['UnknownKind', emptyFrame(15, 1), 'a control kind that is not'],
-    ['UnknownKind', emptyFrame(FrameKind.RawGet | 0x80, 1), 'a response'],
+    ['UnknownKind', emptyFrame(rowOf('RawGet').kind | 0x80, 1), 'a response'],
     ['UnknownKind', helloFrame(hello('client')), 'a second Hello'],
   ]
   for (const [kind, bytes, what] of cases) {

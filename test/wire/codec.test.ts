@@ -15,8 +15,8 @@ import {
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { rpcCodecs } from '../../src/wire/generated/codec.js'
-import { FrameKind } from '../../src/wire/messages.js'
 import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
+import { requestRows, rowOf } from '../../src/wire/requests.js'
 import { appendEnvelope, context, envelopes, errors, requests, responses } from './samples.js'
 
 const names = Object.keys(requests) as RpcName[]
@@ -29,14 +29,9 @@ function frames(w: FrameWriter): FrameReader {
   return reader
 }
 
-t.test('every RPC has the frame kind of messages.ts', async t => {
-  t.same(
-    Object.keys(rpcCodecs).sort(),
-    Object.keys(FrameKind)
-      .filter(name => !['Hello', 'Raft', 'ProtocolError', 'Cancel', 'Proof'].includes(name))
-      .sort(),
-  )
-  for (const name of names) t.equal(rpcCodecs[name].kind, FrameKind[name], name)
+t.test('every RPC has the frame kind of its row', async t => {
+  t.same(Object.keys(rpcCodecs).sort(), requestRows.map(({ name }) => name).sort())
+  for (const name of names) t.equal(rpcCodecs[name].kind, rowOf(name).kind, name)
 })
 
 t.test('every request round-trips', async t => {
@@ -46,7 +41,7 @@ t.test('every request round-trips', async t => {
       t.equal(encodeRequest(name, 77, request as Requests[typeof name], w), undefined)
       const reader = frames(w)
       t.equal(reader.next(), 'frame')
-      t.equal(reader.kind, FrameKind[name])
+      t.equal(reader.kind, rowOf(name).kind)
       t.equal(reader.requestId, 77)
       t.same(decoder.decodeRequest(reader), ok({ name, request }), name)
       t.equal(reader.next(), 'end')
@@ -61,7 +56,7 @@ t.test('every response round-trips', async t => {
       t.equal(encodeResponse(name, 2 ** 53 - 1, ok(response as Responses[typeof name]), w), undefined)
       const reader = frames(w)
       t.equal(reader.next(), 'frame')
-      t.equal(reader.kind, FrameKind[name] | 0x80)
+      t.equal(reader.kind, rowOf(name).kind | 0x80)
       t.equal(reader.requestId, 2 ** 53 - 1)
       t.same(decoder.decodeResponse(name, reader), ok(ok(response)), name)
     }
@@ -168,8 +163,8 @@ t.test('a response of another kind than its request is refused', async t => {
   encodeResponse('RawPut', 1, ok({}), w)
   const reader = frames(w)
   reader.next()
-  t.same(decoder.decodeResponse('RawGet', reader), err({ kind: 'UnknownKind', frameKind: FrameKind.RawPut | 0x80 }))
-  t.same(decoder.decodeRequest(reader), err({ kind: 'UnknownKind', frameKind: FrameKind.RawPut | 0x80 }))
+  t.same(decoder.decodeResponse('RawGet', reader), err({ kind: 'UnknownKind', frameKind: rowOf('RawPut').kind | 0x80 }))
+  t.same(decoder.decodeRequest(reader), err({ kind: 'UnknownKind', frameKind: rowOf('RawPut').kind | 0x80 }))
 })
 
 t.test('the buffer may grow at any byte of a frame', async t => {

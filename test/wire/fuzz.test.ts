@@ -4,7 +4,7 @@ import { FrameDecoder } from '../../src/wire/codec.js'
 import { FrameReader, frameErrorKinds } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { storeMetaLayout, storesResponseLayout } from '../../src/wire/generated/layouts.js'
-import { FrameKind } from '../../src/wire/messages.js'
+import { rowOf } from '../../src/wire/requests.js'
 import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { Target, fuzz, validFrames } from './fuzz.js'
@@ -36,7 +36,7 @@ t.test(`${count} mutated frames: read or refused in a typed way, in bounded time
 t.test('a body whose references all lead to one large table costs no more than its size', async t => {
   const stores = 200_000
   const w = new FrameWriter()
-  w.beginFrame(FrameKind.GetStores | 0x80, 1)
+  w.beginFrame(rowOf('GetStores').kind | 0x80, 1)
   const root = w.table(storesResponseLayout)
   w.absent(root, 4)
   const list = w.offsetVector(root + 8, stores)

@@ -4,31 +4,9 @@ import type { EngineRange } from '../../common/keys/key-codec.js'
 import { err } from '../../common/result.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
+import { keyAt, keyFieldsOf, keyTest } from '../../wire/request-keys.js'
+import { rowOf } from '../../wire/requests.js'
 import type { V1Keys } from './v1-keys.js'
-
-type Keys = readonly Uint8Array[]
-const keysOf = (items: readonly { readonly key: Uint8Array }[]): Keys => items.map(({ key }) => key)
-
-/** The stored keys of the requests that read, write or lock data. */
-const pointKeys: { readonly [N in RpcName]?: (request: Requests[N]) => Keys } = {
-  RawGet: ({ key }) => [key],
-  RawPut: ({ key }) => [key],
-  RawDelete: ({ key }) => [key],
-  RawCas: ({ key }) => [key],
-  RawGetTtl: ({ key }) => [key],
-  RawBatchGet: ({ keys }) => keys.unpack(),
-  RawBatchDelete: ({ keys }) => keys,
-  RawBatchPut: ({ pairs }) => keysOf(pairs),
-  RawScan: ({ start }) => [start],
-  RawDeleteRange: ({ start }) => [start],
-  KvGet: ({ keys }) => keys,
-  KvBufferGet: ({ keys }) => keys,
-  KvPrewrite: ({ mutations }) => keysOf(mutations),
-  // The gateway checks the keyspace of staged versions itself.
-  StageRows: ({ commitTs, rows }) => (commitTs === 0n ? keysOf(rows.unpack()) : []),
-  KvFlush: ({ mutations }) => keysOf(mutations),
-  KvPessimisticLock: ({ keys }) => keysOf(keys),
-}
 
 const refusal = err<ServerError>({
   kind: 'InvalidArgument',
@@ -55,16 +33,25 @@ export function around(hidden: V1Keys, range: EngineRange): readonly EngineRange
 export function hiding(handlers: RpcHandlers, hidden: V1Keys, isHiding: () => boolean): RpcHandlers {
   const prefix = hidden.raw(emptyBytes)
   const isHidden = (key: Uint8Array): boolean => startsWith(key, prefix)
+  // The gateway checks the keyspace of staged versions itself.
+  const stagesHidden = (request: Requests[RpcName]): boolean => {
+    const { commitTs, rows } = request as Requests['StageRows']
+    return commitTs === 0n && rows.unpack().some(({ key }) => isHidden(key))
+  }
   const guarded = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-    const keys = pointKeys[name] as ((request: Requests[RpcName]) => Keys) | undefined
-    if (keys !== undefined) {
+    const reachesHidden = name === 'StageRows' ? stagesHidden : keyTest(name, ['data', 'start'], isHidden)
+    if (reachesHidden !== undefined) {
       return (request, respond, rpc) =>
-        keys(request).some(isHidden) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
+        reachesHidden(request) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
     }
+    const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
     // Raw requests need no check in the view with a TTL: it has only raw keys, and no raw range leaves its keyspace.
-    if (hidden.api !== '1' || !['KvScan', 'KvScanLock', 'KvDeleteRange'].includes(name)) return handler
-    return (request, respond, rpc) =>
-      handler({ ...request, ...(isHiding() && outside(hidden, request as EngineRange)) }, respond, rpc)
+    if (hidden.api !== '1' || rowOf(name).work === 'control' || start === undefined || end === undefined) return handler
+    return (request, respond, rpc) => {
+      const range = { start: keyAt(request, start), end: keyAt(request, end) }
+      const shown = isHiding() ? outside(hidden, range) : range
+      handler({ ...request, [start]: shown.start, [end]: shown.end }, respond, rpc)
+    }
   }
   return Object.fromEntries(
     Object.entries(handlers).map(([name, run]) => [name, guarded(name as RpcName, run as RpcHandler<RpcName>)]),

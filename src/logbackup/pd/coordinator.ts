@@ -6,7 +6,8 @@ import type { Result } from '../../common/result.js'
 import { EtcdError } from '../../pd/api.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
-import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
+import { handlersOf } from '../../transport/api.js'
+import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import { hasFeature } from '../../wire/features.js'
 import type { HealthProblem, Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
@@ -54,8 +55,8 @@ export class LogCoordinator {
   }
 
   /** @param storeHeartbeat  PD's handler, whose response gets the task's revision */
-  handlers(storeHeartbeat: RpcHandler<'StoreHeartbeat'>): RpcHandlers {
-    return {
+  handlers(storeHeartbeat: RpcHandler<'StoreHeartbeat'>) {
+    return handlersOf({
       StoreHeartbeat: (request, respond, context) => {
         const reply: typeof respond = result => {
           const { leadership } = this.#node
@@ -71,7 +72,7 @@ export class LogCoordinator {
       ControlLogBackup: (request, respond, context) => {
         this.#serve(context, respond, leadership => this.#control(leadership, request))
       },
-    }
+    })
   }
 
   #serve<Response>(

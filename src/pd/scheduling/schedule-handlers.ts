@@ -2,7 +2,8 @@ import type { ServerError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
 import { holderOf, isLimited } from '../../common/flow/quota.js'
 import { err, ok } from '../../common/result.js'
-import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
+import { handlersOf } from '../../transport/api.js'
+import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import type { Rejection } from '../../wire/schedule-messages.js'
 import { schedulingOff } from './coordinator.js'
@@ -23,38 +24,39 @@ const beyond = (limit: string, actual: number, max: number): ServerError | undef
   actual > max ? { kind: 'LimitExceeded', limit, actual, max } : undefined
 
 /** PD's handlers for the scheduling RPCs. */
-export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVoter[]): RpcHandlers => ({
-  PollOperators: asLeader<'PollOperators'>(({ dispatch }, _request, respond, { nodeId }) => {
-    respond(ok(dispatch.poll(storeId(nodeId))))
-  }),
-  GetScheduling: asLeader<'GetScheduling'>((leadership, _request, respond) => {
-    respond(ok(schedulingStatus(leadership)))
-  }),
-  GetHotRegions: asLeader<'GetHotRegions'>((leadership, _request, respond) => {
-    respond(ok({ regions: hotRegions(leadership) }))
-  }),
-  Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => {
-    respond(explain(leadership, subject, name, voters()))
-  }),
-  ScatterRegions: asLeader<'ScatterRegions'>((leadership, request, respond, client) => {
-    respond(scatter(leadership, { ...request, holder: isLimited(client) ? holderOf(client) : request.holder }))
-  }),
-  GetOperators: asLeader<'GetOperators'>((leadership, { regionIds }, respond) => {
-    const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
-    respond(refusal === undefined ? ok({ operators: operatorRecords(leadership, regionIds) }) : err(refusal))
-  }),
-  ChangeScheduling: asLeader<'ChangeScheduling'>((leadership, request, respond) => {
-    const [{ coordinator }, { action }] = [leadership, request]
-    const done = (error: ServerError | undefined): void => {
-      respond(error === undefined ? ok({}) : err(error))
-    }
-    if (isNodeAction(action))
-      return coordinator.nodeKeeper.propose(() => nodeCommands(leadership, action, request, voters()), done)
-    const change = changeOf(request, coordinator.cluster.settings())
-    if (change.ok) coordinator.change(change.value, done)
-    else respond(err({ kind: 'InvalidArgument', reason: change.error }))
-  }),
-})
+export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVoter[]) =>
+  handlersOf({
+    PollOperators: asLeader<'PollOperators'>(({ dispatch }, _request, respond, { nodeId }) => {
+      respond(ok(dispatch.poll(storeId(nodeId))))
+    }),
+    GetScheduling: asLeader<'GetScheduling'>((leadership, _request, respond) => {
+      respond(ok(schedulingStatus(leadership)))
+    }),
+    GetHotRegions: asLeader<'GetHotRegions'>((leadership, _request, respond) => {
+      respond(ok({ regions: hotRegions(leadership) }))
+    }),
+    Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => {
+      respond(explain(leadership, subject, name, voters()))
+    }),
+    ScatterRegions: asLeader<'ScatterRegions'>((leadership, request, respond, client) => {
+      respond(scatter(leadership, { ...request, holder: isLimited(client) ? holderOf(client) : request.holder }))
+    }),
+    GetOperators: asLeader<'GetOperators'>((leadership, { regionIds }, respond) => {
+      const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
+      respond(refusal === undefined ? ok({ operators: operatorRecords(leadership, regionIds) }) : err(refusal))
+    }),
+    ChangeScheduling: asLeader<'ChangeScheduling'>((leadership, request, respond) => {
+      const [{ coordinator }, { action }] = [leadership, request]
+      const done = (error: ServerError | undefined): void => {
+        respond(error === undefined ? ok({}) : err(error))
+      }
+      if (isNodeAction(action))
+        return coordinator.nodeKeeper.propose(() => nodeCommands(leadership, action, request, voters()), done)
+      const change = changeOf(request, coordinator.cluster.settings())
+      if (change.ok) coordinator.change(change.value, done)
+      else respond(err({ kind: 'InvalidArgument', reason: change.error }))
+    }),
+  })
 
 function scatter({ coordinator, tree }: Leadership, request: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
   const [{ regionIds, group, holder }, { scatterer }] = [request, coordinator]

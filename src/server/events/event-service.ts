@@ -3,28 +3,19 @@ import { err, ok } from '../../common/result.js'
 import { matchingEvents } from '../../pd/core/event-history.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
-import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { HandlersOf, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import { reportedEventsMax } from '../../wire/event-messages.js'
 import type { EventList, EventQuery, EventReport } from '../../wire/event-messages.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
+import { requestRows } from '../../wire/requests.js'
 import { Observer } from './observer.js'
 import { senderText } from './sender.js'
 import type { ClusterView } from './watch.js'
 
 const observeMs = 1_000
-/** The requests with which administrators and starting stores change PD's replicated state. */
-const changeRequests = [
-  'Bootstrap',
-  'PutStore',
-  'SetStoreLabels',
-  'SetPlacement',
-  'ChangeScheduling',
-  'Configure',
-  'AddMember',
-  'RemoveMember',
-  'ReplaceMember',
-  'SetLeaderPriority',
-] as const satisfies readonly RpcName[]
+const changeRequests = requestRows.filter(({ work }) => work === 'change').map(({ name }) => name)
+
+export type EventRequest = 'GetEvents' | 'ReportEvents'
 
 /** A PD member's part of the event history. It does nothing unless the member leads. */
 export class EventService {
@@ -46,14 +37,12 @@ export class EventService {
   }
 
   /** Adds the history's own requests to PD's handlers, and attributes the changes that the others make. */
-  extend(handlers: RpcHandlers): RpcHandlers {
+  extend<Handlers extends RpcHandlers>(handlers: Handlers): Handlers & HandlersOf<EventRequest> {
     const attributed = changeRequests.flatMap(name => {
       const handler = handlers[name] as RpcHandler<RpcName> | undefined
       return handler === undefined ? [] : [[name, this.#attributed(handler)] as const]
     })
-    return {
-      ...handlers,
-      ...Object.fromEntries(attributed),
+    const own: HandlersOf<EventRequest> = {
       GetEvents: (query, respond, context) => {
         this.#node.confirmLeadership(result => {
           respond(result.ok ? ok(this.list(result.value, query)) : result)
@@ -63,6 +52,7 @@ export class EventService {
         this.take(report, report.isBySender ? senderText(context) : undefined, respond)
       },
     }
+    return { ...handlers, ...Object.fromEntries(attributed), ...own }
   }
 
   #attributed(handler: RpcHandler<RpcName>): RpcHandler<RpcName> {

@@ -9,8 +9,9 @@ import { ok } from '../../common/result.js'
 import type { DiskTimes } from '../../store/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
-import { isDataRequest, slowRequestsMax, worstOf } from '../../wire/latency-messages.js'
+import { slowRequestsMax, worstOf } from '../../wire/latency-messages.js'
 import type { StoreVitals } from '../../wire/latency-messages.js'
+import { rowOf } from '../../wire/requests.js'
 import { firstKeyOf } from './first-key.js'
 import { RequestGroup } from './request-group.js'
 import { keyErrorOf, RequestTimings } from './request-timings.js'
@@ -48,7 +49,8 @@ export class LatencyRecorder implements DiskTimes {
   }
 
   readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-    if (isDataRequest(name)) return this.#traced(name, handler)
+    const { work } = rowOf(name)
+    if (work === 'data' || work === 'command') return this.#traced(name, handler)
     const timed = this.#timings.timed(name, handler)
     return (request, respond, rpc) => {
       ;(this.isOn ? timed : handler)(request, respond, rpc)

@@ -4,6 +4,7 @@ import type { KeyError } from '../../common/keys/key-error.js'
 import { Histogram } from '../../common/metrics/histogram.js'
 import type { RpcHandler } from '../../transport/api.js'
 import { Counters } from '../../transport/counters.js'
+import { hasKeyErrors } from '../../wire/codec.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
 import type { RequestLatencies } from '../../wire/latency-messages.js'
 
@@ -30,7 +31,7 @@ export class RequestTimings {
   recorder(name: RpcName): (ms: number, result: RpcResult<RpcName>) => void {
     const kind = this.#kinds.get(name) ?? { histogram: new Histogram(), failed: new Histogram(), errors: 0 }
     this.#kinds.set(name, kind)
-    const isTransactional = name.startsWith('Kv')
+    const isTransactional = hasKeyErrors(name)
     return (ms, result) => {
       kind.histogram.observe(ms)
       if (!result.ok) {

@@ -33,7 +33,7 @@ export const surveyLocks =
     const requestSurvey = (region: Region): void => {
       const { regionId, epoch, startKey, endKey } = region
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs, extras: undefined }
-      txns.handlers.KvScanLock!(
+      txns.handlers.KvScanLock(
         { context, start: startKey, end: endKey, maxTs, locksMax: 1 },
         found => {
           end(

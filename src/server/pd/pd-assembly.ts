@@ -6,7 +6,7 @@ import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import { LogCoordinator } from '../../logbackup/pd/coordinator.js'
 import { createPdNode } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
-import type { RaftLinks, RpcChannel, RpcHandlers } from '../../transport/api.js'
+import type { RaftLinks, HandlersOf, RpcChannel, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import { Incarnations } from '../../transport/auth/incarnations.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import type { ServerBudgets } from '../../transport/limits.js'
@@ -22,7 +22,10 @@ import { EventService } from '../events/event-service.js'
 import { BarrierQuota } from './barrier-quota.js'
 import { GcRequests } from './gc-requests.js'
 import { RequestTimings } from '../metrics/request-timings.js'
-import { memberRequests, pdRequests, RpcEndpoint } from '../network/rpc-endpoint.js'
+import { servedBy } from '../../wire/requests.js'
+import type { ServedBy } from '../../wire/requests.js'
+import type { EventRequest } from '../events/event-service.js'
+import { RpcEndpoint } from '../network/rpc-endpoint.js'
 
 /** What a member needs from its host, which is a real process, a test or the simulator. */
 export interface PdPlace {
@@ -40,6 +43,9 @@ export interface PdPlace {
   /** Called when another process is using this member's id. */
   readonly onSuperseded?: () => void
 }
+
+/** The requests that go through the HTTP API, which only a real process has. */
+export type PageRequest = 'ForwardHttp' | 'Configure'
 
 type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' | 'openChannel'>
 
@@ -64,8 +70,8 @@ export class PdAssembly {
   constructor(place: PdPlace) {
     this.#place = place
     this.timings = new RequestTimings(place.env.clock)
-    this.#clients = new RpcEndpoint(pdRequests, this.timings.timed)
-    this.#members = new RpcEndpoint(memberRequests, this.timings.timed)
+    this.#clients = new RpcEndpoint(servedBy('pd'), this.timings.timed)
+    this.#members = new RpcEndpoint(servedBy('pdPeer'), this.timings.timed)
   }
 
   get clusterId(): bigint {
@@ -170,7 +176,7 @@ export class PdAssembly {
     return this.node
   }
 
-  serve(more: RpcHandlers = {}): void {
+  serve(more: Partial<HandlersOf<PageRequest>> = {}): void {
     this.node!.start()
     const gc = new GcRequests(this.node!, this.openLockCleaner)
     this.#closers.add(() => {
@@ -178,8 +184,8 @@ export class PdAssembly {
     })
     const { handlers } = this.node!.server
     const owners = (): readonly string[] => this.node!.leadership?.gc.owners ?? []
-    const setBarrier = new BarrierQuota(this.#place.limitedNames ?? []).guard(owners, handlers.SetGcBarrier!)
-    const SetGcBarrier: RpcHandlers['SetGcBarrier'] = (request, respond, context) => {
+    const setBarrier = new BarrierQuota(this.#place.limitedNames ?? []).guard(owners, handlers.SetGcBarrier)
+    const SetGcBarrier: RpcHandler<'SetGcBarrier'> = (request, respond, context) => {
       setBarrier(
         { ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner },
         respond,
@@ -187,8 +193,14 @@ export class PdAssembly {
       )
     }
     this.#logBackup = new LogCoordinator(this.node!)
-    const logBackup = this.#logBackup.handlers(handlers.StoreHeartbeat!)
-    const all = { ...handlers, ...logBackup, RaiseSafePoint: gc.raise, SetGcBarrier, ...more }
+    const logBackup = this.#logBackup.handlers(handlers.StoreHeartbeat)
+    const own: HandlersOf<Exclude<ServedBy<'pd' | 'pdPeer'>, PageRequest | EventRequest>> = {
+      ...handlers,
+      ...logBackup,
+      RaiseSafePoint: gc.raise,
+      SetGcBarrier,
+    }
+    const all = { ...own, ...more }
     if (this.#place.hasEvents === true) this.events = new EventService(this.node!, () => this.logBackup)
     this.#closers.add(() => {
       this.events?.close()

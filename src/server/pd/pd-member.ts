@@ -6,7 +6,7 @@ import type { PdMember } from '../../pd/config.js'
 import { raisedValues } from '../../pd/member-settings.js'
 import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
-import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { HandlersOf, RpcHandler } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
@@ -39,6 +39,7 @@ import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-
 import { nextIncarnation } from '../store/identity.js'
 import { machineNames } from './machine-names.js'
 import { PdAssembly } from './pd-assembly.js'
+import type { PageRequest } from './pd-assembly.js'
 import { MemberBootstrap } from './member-bootstrap.js'
 import { configureHandler } from './pd-config.js'
 import { PdIdentityKeeper } from './pd-identity.js'
@@ -418,8 +419,7 @@ export class PdProcess implements PdPageSource {
     })
   }
 
-  /** @returns the handlers of the requests that go through the HTTP API */
-  #servePages(status: StatusServer, { folder, encryption }: LogStorage): RpcHandlers {
+  #servePages(status: StatusServer, { folder, encryption }: LogStorage): HandlersOf<PageRequest> {
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())

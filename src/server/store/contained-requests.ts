@@ -3,40 +3,14 @@ import type { Env } from '../../common/env.js'
 import { err } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RpcName } from '../../wire/messages.js'
-
-const readOnly: ReadonlySet<RpcName> = new Set<RpcName>([
-  'RawGet',
-  'RawBatchGet',
-  'RawScan',
-  'RawGetTtl',
-  'KvGet',
-  'KvScan',
-  'KvScanLock',
-  'KvBufferGet',
-  'KvInspect',
-  'KvReadIndex',
-  'KvWatch',
-  'ListLockWaits',
-  'SurveyLocks',
-  'GetSafeTs',
-  'ListPeers',
-  'Ping',
-  'CheckRegion',
-  'GetDigest',
-  'SurveyReplicas',
-  'StoreVitals',
-  'ListSubscriptions',
-  'RawExport',
-  'GetRegion',
-  'GetPreviousRegion',
-])
+import { rowOf } from '../../wire/requests.js'
 
 /** An exception in the handler, or in sending its response, fails this request and leaves the store running. */
 // Hot path: measure changes with bench get, bench put.
 export function containedHandler(env: Env, name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
   // Unsafe recovery rewrites Raft state: a store must not continue from half a step.
   if (name === 'Salvage') return handler
-  const errorOf = readOnly.has(name) ? failed : undetermined
+  const errorOf = rowOf(name).writes ? undetermined : failed
   return (request, respond, rpc) => {
     let hasResponded = false
     const once: typeof respond = result => {

@@ -3,11 +3,11 @@ import type { Region } from '../../common/cluster/region.js'
 import { peerId } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/key-range.js'
 import type { StoreApi } from '../../store/api.js'
-import type { RpcHandlers } from '../../transport/api.js'
+import { handlersOf } from '../../transport/api.js'
 import type { RouteAnswer } from '../../wire/messages.js'
 
 /** PD's route lookups, served from the store's own replicas, for stale reads in a zone that cannot reach PD. */
-export function localRoutes(store: StoreApi): RpcHandlers {
+export function localRoutes(store: StoreApi) {
   const routeOf = (region: Region | undefined): RouteAnswer => {
     const found =
       region &&
@@ -15,12 +15,12 @@ export function localRoutes(store: StoreApi): RpcHandlers {
     const leader = found?.ok === true ? found.value : undefined
     return { route: region && { region, leader }, heardStoreId: 0, heardMsAgo: 0 }
   }
-  return {
+  return handlersOf({
     GetRegion: ({ key }, respond) => {
       respond(ok(routeOf(store.regionAt(key))))
     },
     GetPreviousRegion: ({ key }, respond) => {
       respond(ok(routeOf(store.regionBefore(key))))
     },
-  }
+  })
 }

@@ -4,7 +4,8 @@ import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { LogIndex, RegionId, StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { CheckPoint, Pin, StoreChecks } from '../../store/api.js'
-import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
+import { handlersOf } from '../../transport/api.js'
+import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { CheckOutcome, ReplicaVerdict } from '../../wire/maintenance-messages.js'
 import { digestOf, digestParts } from './region-digest.js'
@@ -61,7 +62,7 @@ export class RegionChecks {
     return this.#reading.size > 0 ? Infinity : this.#restedAtMs
   }
 
-  readonly handlers: RpcHandlers = {
+  readonly handlers = handlersOf({
     GetDigest: (request, respond) => {
       if (request.outcome !== undefined) this.#place.checks.conclude(request.regionId, request.index, request.outcome)
       respond(ok(this.#own(request)))
@@ -85,7 +86,7 @@ export class RegionChecks {
           })
       })
     },
-  }
+  })
 
   #own(request: Requests['GetDigest']): Digest {
     return this.#digests.get(keyOf(request)) ?? without('unknown')

@@ -1,4 +1,4 @@
-/** What a store requires of certificates below admin beyond the route table (common/roles.ts), on both protocols. */
+/** What a store requires of certificates below admin beyond the role of each request, on both protocols. */
 import { compareBytes, prefixEnd, startsWith, utf8 } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { isLimited, overQuota, Quota } from '../../common/flow/quota.js'
@@ -7,6 +7,9 @@ import { metadataKeyspace, metadataPrefixes } from '../../gateway/pd/metadata-st
 import { keyspaceOf, wireKey } from '../../rawkv/codec.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
+import { keyAt, keyFieldsOf, keyTest } from '../../wire/request-keys.js'
+import type { Work } from '../../wire/request-row.js'
+import { rowOf } from '../../wire/requests.js'
 
 /** PD's records, and those of tools such as restore. Other keys of that keyspace belong to applications. */
 const reservedPrefixes = [...metadataPrefixes, 'karst-'].map(prefix => wireKey(metadataKeyspace, utf8(prefix)))
@@ -14,54 +17,35 @@ const reservedRoute = `a write to the cluster's own keys in keyspace ${metadataK
 
 const isReserved = (key: Uint8Array): boolean =>
   key[1] === 0xff && reservedPrefixes.some(prefix => startsWith(key, prefix))
-const hasReservedKey = ({ key }: { readonly key: Uint8Array }): boolean => isReserved(key)
 
-const writesReserved: { readonly [N in RpcName]?: (request: Requests[N]) => boolean } = {
-  RawPut: hasReservedKey,
-  RawDelete: hasReservedKey,
-  RawCas: hasReservedKey,
-  RawBatchPut: ({ pairs }) => pairs.some(hasReservedKey),
-  RawBatchDelete: ({ keys }) => keys.some(isReserved),
-  // A raw range never leaves the keyspace of its start key, so only that keyspace is checked.
-  RawDeleteRange: ({ start, end }) =>
-    keyspaceOf(start) === metadataKeyspace &&
-    reservedPrefixes.some(
-      prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0),
-    ),
-  // Check transactional writes too, because their values share a column family with raw ones.
-  KvPrewrite: ({ mutations }) => mutations.some(hasReservedKey),
-  KvFlush: ({ mutations }) => mutations.some(hasReservedKey),
-  KvPessimisticLock: ({ keys }) => keys.some(hasReservedKey),
+/** A raw range never leaves the keyspace of its start key, so only that keyspace is checked. */
+const coversReserved = (start: Uint8Array, end: Uint8Array): boolean =>
+  keyspaceOf(start) === metadataKeyspace &&
+  reservedPrefixes.some(
+    prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0),
+  )
+
+/** Transactional writes are checked too, because their values share a column family with raw ones. */
+function writesReserved(name: RpcName): ((request: Requests[RpcName]) => boolean) | undefined {
+  if (!rowOf(name).writes) return undefined
+  const [start, end] = [keyFieldsOf(name, 'start')[0], keyFieldsOf(name, 'end')[0]]
+  if (start === undefined || end === undefined) return keyTest(name, ['data'], isReserved)
+  return request => coversReserved(keyAt(request, start), keyAt(request, end))
 }
 
 /** The size of the store's tables of watch polls, and of transactional commands with their lock waits. */
 const tableSize = 65_536
-const tables: Readonly<Record<string, readonly RpcName[]>> = {
-  'open watch requests': ['KvWatch'],
-  'transactional commands': [
-    'KvPrewrite',
-    'KvFlush',
-    'KvCommit',
-    'KvCleanup',
-    'KvBatchRollback',
-    'KvPessimisticLock',
-    'KvPessimisticRollback',
-    'KvResolveLock',
-    'KvTxnHeartBeat',
-    'KvCheckTxnStatus',
-    'KvCheckSecondaryLocks',
-  ],
-}
+const tables: Readonly<Record<string, Work>> = { 'open watch requests': 'watch', 'transactional commands': 'command' }
 
 /**
  * Applies a quota per certificate to the tables of watches and transactional commands. A single connection cannot fill them, because it
  * runs fewer requests at a time, but all connections of a certificate could.
  */
 export function withRoleLimits(handlers: RpcHandlers, size = tableSize): RpcHandlers {
-  const quotas = Object.entries(tables).map(([what, names]) => ({ what, names, quota: new Quota(size) }))
+  const quotas = Object.entries(tables).map(([what, work]) => ({ what, work, quota: new Quota(size) }))
   const limited = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-    const isDenied = writesReserved[name] as ((request: Requests[RpcName]) => boolean) | undefined
-    const table = quotas.find(({ names }) => names.includes(name))
+    const isDenied = writesReserved(name)
+    const table = quotas.find(({ work }) => work === rowOf(name).work)
     if (isDenied === undefined && table === undefined) return handler
     return (request, respond, rpc) => {
       if (!isLimited(rpc)) return handler(request, respond, rpc)

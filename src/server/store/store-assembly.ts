@@ -21,7 +21,7 @@ import { rawEvaluator } from '../../rawkv/evaluator.js'
 import type { StoreApi, StoreConfig, StoreDependencies } from '../../store/api.js'
 import { flushFirstRegion } from '../../store/recovery/recovery.js'
 import { createStore } from '../../store/store.js'
-import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { HandlersOf, RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import { Incarnations } from '../../transport/auth/incarnations.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { PeerPaths } from '../../transport/peers/peer-paths.js'
@@ -38,6 +38,8 @@ import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
 import { spoken } from '../../wire/features.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
+import { servedBy } from '../../wire/requests.js'
+import type { ServedBy } from '../../wire/requests.js'
 import { automaticChecks } from './automatic-checks.js'
 import { BadRecords } from './bad-records.js'
 import { ClockSources } from './clock-sources.js'
@@ -48,7 +50,7 @@ import { replayPdOf } from './gc-pause.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
-import { RpcEndpoint, storeRequests } from '../network/rpc-endpoint.js'
+import { RpcEndpoint } from '../network/rpc-endpoint.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
 import { StoreDirectory } from './store-directory.js'
@@ -145,7 +147,7 @@ export class StoreAssembly {
       () => this.hello().nodeId as StoreId,
       place.slowLog ?? defaultSlowLogSettings,
     )
-    this.#endpoint = new RpcEndpoint(storeRequests, (name, handler) =>
+    this.#endpoint = new RpcEndpoint(servedBy('store'), (name, handler) =>
       this.latencies.timed(name, containedHandler(place.env, name, handler)),
     )
   }
@@ -286,16 +288,16 @@ export class StoreAssembly {
       StoreVitals: this.latencies.handler,
       ListSubscriptions: subscriptionList(() => this.changes),
       CompactRange: compactRange(this.#place.engine),
-    })
+    } satisfies HandlersOf<ServedBy<'store'>>)
     onServing?.()
     // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
   }
 
   /** @returns the handlers that it replaces */
-  #openLogBackup(env: Env, store: StoreApi, { changes, handlers }: Txns, pd: PdClient): RpcHandlers {
+  #openLogBackup(env: Env, store: StoreApi, { changes, handlers }: Txns, pd: PdClient): HandlersOf<'KvDeleteRange'> {
     const host = this.#place.logBackup
-    if (host === undefined) return {}
+    if (host === undefined) return { KvDeleteRange: handlers.KvDeleteRange }
     const { storeId, clusterId } = this.identity!
     const log = new LogBackup({ env, host, storeId, clusterId, incarnation: this.incarnation!, store, changes, pd })
     this.logBackup = log
@@ -320,7 +322,7 @@ export class StoreAssembly {
       link?.close()
     })
     const guard = { env, store, pd, log, dropped, isV1: host.isV1 }
-    return { KvDeleteRange: this.#afterFirstHeartbeat(guardDestructions(guard, handlers.KvDeleteRange!)) }
+    return { KvDeleteRange: this.#afterFirstHeartbeat(guardDestructions(guard, handlers.KvDeleteRange)) }
   }
 
   /** Until PD has responded to a heartbeat, a restarted store takes every feature of the cluster for disabled. */

@@ -10,7 +10,8 @@ import { FeedConsumers } from '../../gateway/cdc/feed-consumers.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
 import type { StoreApi } from '../../store/api.js'
-import type { RpcHandlers } from '../../transport/api.js'
+import type { HandlersOf } from '../../transport/api.js'
+import type { ServedBy } from '../../wire/requests.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
@@ -48,6 +49,7 @@ import type { NodeState, StatusPages } from '../http/status-http.js'
 import { diskIdOf } from '../data/files.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
+import { unimplemented } from '../network/rpc-endpoint.js'
 import { withRoleLimits } from './role-limits.js'
 import { BrGcPause } from './gc-pause.js'
 import { StoreAssembly } from './store-assembly.js'
@@ -394,12 +396,7 @@ export class StoreNode implements StorePageSource {
     this.#server = await assembly
       .listen(settings.address, {
         budgets: settings.budgets,
-        handlers: {
-          ...handlers,
-          SurveyStore: surveyHandler(() => this.#surveyed()),
-          Query: queryHandler(coprocessor),
-          ...this.#maintenanceHandlers(assembly, exports, external),
-        },
+        handlers: { ...handlers, ...this.#processHandlers(assembly, coprocessor, exports, external) },
       })
       .catch((error: unknown) => {
         throw new StartupError(
@@ -468,14 +465,22 @@ export class StoreNode implements StorePageSource {
     warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
   }
 
-  #maintenanceHandlers(assembly: StoreAssembly, exports: Exporter, external: ExternalStorages): RpcHandlers {
+  #processHandlers(
+    assembly: StoreAssembly,
+    coprocessor: Parameters<typeof queryHandler>[0],
+    exports: Exporter,
+    external: ExternalStorages,
+  ): HandlersOf<ServedBy<'storeProcess'>> {
     const isInMemory = this.#storage?.folder === undefined
     return {
+      SurveyStore: surveyHandler(() => this.#surveyed()),
+      Query: queryHandler(coprocessor),
       Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory }),
       StageBackup: stageBackupHandler({ env: this.env, external, ingests: () => assembly.store?.ingests, isInMemory }),
-      ...(this.config && {
-        Configure: withEncryption(this.#storage?.encryption, configureHandler(this.env, this.config)),
-      }),
+      Configure:
+        this.config === undefined
+          ? unimplemented('Configure')
+          : withEncryption(this.#storage?.encryption, configureHandler(this.env, this.config)),
     }
   }
 

@@ -8,7 +8,7 @@ import { tsZero } from '../../common/keys/ts-codec.js'
 import { bulkRawHandlers, checkRawRow } from '../../rawkv/bulk.js'
 import { createRawHandlers } from '../../rawkv/raw-service.js'
 import type { StoreApi, TtlClock } from '../../store/api.js'
-import type { RpcHandlers } from '../../transport/api.js'
+import { handlersOf } from '../../transport/api.js'
 import { ingestFiles } from '../../txn/ingest/ingest-files.js'
 import { ingestRows } from '../../txn/ingest/old-rows.js'
 import { stageRows } from '../../txn/ingest/stage-rows.js'
@@ -22,9 +22,9 @@ export const splitKeysMax = 1_024
 const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
 
 /** A store's request handlers: raw keys, transactions, administration, and snapshots from other stores. */
-export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock): RpcHandlers {
+export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock) {
   const stage = stageRows(store, checkRawRow)
-  return {
+  return handlersOf({
     ...createRawHandlers(store, env, ttlClock),
     ...bulkRawHandlers(store),
     ...txns.handlers,
@@ -33,7 +33,7 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
     KvIngest: ingestRows({
       store,
       random: env.random,
-      write: txns.handlers.KvIngest!,
+      write: txns.handlers.KvIngest,
       stage,
       ingest: ingestFiles({ ...txns.ingestGuards, store, mayUndelete: true }),
     }),
@@ -85,7 +85,7 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
         respond(error === undefined ? ok({}) : err(error))
       })
     },
-  }
+  })
 }
 
 /** The lowest safe timestamp of the replicas on this store that overlap [start, end). */

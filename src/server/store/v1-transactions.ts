@@ -2,7 +2,7 @@ import { KeyCodec } from '../../common/keys/key-codec.js'
 import { isInSharedSpace } from '../../common/keys/row-kinds.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
-import type { RpcHandlers } from '../../transport/api.js'
+import type { HandlersOf } from '../../transport/api.js'
 
 const families = [Cf.Write, Cf.Lock] as const
 
@@ -42,8 +42,7 @@ export class V1Transactions {
   }
 
   /** Reports the first prewrite without waiting for a probe: a client may split regions right after it. */
-  watching({ KvPrewrite: prewrite }: RpcHandlers): RpcHandlers {
-    if (prewrite === undefined) return {}
+  watching({ KvPrewrite: prewrite }: HandlersOf<'KvPrewrite'>): HandlersOf<'KvPrewrite'> {
     return {
       KvPrewrite: (request, respond, rpc) => {
         if (this.isHere || !isInSharedSpace(request.primary)) return prewrite(request, respond, rpc)

@@ -1,12 +1,14 @@
 import { assert } from '../../common/assert.js'
 import { copyBytes } from '../../common/encoding/bytes.js'
 import { err, ok } from '../../common/result.js'
-import { encodeErrorOfKind, encodeResponse, rpcNameOf } from '../../wire/codec.js'
+import { encodeErrorOfKind, encodeResponse } from '../../wire/codec.js'
 import { FrameReader, frameHeaderBytes } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
 import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import { rowOfKind } from '../../wire/requests.js'
+import type { NamedRow } from '../../wire/requests.js'
 import { accessRefusal } from '../auth/access.js'
-import { busyBackoffMs, reservedBytes, unreservedBytes, withoutValues } from '../memory/response-memory.js'
+import { busyBackoffMs, withoutValues } from '../memory/response-memory.js'
 import type { RpcHandler, RpcHandlerContext } from '../api.js'
 import { CancelledRequests } from './cancelled-requests.js'
 import type { ConnectionMemory } from '../memory/connection-memory.js'
@@ -89,8 +91,8 @@ export class RequestDispatcher {
   onRequest(frame: FrameReader): FrameError | undefined {
     const { counters } = this.#parts
     counters.add('transport_requests_total')
-    const name = rpcNameOf(frame.kind)
-    if (name === undefined) {
+    const row = rowOfKind(frame.kind)
+    if (row === undefined) {
       this.#outbox.flushIfFull()
       encodeErrorOfKind(
         frame.kind,
@@ -104,7 +106,7 @@ export class RequestDispatcher {
     const read = this.#parts.decoder.decodeRequest(frame)
     if (!read.ok) return read.error
     const { request } = read.value
-    if (name === 'Ping') this.#paced?.onPing()
+    if (row.name === 'Ping') this.#paced?.onPing()
     const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
     this.#cost += unitsOfBytes(frameBytes)
     this.#inFlight++
@@ -114,25 +116,25 @@ export class RequestDispatcher {
         : this.#memory.busyReason(frameBytes, this.#outbox.unsentBytes)
     this.#memory.changeRequests(frameBytes)
     if (busy !== undefined) {
-      this.#respondBusy(name, frame.requestId, frameBytes, busy)
+      this.#respondBusy(row, frame.requestId, frameBytes, busy)
       return undefined
     }
-    const refusal = accessRefusal(name, request, this.#peer, this.#caller)
+    const refusal = accessRefusal(row, request, this.#peer, this.#caller)
     if (refusal !== undefined) {
       counters.add('transport_denied_requests_total')
-      this.#respond(name, frame.requestId, err(refusal), frameBytes, 0)
+      this.#respond(row, frame.requestId, err(refusal), frameBytes, 0)
       return undefined
     }
-    const reserveBytes = this.#isPeer ? 0 : reservedBytes(name, request)
+    const reserveBytes = this.#isPeer ? 0 : (row.response.reserved?.(request) ?? 0)
     if (
       reserveBytes > 0 &&
       !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#memory.reserve(reserveBytes))
     ) {
-      this.#wait(name, frame, frameBytes, reserveBytes)
+      this.#wait(row, frame, frameBytes, reserveBytes)
       return undefined
     }
     this.#dispatch(
-      name,
+      row,
       frame.requestId,
       request,
       frameBytes,
@@ -156,7 +158,7 @@ export class RequestDispatcher {
     assert(decoded.ok, 'it was decoded before')
     if (decoded.ok) {
       this.#dispatch(
-        read.name,
+        read.row,
         read.id,
         decoded.value.request,
         read.frame.length,
@@ -192,57 +194,57 @@ export class RequestDispatcher {
     this.#large.clear()
   }
 
-  #respondBusy(name: RpcName, id: number, frameBytes: number, reason: string): void {
+  #respondBusy(row: NamedRow, id: number, frameBytes: number, reason: string): void {
     this.#parts.counters.add('transport_busy_answers_total')
-    this.#respond(name, id, err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs }), frameBytes, 0)
+    this.#respond(row, id, err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs }), frameBytes, 0)
   }
 
   /** Queues a large read until its response fits. The requests after it continue. */
-  #wait(name: RpcName, frame: FrameReader, frameBytes: number, reserveBytes: number): void {
+  #wait(row: NamedRow, frame: FrameReader, frameBytes: number, reserveBytes: number): void {
     const copy = copyBytes(frame.bytes.subarray(frame.bodyStart - frameHeaderBytes, frame.bodyEnd))
     const isTaken = this.#large.push({
-      name,
+      row,
       id: frame.requestId,
       frame: copy,
       reserveBytes,
       arrivedAtMs: this.#inbox.arrivedAtMs,
     })
-    if (!isTaken) return this.#respondBusy(name, frame.requestId, frameBytes, 'too many large reads are waiting')
+    if (!isTaken) return this.#respondBusy(row, frame.requestId, frameBytes, 'too many large reads are waiting')
     this.#inFlight--
     this.#parts.turns.addLarge(this.#owner)
   }
 
   #dispatch(
-    name: RpcName,
+    row: NamedRow,
     id: number,
     request: Requests[RpcName],
     frameBytes: number,
     reserveBytes: number,
     context: RpcHandlerContext,
   ): void {
+    const { name } = row
     const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
     if (handler !== undefined) {
       // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
-      const isStoppable = name === 'Query' || name === 'Export' || name === 'StageBackup'
-      const own = isStoppable ? this.#cancelled.stoppable(id, context) : context
-      handler(request, this.#responder(name, id, frameBytes, reserveBytes), own)
+      const own = row.work === 'job' ? this.#cancelled.stoppable(id, context) : context
+      handler(request, this.#responder(row, id, frameBytes, reserveBytes), own)
       return
     }
-    if (name === 'Ping') this.#respond(name, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
-    else this.#respond(name, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
+    if (name === 'Ping') this.#respond(row, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
+    else this.#respond(row, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
   }
 
   #responder(
-    name: RpcName,
+    row: NamedRow,
     id: number,
     frameBytes: number,
     reserveBytes: number,
   ): (result: RpcResult<RpcName>) => void {
     let hasResponded = false
     return result => {
-      assert(!hasResponded, () => `${name} was answered twice`)
+      assert(!hasResponded, () => `${row.name} was answered twice`)
       hasResponded = true
-      this.#respond(name, id, result, frameBytes, reserveBytes)
+      this.#respond(row, id, result, frameBytes, reserveBytes)
     }
   }
 
@@ -253,13 +255,15 @@ export class RequestDispatcher {
     return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true, isForwarded }
   }
 
-  #respond(name: RpcName, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {
+  #respond(row: NamedRow, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {
     this.#inFlight--
     this.#memory.changeRequests(-frameBytes)
     if (this.#isClosed) return
     if (!this.#cancelled.take(id, this.#inFlight === 0)) {
-      const isOver = !this.#isPeer && this.#memory.isOutOfMemory(reserveBytes > 0 ? 0 : unreservedBytes(name, result))
-      this.#write(name, id, isOver ? withoutValues(name, result) : result)
+      const size = row.response
+      const valueBytes = reserveBytes === 0 && result.ok ? (size.valueBytes?.(result.value) ?? 0) : 0
+      const isOver = !this.#isPeer && this.#memory.isOutOfMemory(valueBytes)
+      this.#write(row.name, id, isOver ? withoutValues(size, result) : result)
     }
     if (reserveBytes > 0) this.#unreserve(reserveBytes)
   }

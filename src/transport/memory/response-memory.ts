@@ -1,73 +1,22 @@
-import { limits } from '../../common/flow/limits.js'
 import { isLimited, Quota, shareOf } from '../../common/flow/quota.js'
 import type { Client, Share } from '../../common/flow/quota.js'
 import { err } from '../../common/result.js'
-import type { Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
+import type { RpcName, RpcResult } from '../../wire/messages.js'
+import type { ResponseSize } from '../../wire/response-sizes.js'
 
-/** The memory reserved for the response to a large read: one page of rows or values. */
-const pageBytes = limits.responseBytesMax
-/** A page is smaller than the largest value, so a get of a few keys needs no more memory than a get of one, and little more time. */
-const smallGetKeysMax = 16
-const routeBytes = 512
-const routesMax = 4_096
 /** The backoff that an overloaded server requests. */
 export const busyBackoffMs = 100
-
-/**
- * The response memory that a request must reserve before it starts, because a small read can produce a whole page. Requests
- * that may wait for others, as for a lock, reserve none: those others could be waiting for the same memory.
- * @returns the largest response size, or 0 if the response is about as small as the request, or one value
- */
-export function reservedBytes(name: RpcName, request: Requests[RpcName]): number {
-  switch (name) {
-    case 'RawScan':
-    case 'RawExport':
-      return pageBytes
-    case 'RawBatchGet':
-    case 'Query':
-      return pageBytes
-    case 'KvScan':
-    case 'KvScanLock':
-    case 'KvInspect':
-    case 'KvBufferGet':
-    case 'ListLockWaits':
-    case 'ListSubscriptions':
-    case 'GetEvents':
-      return pageBytes
-    case 'KvGet':
-      return (request as Requests['KvGet']).keys.length > smallGetKeysMax ? pageBytes : 0
-    case 'ScanRegions': {
-      const { limit } = request as Requests['ScanRegions']
-      return (limit === 0 ? routesMax : Math.min(limit, routesMax)) * routeBytes
-    }
-    case 'ListPeers':
-      return (request as Requests['ListPeers']).regionId === 0 ? routesMax * routeBytes : 0
-    default:
-      return 0
-  }
-}
 
 /**
  * Replaces a response with values by an error. Many gets may complete at once, after the first have filled the connection's
  * share, and the rest must be retried. A compare-and-swap has already happened, so it becomes Undetermined.
  */
-export function withoutValues(name: RpcName, result: RpcResult<RpcName>): RpcResult<RpcName> {
-  if (!result.ok) return result
+export function withoutValues({ ifDropped }: ResponseSize<RpcName>, result: RpcResult<RpcName>): RpcResult<RpcName> {
+  if (!result.ok || ifDropped === undefined) return result
   const reason = 'responses are not being read'
-  // Repeating a lock request returns the same result, so it can be retried too.
-  const again =
-    name === 'RawGet' || name === 'KvGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
-  if (again) return err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs })
-  return name === 'RawCas'
-    ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` })
-    : result
-}
-
-/** The bytes of the values in a response for which no memory was reserved. */
-export function unreservedBytes(name: RpcName, result: RpcResult<RpcName>): number {
-  if (!result.ok) return 0
-  if (name === 'RawGet') return (result.value as Responses['RawGet']).value?.length ?? 0
-  return name === 'KvGet' ? (result.value as Responses['KvGet']).rows.bytes.length : 0
+  return ifDropped === 'ServerIsBusy'
+    ? err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs })
+    : err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` })
 }
 
 /** Unreserved responses may bring the memory to this multiple of its budget. */

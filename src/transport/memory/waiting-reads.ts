@@ -1,9 +1,9 @@
-import type { RpcName } from '../../wire/messages.js'
+import type { NamedRow } from '../../wire/requests.js'
 import { transportLimits } from '../limits.js'
 
 /** A large read that has not started. Its frame is a copy, so that it does not keep its whole message alive. */
 export interface WaitingRead {
-  readonly name: RpcName
+  readonly row: NamedRow
   readonly id: number
   readonly frame: Uint8Array
   readonly reserveBytes: number

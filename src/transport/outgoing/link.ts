@@ -6,6 +6,7 @@ import { FrameReader, describeFrameError } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../../wire/messages.js'
+import { rowOf } from '../../wire/requests.js'
 import type { Hello } from '../../wire/messages.js'
 import {
   Framing,
@@ -56,6 +57,7 @@ export interface LinkParts {
 
 /** The request id of the link's own pings. Callers' ids start at 1. */
 const pingId = 0
+const pongKind = rowOf('Ping').kind | responseBit
 const pingsTrackedMax = 256
 /** The path is slow if this many receipts arrive ahead of one late ping. A single one may follow a pause of the server. */
 const lateReceiptsMin = 2
@@ -207,7 +209,7 @@ export class Link implements ConnectionHandler {
         return this.#onProtocolError(frame)
       case PacingKind.Receipt:
         return this.#onReceipt(frame)
-      case FrameKind.Ping | responseBit:
+      case pongKind:
         if (frame.requestId === pingId) return this.#onPong(frame)
     }
     return this.#state === 'ready' ? this.#owner.onFrame(frame) : { kind: 'UnknownKind', frameKind: frame.kind }

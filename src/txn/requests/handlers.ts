@@ -1,6 +1,6 @@
 import { storeId } from '../../common/ids.js'
 import { ok } from '../../common/result.js'
-import type { RpcHandlers } from '../../transport/api.js'
+import { handlersOf } from '../../transport/api.js'
 import type { DeadlockDetector } from '../lock-wait/deadlock-detector.js'
 import { queuesPageMax, queueWaitersMax } from '../limits.js'
 import type { LockWaits } from '../lock-wait/lock-waits.js'
@@ -25,8 +25,8 @@ export interface KeyRequests {
   readonly ingest: IngestRequests
 }
 
-export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads: TxnReads): RpcHandlers {
-  return {
+export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads: TxnReads) {
+  return handlersOf({
     KvReadIndex: (request, respond) => {
       read.readIndex(request, respond)
     },
@@ -84,7 +84,7 @@ export function keyHandlers({ read, write, resolve, ingest }: KeyRequests, reads
     KvCheckSecondaryLocks: (request, respond, rpc) => {
       resolve.checkSecondaryLocks(request, respond, rpc)
     },
-  }
+  })
 }
 
 interface ResolvedTsParts {
@@ -94,8 +94,8 @@ interface ResolvedTsParts {
   readonly safe: SafeTs
 }
 
-export function resolvedTsHandlers({ timestamps, delayed, hub, safe }: ResolvedTsParts): RpcHandlers {
-  return {
+export function resolvedTsHandlers({ timestamps, delayed, hub, safe }: ResolvedTsParts) {
+  return handlersOf({
     KvWatch: (request, respond) => {
       // Stop delaying commits while the region is watched, because any lock holds back its resolved timestamp.
       delayed.suspend(request.context.regionId, Math.min(request.waitMs, pollWaitMsMax) + nextPollMs)
@@ -105,11 +105,11 @@ export function resolvedTsHandlers({ timestamps, delayed, hub, safe }: ResolvedT
       timestamps.observe(request.closedTs)
       respond(safe.learn(request, storeId(rpc.nodeId)))
     },
-  }
+  })
 }
 
-export function lockWaitHandlers(waits: LockWaits, detector: DeadlockDetector): RpcHandlers {
-  return {
+export function lockWaitHandlers(waits: LockWaits, detector: DeadlockDetector) {
+  return handlersOf({
     ReportWaits: (request, respond, rpc) => {
       respond(detector.report(request, storeId(rpc.nodeId)))
     },
@@ -117,5 +117,9 @@ export function lockWaitHandlers(waits: LockWaits, detector: DeadlockDetector): 
       if (protocol === 'kvproto') return respond(ok({ queues: waits.queues(queuesMax, waitersMax) }))
       respond(ok({ queues: waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }))
     },
-  }
+  })
 }
+
+export type TxnHandlers = ReturnType<typeof keyHandlers> &
+  ReturnType<typeof resolvedTsHandlers> &
+  ReturnType<typeof lockWaitHandlers>

@@ -3,8 +3,7 @@ import { barrierTtlMsMax, Identity, listedRole, routeEntries } from '../../../sr
 import type { Denial, Role } from '../../../src/common/roles.js'
 import { definitions } from '../../../src/kvproto/generated/definitions.js'
 import { routes } from '../../../src/server/http/pd-api/routes.js'
-import { rpcNameOf } from '../../../src/wire/codec.js'
-import { FrameKind } from '../../../src/wire/messages.js'
+import { requestRows } from '../../../src/wire/requests.js'
 
 interface Namespace {
   readonly nested?: Readonly<Record<string, Namespace>>
@@ -17,7 +16,6 @@ const methodsIn = ({ nested = {} }: Namespace, prefix: string): string[] =>
     ...methodsIn(inner, `${prefix}${name}.`),
   ])
 
-const binary: readonly string[] = Object.values(FrameKind).flatMap(kind => rpcNameOf(kind) ?? [])
 const grpc = methodsIn(definitions as Namespace, '')
 const pdRoutes = Object.values(routes)
   .flat()
@@ -37,11 +35,9 @@ const pages = [
 ].map(path => `GET ${path}`)
 
 t.test('src/common/roles.ts lists every route of the three protocols', async t => {
-  t.ok(binary.length > 70 && grpc.length > 80 && pdRoutes.length > 90, 'the routes were found')
+  t.ok(grpc.length > 80 && pdRoutes.length > 90, 'the routes were found')
   t.same(
-    [...binary, ...grpc, ...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(
-      route => listedRole(route) === undefined,
-    ),
+    [...grpc, ...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(route => listedRole(route) === undefined),
     [],
   )
 })
@@ -62,10 +58,10 @@ t.test('over HTTP, only split and scatter change anything below admin', async t 
 })
 
 t.test('a request has the same role in the binary protocol and in gRPC', async t => {
-  const shared = binary.filter(name => grpc.includes(`/tikvpb.Tikv/${name}`))
+  const shared = requestRows.filter(({ name }) => grpc.includes(`/tikvpb.Tikv/${name}`))
   t.ok(shared.length > 20)
   t.same(
-    shared.filter(name => listedRole(name) !== listedRole(`/tikvpb.Tikv/${name}`)),
+    shared.filter(({ name, role }) => role !== listedRole(`/tikvpb.Tikv/${name}`)),
     [],
   )
 })
@@ -73,8 +69,8 @@ t.test('a request has the same role in the binary protocol and in gRPC', async t
 t.test('an identity denies what its role lacks, and what is not listed', async t => {
   const denials: Denial[] = []
   const as = (role: Role): Identity => new Identity('app', role, denial => denials.push(denial))
-  t.equal(as('read-only').denial('RawGet'), undefined)
-  t.match(as('read-only').denial('RawPut'), /RawPut needs the role read-write.*"app" has read-only/)
+  t.equal(as('read-only').denial('RawGet', 'read-only'), undefined)
+  t.match(as('read-only').denial('RawPut', 'read-write'), /RawPut needs the role read-write.*"app" has read-only/)
   t.same(denials, [{ commonName: 'app', role: 'read-only', route: 'RawPut', needs: 'read-write' }])
   for (const route of [
     'NewRequest',

@@ -279,11 +279,9 @@ t.test('a deposed leader does not move its mark by what its successor calls safe
   stores.timestampMs = 5_000
   const change = { regionId: regionId(1), term: cluster.term(old) + 1, version: 1, index: 50, ts, isOpen: false }
   const from = { remote: 'successor', role: 'store', nodeId: 9, features: 0n, arrivedAtMs: 0 } as const
-  stores.txnsOf(old).handlers.TellSafeTs!(
-    { sequence: 1, isAll: true, closedTs: tsZero, changes: [change] },
-    () => {},
-    from,
-  )
+  stores
+    .txnsOf(old)
+    .handlers.TellSafeTs({ sequence: 1, isAll: true, closedTs: tsZero, changes: [change] }, () => {}, from)
   t.ok(stores.answerOf(waits).next < ts, 'it lacks the entries up to 50')
   t.end()
 })

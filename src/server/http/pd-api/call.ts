@@ -11,7 +11,7 @@ import type { RegionTree } from '../../../pd/core/region-tree.js'
 import type { SchedulingChange } from '../../../pd/core/schedule/scheduling-state.js'
 import type { Leadership } from '../../../pd/leadership.js'
 import type { PdNode } from '../../../pd/pd-node.js'
-import type { RpcHandler } from '../../../transport/api.js'
+import type { RpcHandler, RpcHandlers } from '../../../transport/api.js'
 import { ownFeatures } from '../../../wire/features.js'
 import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../../../wire/messages.js'
 import type { NodeAction, SchedulingRequest } from '../../../wire/schedule-messages.js'
@@ -181,7 +181,7 @@ export class Call {
   /** Calls the binary protocol's handler, so that both protocols apply the same checks. */
   async attempt<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
     const { clock } = this.host.env
-    const handler = this.node.server.handlers[name] as RpcHandler<N>
+    const handler = (this.node.server.handlers as RpcHandlers)[name] as RpcHandler<N>
     const context = {
       remote: 'http',
       role: 'client',

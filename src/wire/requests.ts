@@ -1,0 +1,292 @@
+/**
+ * The table of requests: one row for each request of the binary protocol. request-row.ts explains the columns.
+ *
+ * Dispatch, access control, memory limits, metrics and the manual all need to know something about every request. If each kept its own
+ * list, a new request could be missing from one, and would silently get that list's default. So they all read this table, and the
+ * compiler checks it from both sides: every rpc of schemas/ has a row with all columns, and every row has a handler on its servers.
+ */
+import type { RpcName } from './messages.js'
+import type { RequestRow, Server } from './request-row.js'
+import {
+  page,
+  peers,
+  previousValue,
+  rawValue,
+  repeatable,
+  routes,
+  small,
+  txnValues,
+  unreserved,
+} from './response-sizes.js'
+
+// biome-ignore format: the formatter would spread each row over ten lines
+const table = {
+  // Raw keys
+  RawGet: { kind: 16, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: rawValue, keys: { key: 'data' } },
+  RawPut: { kind: 17, server: ['store'], role: 'read-write', from: 'anybody', work: 'data',
+    writes: true, response: small, keys: { key: 'data' } },
+  RawDelete: { kind: 18, server: ['store'], role: 'read-write', from: 'anybody', work: 'data',
+    writes: true, response: small, keys: { key: 'data' } },
+  RawBatchGet: { kind: 19, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { keys: 'data' } },
+  RawBatchPut: { kind: 20, server: ['store'], role: 'read-write', from: 'anybody', work: 'data',
+    writes: true, response: small, keys: { pairs: 'data' } },
+  RawBatchDelete: { kind: 21, server: ['store'], role: 'read-write', from: 'anybody', work: 'data',
+    writes: true, response: small, keys: { keys: 'data' } },
+  RawScan: { kind: 22, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { start: 'start', end: 'end' } },
+  RawDeleteRange: { kind: 23, server: ['store'], role: 'read-write', from: 'anybody', work: 'data',
+    writes: true, response: small, keys: { start: 'start', end: 'end' } },
+  RawCas: { kind: 24, server: ['store'], role: 'read-write', from: 'anybody', work: 'data',
+    writes: true, response: previousValue, keys: { key: 'data' } },
+  RawGetTtl: { kind: 25, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: small, keys: { key: 'data' } },
+
+  // Transactions
+  KvGet: { kind: 100, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: txnValues, keys: { keys: 'data', at: 'noKey' } },
+  KvScan: { kind: 101, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { start: 'engineStart', end: 'engineEnd', at: 'noKey' } },
+  KvPrewrite: { kind: 102, server: ['store'], role: 'read-write', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { mutations: 'data', primary: 'lock', secondaries: 'lock' } },
+  KvPessimisticLock: { kind: 103, server: ['store'], role: 'read-write', from: 'anybody', work: 'command',
+    writes: true, response: repeatable, keys: { keys: 'data', primary: 'lock' } },
+  KvPessimisticRollback: { kind: 104, server: ['store'], role: 'read-only', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { keys: 'lock' } },
+  KvTxnHeartBeat: { kind: 105, server: ['store'], role: 'read-write', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { primary: 'lock' } },
+  KvCheckTxnStatus: { kind: 106, server: ['store'], role: 'read-only', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { primary: 'lock' } },
+  KvCheckSecondaryLocks: { kind: 107, server: ['store'], role: 'read-only', from: 'anybody', work: 'command',
+    writes: true, response: repeatable, keys: { keys: 'lock' } },
+  KvCommit: { kind: 108, server: ['store'], role: 'read-write', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { keys: 'lock' } },
+  KvCleanup: { kind: 109, server: ['store'], role: 'read-only', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { key: 'lock' } },
+  KvBatchRollback: { kind: 110, server: ['store'], role: 'read-write', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { keys: 'lock' } },
+  KvScanLock: { kind: 111, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { start: 'engineStart', end: 'engineEnd' } },
+  KvResolveLock: { kind: 112, server: ['store'], role: 'read-only', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { keys: 'lock' } },
+  KvFlush: { kind: 113, server: ['store'], role: 'read-write', from: 'anybody', work: 'command',
+    writes: true, response: small, keys: { mutations: 'data', primary: 'lock' } },
+  KvBufferGet: { kind: 114, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { keys: 'data' } },
+  KvInspect: { kind: 115, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { key: 'data' } },
+  KvDeleteRange: { kind: 118, server: ['store'], role: 'admin', from: 'anybody', work: 'data',
+    writes: true, response: small, keys: { start: 'engineStart', end: 'engineEnd' } },
+  KvWatch: { kind: 122, server: ['store'], role: 'read-only', from: 'anybody', work: 'watch',
+    writes: false, response: unreserved, keys: { start: 'engineStart', end: 'engineEnd', afterKey: 'engineKey', bounds: 'noKey' } },
+  Query: { kind: 126, server: ['storeProcess'], role: 'read-only', from: 'anybody', work: 'job',
+    writes: false, response: page, keys: { keyspace: 'keyspace', bounds: 'engineKey', rows: 'bulk', plan: 'noKey', at: 'noKey' } },
+  ListLockWaits: { kind: 117, server: ['store'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: page, keys: {} },
+  SurveyLocks: { kind: 120, server: ['store'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  GetSafeTs: { kind: 121, server: ['store'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: { start: 'engineStart', end: 'engineEnd' } },
+  ReportWaits: { kind: 116, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { began: 'nested', ended: 'nested' } },
+  TellSafeTs: { kind: 119, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { changes: 'nested' } },
+  KvReadIndex: { kind: 123, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: false, response: small, keys: { reads: 'nested' } },
+
+  // Ingest, backup and restore
+  StageRows: { kind: 26, server: ['store'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: { rows: 'bulk', fileId: 'noKey', isDelete: 'noKey' } },
+  IngestFiles: { kind: 27, server: ['store'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: { fileIds: 'noKey' } },
+  PrepareIngest: { kind: 28, server: ['store'], role: 'admin', from: 'anyStore', work: 'control',
+    writes: true, response: small, keys: { files: 'noKey' } },
+  ReadStagedFile: { kind: 29, server: ['store'], role: 'admin', from: 'anyStore', work: 'control',
+    writes: false, response: unreserved, keys: { file: 'noKey', position: 'nested' } },
+  KvIngest: { kind: 44, server: ['store'], role: 'admin', from: 'admins', work: 'data',
+    writes: true, response: small, keys: { rows: 'bulk', deletes: 'bulk' } },
+  KvReplay: { kind: 50, server: ['store'], role: 'admin', from: 'admins', work: 'data',
+    writes: true, response: small, keys: { rows: 'bulk' } },
+  RawIngest: { kind: 45, server: ['store'], role: 'admin', from: 'admins', work: 'data',
+    writes: true, response: small, keys: { rows: 'bulk' } },
+  RawExport: { kind: 46, server: ['store'], role: 'read-only', from: 'anybody', work: 'data',
+    writes: false, response: page, keys: { start: 'engineStart', end: 'engineEnd' } },
+  Export: { kind: 56, server: ['storeProcess'], role: 'admin', from: 'admins', work: 'job',
+    writes: true, response: small, keys: { range: 'nested' } },
+  StageBackup: { kind: 31, server: ['storeProcess'], role: 'admin', from: 'admins', work: 'job',
+    writes: true, response: small, keys: { range: 'nested' } },
+  PdExport: { kind: 54, server: ['pd'], role: 'admin', from: 'admins', work: 'control',
+    writes: false, response: unreserved, keys: { after: 'etcd' } },
+  PdIngest: { kind: 55, server: ['pd'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: { rows: 'etcd' } },
+  SyncLogBackup: { kind: 53, server: ['pd'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { spans: 'nested', failure: 'noKey' } },
+  ControlLogBackup: { kind: 125, server: ['pd'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: { info: 'nested' } },
+
+  // A store's regions and replicas
+  SplitRegion: { kind: 32, server: ['store'], role: 'read-write', from: 'anybody', work: 'control',
+    writes: true, response: unreserved, keys: { keys: 'engineKey' } },
+  TransferLeader: { kind: 33, server: ['store'], role: 'admin', from: 'anybody', work: 'control',
+    writes: true, response: small, keys: {} },
+  ListPeers: { kind: 34, server: ['store'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: peers, keys: {} },
+  CheckRegion: { kind: 35, server: ['store'], role: 'admin', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+  GetDigest: { kind: 36, server: ['store'], role: 'admin', from: 'anyStore', work: 'control',
+    writes: false, response: small, keys: {} },
+  SurveyReplicas: { kind: 37, server: ['store'], role: 'admin', from: 'pd', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  Salvage: { kind: 38, server: ['store'], role: 'admin', from: 'pd', work: 'control',
+    writes: true, response: unreserved, keys: { bounds: 'engineKey' } },
+  CompactRange: { kind: 39, server: ['store'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: { start: 'engineStart', end: 'engineEnd' } },
+  SurveyStore: { kind: 48, server: ['storeProcess'], role: 'admin', from: 'pd', work: 'control',
+    writes: true, response: unreserved, keys: {} },
+  StoreVitals: { kind: 49, server: ['store'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  ListSubscriptions: { kind: 124, server: ['store'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: page, keys: {} },
+
+  // Raft snapshots and leader transfers
+  RequestSnapshot: { kind: 30, server: ['store'], role: 'admin', from: 'anyStore', work: 'control',
+    writes: true, response: small, keys: {} },
+  SnapshotBegin: { kind: 40, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { envelope: 'nested' } },
+  SnapshotChunk: { kind: 41, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { rows: 'nested' } },
+  SnapshotEnd: { kind: 42, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: {} },
+  DelegateSnapshot: { kind: 47, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { envelope: 'nested' } },
+  WarmLog: { kind: 43, server: ['store'], role: 'admin', from: 'stores', work: 'control',
+    writes: false, response: small, keys: {} },
+
+  // Routing and timestamps
+  GetMembers: { kind: 64, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+  IsBootstrapped: { kind: 65, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+  GetStores: { kind: 69, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  GetRegion: { kind: 74, server: ['store', 'pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: { key: 'engineKey' } },
+  GetPreviousRegion: { kind: 75, server: ['store', 'pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: { key: 'engineKey' } },
+  GetRegionById: { kind: 76, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+  ScanRegions: { kind: 77, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: routes, keys: { start: 'engineStart', end: 'engineEnd' } },
+  Tso: { kind: 78, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: true, response: small, keys: {} },
+
+  // Garbage collection
+  GetGcStatus: { kind: 88, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+  SetGcBarrier: { kind: 89, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: true, response: small, keys: {} },
+  RaiseSafePoint: { kind: 90, server: ['pd'], role: 'admin', from: 'anybody', work: 'control',
+    writes: true, response: small, keys: {} },
+
+  // From stores to PD
+  Bootstrap: { kind: 66, server: ['pd'], role: 'admin', from: 'anyStore', work: 'change',
+    writes: true, response: small, keys: { region: 'nested' } },
+  AllocId: { kind: 67, server: ['pd'], role: 'admin', from: 'anyStore', work: 'control',
+    writes: true, response: small, keys: {} },
+  PutStore: { kind: 68, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+  StoreHeartbeat: { kind: 70, server: ['pd'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: unreserved, keys: { stats: 'nested' } },
+  RegionHeartbeat: { kind: 71, server: ['pd'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: unreserved, keys: { beats: 'nested' } },
+  PollOperators: { kind: 57, server: ['pd'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: unreserved, keys: {} },
+  AskSplit: { kind: 72, server: ['pd'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { region: 'nested' } },
+  ReportSplit: { kind: 73, server: ['pd'], role: 'admin', from: 'stores', work: 'control',
+    writes: true, response: small, keys: { regions: 'nested' } },
+
+  // Scheduling
+  GetHealth: { kind: 80, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  GetScheduling: { kind: 58, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  ChangeScheduling: { kind: 59, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: { start: 'engineStart', end: 'engineEnd' } },
+  GetOperators: { kind: 60, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  AddOperator: { kind: 79, server: ['pd'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: { operator: 'nested' } },
+  Explain: { kind: 61, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+  ScatterRegions: { kind: 62, server: ['pd'], role: 'read-write', from: 'anybody', work: 'control',
+    writes: true, response: small, keys: {} },
+  GetHotRegions: { kind: 63, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  GetPlacement: { kind: 92, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  SetPlacement: { kind: 93, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: { rules: 'nested' } },
+  CheckPlacement: { kind: 94, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  SetStoreLabels: { kind: 95, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+
+  // PD's members
+  JoinMember: { kind: 81, server: ['pd'], role: 'admin', from: 'pd', work: 'control',
+    writes: true, response: small, keys: {} },
+  ReplaceMember: { kind: 82, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+  AddMember: { kind: 83, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+  RemoveMember: { kind: 84, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+  TransferPdLeader: { kind: 85, server: ['pd'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: {} },
+  SetLeaderPriority: { kind: 98, server: ['pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+  GreetMember: { kind: 86, server: ['pd', 'pdPeer'], role: 'admin', from: 'pd', work: 'control',
+    writes: true, response: small, keys: {} },
+  SyncRegions: { kind: 87, server: ['pd', 'pdPeer'], role: 'admin', from: 'pd', work: 'control',
+    writes: false, response: unreserved, keys: { copyFrom: 'engineKey' } },
+  SyncHeat: { kind: 91, server: ['pd', 'pdPeer'], role: 'admin', from: 'pd', work: 'control',
+    writes: false, response: unreserved, keys: {} },
+  ForwardHttp: { kind: 97, server: ['pd', 'pdPeer'], role: 'admin', from: 'pd', work: 'control',
+    writes: true, response: unreserved, keys: { path: 'nested', search: 'nested', body: 'nested' } },
+
+  // Events, settings and liveness
+  GetEvents: { kind: 51, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: page, keys: {} },
+  ReportEvents: { kind: 52, server: ['pd', 'pdPeer'], role: 'admin', from: 'admins', work: 'control',
+    writes: true, response: small, keys: {} },
+  Configure: { kind: 99, server: ['storeProcess', 'pd'], role: 'admin', from: 'admins', work: 'change',
+    writes: true, response: small, keys: {} },
+  Ping: { kind: 96, server: ['store', 'pd'], role: 'read-only', from: 'anybody', work: 'control',
+    writes: false, response: small, keys: {} },
+} as const satisfies { readonly [N in RpcName]: RequestRow<N> }
+
+/** The names of the requests that a server serves. */
+export type ServedBy<S extends Server> = {
+  [N in RpcName]: S extends (typeof table)[N]['server'][number] ? N : never
+}[RpcName]
+
+/** A row with its name, for code that treats all requests alike. */
+export interface NamedRow extends RequestRow<RpcName> {
+  readonly name: RpcName
+}
+
+export const requestRows: readonly NamedRow[] = Object.entries(table).map(
+  ([name, row]) => ({ name, ...row }) as NamedRow,
+)
+
+const byName = new Map(requestRows.map(row => [row.name, row]))
+const byKind: (NamedRow | undefined)[] = []
+for (const row of requestRows) byKind[row.kind] = row
+
+export const rowOfKind = (kind: number): NamedRow | undefined => byKind[kind]
+
+export const rowOf = (name: RpcName): NamedRow => byName.get(name)!
+
+export const servedBy = <S extends Server>(server: S): readonly ServedBy<S>[] =>
+  requestRows.filter(row => row.server.includes(server)).map(({ name }) => name as ServedBy<S>)
