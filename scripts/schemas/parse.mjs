@@ -76,7 +76,11 @@ function parseRpcs(body, where) {
   return body.split(';').map(item => item.trim()).filter(Boolean).map(item => {
     const match = /^(\w+)\((\w+)\)\s*:\s*(\w+)\s*\(kind: "(\d+)"\)$/.exec(item)
     if (!match) throw new Error(`${where}: cannot read rpc "${item}"`)
-    return { name: match[1], request: match[2], response: match[3], kind: Number(match[4]) }
+    const kind = Number(match[4])
+    if (!(kind >= 16 && kind <= 126) && !(kind >= 256 && kind <= 65_535)) {
+      throw new Error(`${where}: ${match[1]} has kind ${kind}: use a free kind from 256 to 65535 (16 to 126 are taken)`)
+    }
+    return { name: match[1], request: match[2], response: match[3], kind }
   })
 }
 

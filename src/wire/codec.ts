@@ -21,6 +21,7 @@ import {
 } from './generated/codec.js'
 import type { RpcCodec } from './generated/codec.js'
 import { cancelLayout, helloLayout, proofLayout, protocolErrorLayout, raftBatchLayout } from './generated/layouts.js'
+import { escapeKind, KindIndex, wideKindMin, wideKindOf } from './kinds.js'
 import type { Layout } from './layout.js'
 import { FrameKind, responseBit } from './messages.js'
 import type { Hello, RaftEnvelope, Requests, RpcName, RpcResult } from './messages.js'
@@ -29,13 +30,14 @@ import { Verifier } from './verifier.js'
 /** A decoded request of any kind. */
 export type AnyRequest = { readonly [N in RpcName]: { readonly name: N; readonly request: Requests[N] } }[RpcName]
 
-const names: (RpcName | undefined)[] = []
-for (const codec of Object.values(rpcCodecs)) names[codec.kind] = codec.name
-const codecs: (RpcCodec<RpcName> | undefined)[] = []
-for (const codec of Object.values(rpcCodecs)) codecs[codec.kind] = codec as unknown as RpcCodec<RpcName>
+type Codecs = typeof rpcCodecs
+const indexOf = (codecs: Codecs): KindIndex<RpcCodec<RpcName>> =>
+  new KindIndex(Object.values(codecs) as RpcCodec<RpcName>[])
+const byKind = indexOf(rpcCodecs)
 
-/** @param kind the kind of a request or response frame */
-export const rpcNameOf = (kind: number): RpcName | undefined => names[kind & ~responseBit]
+/** @param kind  the kind byte of a request or response frame @param flags  its flags, which hold a wide kind */
+export const rpcNameOf = (kind: number, flags = 0): RpcName | undefined =>
+  byKind.of({ kind: kind & ~responseBit, flags })?.name
 
 /** Whether a request's response lists transactional errors. */
 export const hasKeyErrors = (name: RpcName): boolean =>
@@ -61,7 +63,7 @@ export function encodeRequest<N extends RpcName>(
   w: FrameWriter,
 ): LimitExceeded | undefined {
   const codec = rpcCodecs[name]
-  w.beginFrame(codec.kind, requestId)
+  w.beginRpcFrame(codec.kind, 0, requestId)
   return finish(w, () => codec.writeRequest(w, request))
 }
 
@@ -73,13 +75,13 @@ export function encodeResponse<N extends RpcName>(
   w: FrameWriter,
 ): LimitExceeded | undefined {
   const codec = rpcCodecs[name]
-  w.beginFrame(codec.kind | responseBit, requestId)
+  w.beginRpcFrame(codec.kind, responseBit, requestId)
   return finish(w, () => (result.ok ? codec.writeResponse(w, result.value) : writeErrorResponse(w, result.error)))
 }
 
 /** Encodes an error response to a request of an unknown kind. */
 export function encodeErrorOfKind(kind: number, requestId: number, error: ServerError, w: FrameWriter): void {
-  w.beginFrame(kind | responseBit, requestId)
+  w.beginRpcFrame(kind, responseBit, requestId)
   finish(w, () => writeErrorResponse(w, error))
 }
 
@@ -114,9 +116,17 @@ export function encodeCancel(requestId: number, w: FrameWriter): void {
 export class FrameDecoder {
   readonly #verifier = new Verifier()
   readonly #reader = new BodyReader()
+  readonly #codecs: Codecs
+  readonly #byKind: KindIndex<RpcCodec<RpcName>>
+
+  /** @param codecs  lets a test assign other kinds to the requests */
+  constructor(codecs = rpcCodecs) {
+    this.#codecs = codecs
+    this.#byKind = codecs === rpcCodecs ? byKind : indexOf(codecs)
+  }
 
   decodeRequest(frame: FrameReader): Result<AnyRequest, FrameError> {
-    const codec = codecs[frame.kind]
+    const codec = this.#byKind.of(frame)
     if (codec === undefined) return err({ kind: 'UnknownKind', frameKind: frame.kind })
     const read = this.#body(frame, codec.requestLayout, codec.readRequest)
     return read.ok ? ok({ name: codec.name, request: read.value } as AnyRequest) : read
@@ -124,8 +134,21 @@ export class FrameDecoder {
 
   /** @param name the request that had this id. A response of another kind fails with UnknownKind. */
   decodeResponse<N extends RpcName>(name: N, frame: FrameReader): Result<RpcResult<N>, FrameError> {
-    const codec = rpcCodecs[name]
-    if (frame.kind !== (codec.kind | responseBit)) return err({ kind: 'UnknownKind', frameKind: frame.kind })
+    const codec = this.#codecs[name]
+    return frame.kind === (codec.kind | responseBit) ? this.#response(codec, frame) : this.#wideResponse(codec, frame)
+  }
+
+  #wideResponse<N extends RpcName>(codec: RpcCodec<N>, frame: FrameReader): Result<RpcResult<N>, FrameError> {
+    const unknown = err<FrameError>({ kind: 'UnknownKind', frameKind: frame.kind })
+    if (codec.kind < wideKindMin || frame.kind !== (escapeKind | responseBit)) return unknown
+    if (wideKindOf(frame) === codec.kind) return this.#response(codec, frame)
+    if (wideKindOf(frame) !== 0) return unknown
+    // A server that knows no wide kinds does not repeat the number. It can only have refused the request.
+    const refusal = this.#response(codec, frame)
+    return refusal.ok && refusal.value.ok ? unknown : refusal
+  }
+
+  #response<N extends RpcName>(codec: RpcCodec<N>, frame: FrameReader): Result<RpcResult<N>, FrameError> {
     return this.#body(frame, codec.responseLayout, (reader, root): RpcResult<N> => {
       const error = reader.target(root, reader.vtable(root), 4)
       return error === 0 ? ok(codec.readResponse(reader, root)) : err(readServerError(reader, error))

@@ -3,8 +3,10 @@ import type { RequestError } from '../common/errors.js'
 import { limits } from '../common/flow/limits.js'
 import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'
+import { escapeKind, wideKindAt, wideKindMin } from './kinds.js'
 import type { Layout } from './layout.js'
 import { protocolVersion } from './messages.js'
+import type { responseBit } from './messages.js'
 
 const initialBytes = 4 << 10
 const keptBytesMax = 1 << 20
@@ -71,6 +73,13 @@ export class FrameWriter {
   beginFrame(kind: number, requestId: number): void {
     this.beginRawFrame(kind, requestId)
     this.setU32(this.reserve(4), 0)
+  }
+
+  /** Starts a request or its response. @param kind  the request's, which may be wide @param direction  0 or the response bit */
+  beginRpcFrame(kind: number, direction: 0 | typeof responseBit, requestId: number): void {
+    if (kind < wideKindMin) return this.beginFrame(kind | direction, requestId)
+    this.beginFrame(escapeKind | direction, requestId)
+    this.setU16(this.#frame + wideKindAt, kind)
   }
 
   /** Starts a frame whose body is not a table. */

@@ -5,6 +5,7 @@
  * list, a new request could be missing from one, and would silently get that list's default. So they all read this table, and the
  * compiler checks it from both sides: every rpc of schemas/ has a row with all columns, and every row has a handler on its servers.
  */
+import { KindIndex } from './kinds.js'
 import type { RpcName } from './messages.js'
 import type { RequestRow, Server } from './request-row.js'
 import {
@@ -281,10 +282,8 @@ export const requestRows: readonly NamedRow[] = Object.entries(table).map(
 )
 
 const byName = new Map(requestRows.map(row => [row.name, row]))
-const byKind: (NamedRow | undefined)[] = []
-for (const row of requestRows) byKind[row.kind] = row
 
-export const rowOfKind = (kind: number): NamedRow | undefined => byKind[kind]
+export const rowsByKind = new KindIndex(requestRows)
 
 export const rowOf = (name: RpcName): NamedRow => byName.get(name)!
 

@@ -78,7 +78,7 @@ function answers(message: Uint8Array): string[] {
   reader.reset(copyBytes(message))
   const words: string[] = []
   while (reader.next() === 'frame') {
-    const name = rpcNameOf(reader.kind)
+    const name = rpcNameOf(reader.kind, reader.flags)
     const answer = name && new FrameDecoder().decodeResponse(name, reader)
     if (answer === undefined)
       words.push(

@@ -84,7 +84,7 @@ export function describe(message: Uint8Array): string[] {
   const words: string[] = []
   while (reader.next() === 'frame') {
     const { kind, requestId } = reader
-    const name = rpcNameOf(kind)
+    const name = rpcNameOf(kind, reader.flags)
     if (name !== undefined) words.push(`${name} ${requestId}${kind >= 0x80 ? ' →' : ''}`)
     else if (kind === FrameKind.Hello) words.push('Hello')
     else if (kind === FrameKind.Cancel) words.push(`Cancel ${requestId}`)
@@ -94,7 +94,8 @@ export function describe(message: Uint8Array): string[] {
     } else if (kind === FrameKind.ProtocolError) {
       const said = decoder.decodeProtocolError(reader)
       words.push(`ProtocolError: ${said.ok ? said.value.reason : 'damaged'}`)
-    } else words.push(`kind ${kind} ${requestId}`)
+    } else if (kind === 0xff && reader.flags !== 0) words.push(`kind 255 (wide ${reader.flags >>> 16}) ${requestId}`)
+    else words.push(`kind ${kind} ${requestId}`)
   }
   if (reader.error !== undefined) words.push(reader.error.kind)
   return words

@@ -7,6 +7,7 @@ import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import type { FrameError } from '../../src/wire/frame.js'
 import { rowOf } from '../../src/wire/requests.js'
+import { widened } from '../wire/fuzz.js'
 import type { Hello, RaftEnvelope, RpcResult } from '../../src/wire/messages.js'
 import { crc32c } from '../../src/wire/crc32c.js'
 import { context, envelopes } from '../wire/samples.js'
@@ -212,9 +213,17 @@ t.test('another cluster is refused with a message, and counted', async t => {
 t.test('every server responds to Ping; a request without a handler or codec is Unimplemented', async t => {
   const s = await new Setup().serve({})
   const raw = s.connect()
-  // 127 is the only kind of request that has no meaning yet.
+  // 127 without a wide kind names no request.
   raw.say(requestFrame('Ping', 1, { sentAtMs: 12.5 }), getFrame(2), emptyFrame(127, 3), emptyFrame(127, 4))
   t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 255 4']])
+})
+
+t.test('an unknown wide kind is Unimplemented under its own number, and the connection stays open', async t => {
+  const s = await new Setup().serve({})
+  const raw = s.connect()
+  const ping = requestFrame('Ping', 1, { sentAtMs: 0 })
+  raw.say(widened(ping, 65_535), widened(ping, rowOf('Ping').kind), requestFrame('Ping', 2, { sentAtMs: 0 }))
+  t.same(raw.heard(), [['kind 255 (wide 65535) 1', 'kind 255 1', 'Ping 2 →']])
 })
 
 t.test("handlers get the caller's identity and the arrival time", async t => {

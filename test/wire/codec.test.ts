@@ -29,6 +29,12 @@ function frames(w: FrameWriter): FrameReader {
   return reader
 }
 
+/** The kind byte and the flags of a request or response. */
+function headerOf(name: RpcName, responseBit: number): [number, number] {
+  const kind: number = rowOf(name).kind
+  return kind < 256 ? [kind | responseBit, 0] : [127 | responseBit, kind * 0x10000]
+}
+
 t.test('every RPC has the frame kind of its row', async t => {
   t.same(Object.keys(rpcCodecs).sort(), requestRows.map(({ name }) => name).sort())
   for (const name of names) t.equal(rpcCodecs[name].kind, rowOf(name).kind, name)
@@ -41,7 +47,7 @@ t.test('every request round-trips', async t => {
       t.equal(encodeRequest(name, 77, request as Requests[typeof name], w), undefined)
       const reader = frames(w)
       t.equal(reader.next(), 'frame')
-      t.equal(reader.kind, rowOf(name).kind)
+      t.same([reader.kind, reader.flags], headerOf(name, 0))
       t.equal(reader.requestId, 77)
       t.same(decoder.decodeRequest(reader), ok({ name, request }), name)
       t.equal(reader.next(), 'end')
@@ -56,7 +62,7 @@ t.test('every response round-trips', async t => {
       t.equal(encodeResponse(name, 2 ** 53 - 1, ok(response as Responses[typeof name]), w), undefined)
       const reader = frames(w)
       t.equal(reader.next(), 'frame')
-      t.equal(reader.kind, rowOf(name).kind | 0x80)
+      t.same([reader.kind, reader.flags], headerOf(name, 0x80))
       t.equal(reader.requestId, 2 ** 53 - 1)
       t.same(decoder.decodeResponse(name, reader), ok(ok(response)), name)
     }

@@ -17,6 +17,7 @@ import { crc32c } from '../../src/wire/crc32c.js'
 import { FrameReader, frameErrorKinds, frameHeaderBytes } from '../../src/wire/frame.js'
 import type { FrameError } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
+import { rpcCodecs } from '../../src/wire/generated/codec.js'
 import { FrameKind } from '../../src/wire/messages.js'
 import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
 import { appendEnvelope, envelopes, errors, requests, responses } from './samples.js'
@@ -41,6 +42,21 @@ export class Rng {
 
 const names = Object.keys(requests) as RpcName[]
 
+/** The requests under wide kinds that no schema uses, so that their bodies also reach the decoder through the escape. */
+export const wideKindOf = (name: RpcName): number => 0xffff - names.indexOf(name)
+export const wideCodecs = Object.fromEntries(
+  names.map(name => [name, { ...rpcCodecs[name], kind: wideKindOf(name) }]),
+) as unknown as typeof rpcCodecs
+
+/** A copy of a request or response under a wide kind, made as docs/wire-protocol.md says. */
+export function widened(frame: Uint8Array, kind: number): Uint8Array {
+  const copy = copyBytes(frame)
+  copy[3] = frame[3]! | 127
+  copy.set([kind & 0xff, kind >> 8], 6)
+  repair(copy, false)
+  return copy
+}
+
 /** One valid frame of every kind and shape. */
 export function validFrames(): Uint8Array[] {
   const frames: Uint8Array[] = []
@@ -50,8 +66,10 @@ export function validFrames(): Uint8Array[] {
     frames.push(copyBytes(w.view()))
   }
   for (const name of names) {
+    const first = frames.length
     for (const request of requests[name]) add(w => encodeRequest(name, 7, request as Requests[typeof name], w))
     for (const response of responses[name]) add(w => encodeResponse(name, 7, ok(response as Responses[typeof name]), w))
+    frames.push(widened(frames[first]!, wideKindOf(name)), widened(frames.at(-1)!, wideKindOf(name)))
   }
   for (const error of errors) add(w => encodeResponse('RawGet', 7, { ok: false, error }, w))
   add(w => encodeHello({ protocolVersion: 1, clusterId: 2n ** 63n, role: 'store', nodeId: 4 }, w))
@@ -178,7 +196,7 @@ export class Mutator {
   /** The body of one kind under the name of another. */
   #swapKind(frame: Uint8Array): Uint8Array {
     if (frame.length < frameHeaderBytes) return frame
-    frame[3] = this.rng.pick(this.#frames)[3]!
+    frame.set(this.rng.pick(this.#frames).subarray(3, 8), 3)
     return frame
   }
 }
@@ -198,6 +216,9 @@ export interface Outcome {
   slowestMs: number
 }
 
+const wideNameOf = ({ kind, flags }: FrameReader): RpcName | undefined =>
+  (kind & 127) === 127 ? names[0xffff - (flags >>> 16)] : undefined
+
 /** What is left of a frame after decoding is encoded and decoded again, for one in so many. */
 const roundTripEvery = 8
 
@@ -206,6 +227,7 @@ export class Target {
   readonly outcome: Outcome = { frames: 0, good: 0, damaged: {}, slowestMs: 0 }
   readonly #reader = new FrameReader()
   readonly #decoder = new FrameDecoder()
+  readonly #wideDecoder = new FrameDecoder(wideCodecs)
   #slowest: Uint8Array = new Uint8Array(0)
 
   read(message: Uint8Array): void {
@@ -246,7 +268,7 @@ export class Target {
   }
 
   #decode(frame: FrameReader): boolean {
-    const name = rpcNameOf(frame.kind)
+    const name = rpcNameOf(frame.kind, frame.flags) ?? wideNameOf(frame)
     switch (frame.kind) {
       case FrameKind.Hello:
         return this.#check(frame, f => this.#decoder.decodeHello(f))
@@ -264,15 +286,19 @@ export class Target {
     if (frame.kind < 0x80 || name === undefined) {
       return this.#check(
         frame,
-        f => this.#decoder.decodeRequest(f),
+        f => this.#decoderOf(f).decodeRequest(f),
         (value, w) => encodeRequest(value.name, 1, value.request as Requests[RpcName], w),
       )
     }
     return this.#check(
       frame,
-      f => this.#decoder.decodeResponse(name, f),
+      f => this.#decoderOf(f).decodeResponse(name, f),
       (value, w) => encodeResponse(name, 1, value, w),
     )
+  }
+
+  #decoderOf(frame: FrameReader): FrameDecoder {
+    return wideNameOf(frame) === undefined ? this.#decoder : this.#wideDecoder
   }
 
   #check<T>(frame: FrameReader, decode: Decode<T>, encode?: Encode<T>): boolean {

@@ -5,7 +5,8 @@ import { encodeErrorOfKind, encodeResponse } from '../../wire/codec.js'
 import { FrameReader, frameHeaderBytes } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
 import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js'
-import { rowOfKind } from '../../wire/requests.js'
+import { requestKindOf } from '../../wire/kinds.js'
+import { rowsByKind } from '../../wire/requests.js'
 import type { NamedRow } from '../../wire/requests.js'
 import { accessRefusal } from '../auth/access.js'
 import { busyBackoffMs, withoutValues } from '../memory/response-memory.js'
@@ -91,13 +92,14 @@ export class RequestDispatcher {
   onRequest(frame: FrameReader): FrameError | undefined {
     const { counters } = this.#parts
     counters.add('transport_requests_total')
-    const row = rowOfKind(frame.kind)
+    const row = rowsByKind.of(frame)
     if (row === undefined) {
       this.#outbox.flushIfFull()
+      const kind = requestKindOf(frame)
       encodeErrorOfKind(
-        frame.kind,
+        kind,
         frame.requestId,
-        { kind: 'Unimplemented', what: `frame kind ${frame.kind}` },
+        { kind: 'Unimplemented', what: `frame kind ${kind}` },
         this.#outbox.writer,
       )
       this.#outbox.markDirty()
