@@ -67,6 +67,10 @@ function emitPackage(one) {
 }
 
 const files = new Map(packages.map(one => [`${one.file}.ts`, emitPackage(one)]))
+const services = packages.flatMap(one => one.items.filter(item => item instanceof protobuf.Service).map(item => ({ ...one, item })))
+files.set('services.ts', ['// Written by scripts/generate-protos.mjs: every service, by its full name.',
+  ...new Set(services.map(({ file }) => `import type * as ${file} from './${file}.js'`)), '', 'export interface Services {',
+  ...services.map(({ name, file, item }) => `  '${name}.${item.name}': ${file}.${item.name}Service`), '}', ''].join('\n'))
 /** A line for each message: what changes is seen. */
 const lined = ({ nested }, depth = 1) => Object.entries(nested).map(([name, item]) => {
   const isPackage = Object.keys(item).join() === 'nested'

@@ -8,8 +8,6 @@ export const isRole = (text: string): text is Role => (roles as readonly string[
 export const includesRole = (held: Role, needed: Role): boolean => roles.indexOf(held) >= roles.indexOf(needed)
 
 interface Routes {
-  /** Method names, by service. */
-  readonly grpc: Readonly<Record<string, string>>
   /** Paths, by method. A path that ends in `*` also covers everything below it. The longest match counts. */
   readonly http: Readonly<Record<string, string>>
 }
@@ -20,25 +18,6 @@ const underPd = (paths: string): string => paths.replace(/\S+/g, '/pd/api/v1/$&'
 const table: Readonly<Record<Role, Routes>> = {
   // Readers resolve the locks that they meet, and watches hold GC with expiring barriers.
   'read-only': {
-    grpc: {
-      // Each command in BatchCommands is checked under the name of its unary method.
-      'tikvpb.Tikv': `BatchCommands RawGet RawBatchGet RawScan RawBatchScan RawGetKeyTTL RawChecksum KvGet KvBatchGet KvScan
-        KvBufferBatchGet Coprocessor MvccGetByKey MvccGetByStartTs ReadIndex GetHealthFeedback GetStoreSafeTS GetLockWaitInfo
-        KvScanLock KvCheckTxnStatus KvCheckSecondaryLocks KvResolveLock KvCleanup KVPessimisticRollback`,
-      'pdpb.PD': `Tso GetMembers GetClusterInfo IsBootstrapped GetClusterConfig GetStore GetAllStores GetRegion GetPrevRegion GetRegionByID
-        QueryRegion ScanRegions BatchScanRegions GetOperator GetExternalTimestamp GetGCSafePoint UpdateServiceGCSafePoint GetGCState
-        GetAllKeyspacesGCStates SetGCBarrier DeleteGCBarrier SetGlobalGCBarrier DeleteGlobalGCBarrier LoadGlobalConfig WatchGlobalConfig`,
-      'keyspacepb.Keyspace': 'LoadKeyspace GetAllKeyspaces',
-      'cdcpb.ChangeData': 'EventFeed EventFeedV2',
-      'etcdserverpb.KV': 'Range',
-      'etcdserverpb.Watch': 'Watch',
-      'etcdserverpb.Lease': 'LeaseTimeToLive LeaseLeases',
-      'etcdserverpb.Cluster': 'MemberList',
-      'etcdserverpb.Maintenance': 'Status',
-      'meta_storagepb.MetaStorage': 'Get Watch',
-      'resource_manager.ResourceManager': 'ListResourceGroups GetResourceGroup AcquireTokenBuckets',
-      'grpc.health.v1.Health': 'Check',
-    },
     http: {
       GET: `/ /status /live /ready /metrics /config /regions /region* /dashboard* ${underPd(`ping version status cluster* members* health
         leader min-resolved-ts* gc* nodes node* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers*
@@ -46,29 +25,9 @@ const table: Readonly<Record<Role, Routes>> = {
     },
   },
   'read-write': {
-    grpc: {
-      'tikvpb.Tikv': `RawPut RawDelete RawBatchPut RawBatchDelete RawDeleteRange RawCompareAndSwap KvPrewrite KvPessimisticLock
-        KvTxnHeartBeat KvCommit KvBatchRollback KvFlush BroadcastTxnStatus SplitRegion`,
-      'pdpb.PD': 'SplitRegions SplitAndScatterRegions ScatterRegion',
-    },
     http: { POST: underPd('regions/split regions/scatter') },
   },
   admin: {
-    grpc: {
-      'tikvpb.Tikv':
-        'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
-      'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
-      'import_sstpb.ImportSST': `Write RawWrite Download SetDownloadSpeedLimit Ingest MultiIngest DuplicateDetect SwitchMode GetMode
-        Compact Apply ClearFiles`,
-      'backup.Backup': 'backup',
-      'logbackup.LogBackup': 'GetLastFlushTSOfRegion SubscribeFlushEvent FlushNow',
-      'diagnosticspb.Diagnostics': 'search_log server_info',
-      // etcd's keys hold TiDB's schema version and owner elections, and the safe point that client-go obeys.
-      'etcdserverpb.KV': 'Put DeleteRange Txn Compact',
-      'etcdserverpb.Lease': 'LeaseGrant LeaseRevoke LeaseKeepAlive',
-      'meta_storagepb.MetaStorage': 'Put Delete',
-      'resource_manager.ResourceManager': 'AddResourceGroup ModifyResourceGroup DeleteResourceGroup',
-    },
     http: {
       POST: `/config /dashboard/api/playground
         ${underPd('leader* members* node* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
@@ -82,11 +41,10 @@ const words = (text: string): readonly string[] => text.trim().split(/\s+/)
 
 /** Every entry of the table. A route is written `RawGet`, `/tikvpb.Tikv/RawGet` or `GET /status`. */
 export const routeEntries: readonly (readonly [route: string, role: Role])[] = roles.flatMap(role => {
-  const { grpc, http } = table[role]
-  return [
-    ...Object.entries(grpc).flatMap(([service, names]) => words(names).map(name => `/${service}/${name}`)),
-    ...Object.entries(http).flatMap(([method, paths]) => words(paths).map(path => `${method} ${path}`)),
-  ].map(route => [route, role] as const)
+  const { http } = table[role]
+  return [...Object.entries(http).flatMap(([method, paths]) => words(paths).map(path => `${method} ${path}`))].map(
+    route => [route, role] as const,
+  )
 })
 
 const byRoute: ReadonlyMap<string, Role> = new Map(routeEntries)

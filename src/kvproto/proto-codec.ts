@@ -91,6 +91,8 @@ export type MethodKind = 'unary' | 'serverStream' | 'clientStream' | 'bidiStream
 export interface Method {
   readonly name: string
   readonly path: string
+  /** The name of the request's message, with its package. */
+  readonly requestType: string
   readonly request: Codec<unknown>
   readonly response: Codec<unknown>
   readonly kind: MethodKind
@@ -149,6 +151,14 @@ export function methodsOf(service: string): readonly Method[] {
           ? 'serverStream'
           : 'unary'
     const [request, response] = [codec(resolvedRequestType!), codec(resolvedResponseType!)]
-    return { name, path: `/${service}/${name}`, request, response, kind, isStream: kind !== 'unary' }
+    return {
+      name,
+      path: `/${service}/${name}`,
+      requestType: resolvedRequestType!.fullName.slice(1),
+      request,
+      response,
+      kind,
+      isStream: kind !== 'unary',
+    }
   })
 }

@@ -4,6 +4,7 @@ import { limits } from '../../common/flow/limits.js'
 import { identityOf } from '../../common/roles.js'
 import { ServingStatus } from '../../kvproto/generated/grpc.js'
 import type { HealthService } from '../../kvproto/generated/grpc.js'
+import { methodAt } from '../methods.js'
 import { CallError, Status } from './call.js'
 import { callerOf, forwardedHostHeader, Forwarder } from './forwarder.js'
 import type { ForwarderTls } from './forwarder.js'
@@ -109,7 +110,8 @@ export class GrpcServer extends MethodTable {
     const forwarder = (headers.get(forwardedHostHeader) ?? '') === '' ? undefined : this.#forwarder
     const identity = connection.identity && callerOf(connection.identity, headers)
     // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.
-    const denial = handler === undefined && forwarder === undefined ? undefined : identity?.denial(path)
+    const denial =
+      handler === undefined && forwarder === undefined ? undefined : identity?.denial(path, methodAt(path)?.role)
     if (denial !== undefined) return endStream(stream, new CallError(Status.PERMISSION_DENIED, denial))
     const from = identity === connection.identity ? connection : { ...connection, identity }
     try {

@@ -1,18 +1,13 @@
 import type { Clock } from '../../common/env.js'
-import { limits } from '../../common/flow/limits.js'
+import type { Services } from '../../kvproto/generated/services.js'
+import { requestBytesMaxOf } from '../kv/large-requests.js'
+import { methodAt } from '../methods.js'
 import type { EncodedHandler, StreamCalls, UnaryCalls } from './call.js'
 import { methodsOf } from '../../kvproto/proto-codec.js'
 import type { Method } from '../../kvproto/proto-codec.js'
 import { serveStream, serveUnary } from './typed-calls.js'
 import type { StreamHandler, UnaryHandler } from './typed-calls.js'
 import { counting } from './value-count.js'
-
-/** The limits for a unary method whose request may exceed 16 MiB. */
-export interface LargeRequest {
-  /** The name of the message, with its package. */
-  readonly type: string
-  readonly bytesMax: number
-}
 
 /** The handlers of a gRPC server by path. It knows nothing of HTTP/2, so the simulator can serve it too. */
 export class MethodTable {
@@ -33,21 +28,16 @@ export class MethodTable {
   }
 
   /** Registers the handlers of a service. @param name  the service's name, including its package */
-  add<Service>(
-    name: string,
-    calls: UnaryCalls<Service>,
-    streams: StreamCalls<Service>,
-    large: Record<string, LargeRequest> = {},
-  ): void {
+  add<Service>(name: keyof Services, calls: UnaryCalls<Service>, streams: StreamCalls<Service>): void {
     this.#services.add(name)
     const handlers: Readonly<Record<string, unknown>> = { ...calls, ...streams }
     for (const method of methodsOf(name)) {
       const handler = handlers[method.name]
-      if (handler !== undefined) this.#handlers.set(method.path, this.#encoded(method, handler, large[method.name]))
+      if (handler !== undefined) this.#handlers.set(method.path, this.#encoded(method, handler))
     }
   }
 
-  #encoded(method: Method, handler: unknown, large: LargeRequest | undefined): EncodedHandler {
+  #encoded(method: Method, handler: unknown): EncodedHandler {
     if (typeof handler !== 'function') return handler as EncodedHandler
     if (method.kind !== 'unary')
       return {
@@ -55,12 +45,13 @@ export class MethodTable {
           serveStream(method, handler as StreamHandler, call)
         },
       }
+    const row = methodAt(method.path)
     const unary =
-      large === undefined
-        ? method
-        : { ...method, request: { ...method.request, ...counting(large.type, method.request) } }
+      row?.isLarge === true
+        ? { ...method, request: { ...method.request, ...counting(method.requestType, method.request) } }
+        : method
     return {
-      messageBytesMax: large?.bytesMax ?? limits.frameBytesMax,
+      messageBytesMax: requestBytesMaxOf(row),
       serve: call => {
         serveUnary(this.#clock, unary, handler as UnaryHandler, call)
       },

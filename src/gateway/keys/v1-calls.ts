@@ -6,6 +6,8 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { useV2Advice } from './key-view.js'
 import { closedRanges } from '../kv/raw-commands.js'
+import { commandOf } from '../methods.js'
+import type { Command } from '../methods.js'
 import { inRegionError } from '../kv/store-calls.js'
 import type * as errorpb from '../../kvproto/generated/errorpb.js'
 import type * as metapb from '../../kvproto/generated/metapb.js'
@@ -70,12 +72,13 @@ function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Enc
 
 export function v1Commands(commands: UnaryCalls<TikvService>, keys: V1Keys): UnaryCalls<TikvService> {
   const translating =
-    (name: string, run: Call): Call =>
+    (command: Command, run: Call): Call =>
     async (request, caller) => {
-      const isRaw = name.startsWith('Raw') || request['isRawKv'] === true
-      const reason = refusalOf(name, request, keys.api)
+      const { name, api } = command
+      const isRaw = api === 'raw' || request['isRawKv'] === true
+      const reason = refusalOf(command, request, keys.api)
       if (reason !== undefined) return { ...inRegionError(reason) }
-      if (takesCodec(name)) return regionErrorOnly(await run(request, caller), keys)
+      if (api === 'codec') return regionErrorOnly(await run(request, caller), keys)
       // Pass an empty bound on untranslated, so that the command refuses it. Translated, it would cover the whole key space.
       if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange))
         return await run(request, caller)
@@ -99,13 +102,12 @@ export function v1Commands(commands: UnaryCalls<TikvService>, keys: V1Keys): Una
       if (isMessage(context)) translated['context'] = Object.assign(copyOf(context), { apiVersion: APIVersion.V2 })
       return responseOut(withKeys(await run(translated, caller), isRaw ? keys.rawOut : keys.txnOut), keys)
     }
-  const all = Object.entries(commands).map(([name, run]) => [name, translating(name, run as unknown as Call)])
+  const all = Object.entries(commands).map(([name, run]) => [
+    name,
+    translating(commandOf(name), run as unknown as Call),
+  ])
   return Object.fromEntries(all) as unknown as UnaryCalls<TikvService>
 }
-
-/** These commands translate their own keys with `txnCodecOf`. New commands belong here: rewriting by field name is not extended. */
-const takesCodec = (name: string): boolean =>
-  name.includes('Coprocessor') || name === 'GetLockWaitInfo' || name === 'MvccGetByStartTs'
 
 function regionErrorOnly(response: Message, keys: V1Keys): Message {
   const { regionError, batchResponses } = response as { regionError?: unknown; batchResponses?: readonly Message[] }
@@ -119,14 +121,12 @@ function regionErrorOnly(response: Message, keys: V1Keys): Message {
 
 const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
 
-const timed: ReadonlySet<string> = new Set(['RawPut', 'RawBatchPut', 'RawCompareAndSwap'])
-
-function refusalOf(name: string, request: Message, api: V1Api): string | undefined {
+function refusalOf(command: Command, request: Message, api: V1Api): string | undefined {
   const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
   if (context?.apiVersion === APIVersion.V2) return `this port serves API version 1: ${useV2Advice}`
   if (api === '1ttl')
-    return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
-  const isTimed = name === 'RawGetKeyTTL' || (timed.has(name) && [ttl ?? 0n, ...(ttls ?? [])].some(one => one !== 0n))
+    return command.api === 'txn' ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
+  const isTimed = command.name === 'RawGetKeyTTL' || (ttl ?? 0n) !== 0n || ttls?.some(one => one !== 0n) === true
   return isTimed ? 'TTL is not enabled in this cluster (storage.enable-ttl)' : undefined
 }
 

@@ -8,54 +8,15 @@ import { decoded, messageOverheadBytes, Status, statusOf } from '../grpc/call.js
 import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../../kvproto/proto-codec.js'
 import { counting } from '../grpc/value-count.js'
-import { largeRequests } from './large-requests.js'
+import { batchedCommands } from '../methods.js'
+import type { Command } from '../methods.js'
+import { requestBytesMaxOf } from './large-requests.js'
 import type { FastPath } from './fast-path.js'
 import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
 
-/** The unary method name of each command in a batch. */
-const names = {
-  Get: 'KvGet',
-  Scan: 'KvScan',
-  Prewrite: 'KvPrewrite',
-  Commit: 'KvCommit',
-  Cleanup: 'KvCleanup',
-  BatchGet: 'KvBatchGet',
-  BatchRollback: 'KvBatchRollback',
-  DeleteRange: 'KvDeleteRange',
-  ScanLock: 'KvScanLock',
-  ResolveLock: 'KvResolveLock',
-  PessimisticLock: 'KvPessimisticLock',
-  PessimisticRollback: 'KVPessimisticRollback',
-  CheckTxnStatus: 'KvCheckTxnStatus',
-  TxnHeartBeat: 'KvTxnHeartBeat',
-  CheckSecondaryLocks: 'KvCheckSecondaryLocks',
-  Flush: 'KvFlush',
-  BufferBatchGet: 'KvBufferBatchGet',
-  BroadcastTxnStatus: 'BroadcastTxnStatus',
-  GetHealthFeedback: 'GetHealthFeedback',
-  RawGet: 'RawGet',
-  RawBatchGet: 'RawBatchGet',
-  RawPut: 'RawPut',
-  RawBatchPut: 'RawBatchPut',
-  RawDelete: 'RawDelete',
-  RawBatchDelete: 'RawBatchDelete',
-  RawScan: 'RawScan',
-  RawDeleteRange: 'RawDeleteRange',
-  RawBatchScan: 'RawBatchScan',
-  Coprocessor: 'Coprocessor',
-  Import: 'KvImport',
-  GC: 'KvGC',
-  FlashbackToVersion: 'KvFlashbackToVersion',
-  PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion',
-  RawCoprocessor: 'RawCoprocessor',
-} as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
-
-const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))
-
 const requests = counting('tikvpb.BatchedRequest', codecOf<BatchedRequest>('tikvpb.BatchedRequest'))
-const bytesMaxOf = new Map(Object.entries(names).map(([cmd, name]) => [cmd, largeRequests[name]?.bytesMax]))
 
 /** The limit on all oversized request messages of a store together. client-go packs up to 128 commands into one, whatever their size. */
 export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
@@ -185,7 +146,7 @@ class BatchStream implements MessageReceiver {
     if (bytes.length > limits.frameBytesMax) {
       const cmd = firstFieldOf('tikvpb.BatchedRequest', bytes)
       if (cmd === undefined) return undeclaredResponse(bytes)
-      const max = bytesMaxOf.get(cmd) ?? limits.frameBytesMax
+      const max = requestBytesMaxOf((batchedCommands as Readonly<Record<string, Command>>)[cmd])
       const message = `a command of ${bytes.length} bytes exceeds the limit of ${max}: send less at a time`
       if (bytes.length > max)
         return { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
@@ -194,9 +155,10 @@ class BatchStream implements MessageReceiver {
     const { cmd } = request
     if (cmd === undefined) return undeclaredResponse(bytes)
     if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
-    const denial = this.#stream.identity?.denial(routes.get(cmd) ?? cmd)
+    const { name, path, role } = batchedCommands[cmd]
+    const denial = this.#stream.identity?.denial(path, role)
     if (denial !== undefined) return { [cmd]: inRegionError(denial) }
-    const command = this.#commands[names[cmd]] as (request: unknown, caller: Caller) => Promise<object>
+    const command = this.#commands[name as keyof Commands] as (request: unknown, caller: Caller) => Promise<object>
     return { [cmd]: await command(request[cmd], caller) }
   }
 

@@ -1,6 +1,8 @@
 import { APIVersion, ChecksumAlgorithm } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
+import { commandOf } from '../methods.js'
+import type { Command as Row } from '../methods.js'
 import { refuse, Refused } from './region-errors.js'
 import { wrongApiVersion } from '../keys/txn-keys.js'
 import { withRefusals, inRegionError } from './store-calls.js'
@@ -24,18 +26,18 @@ type Command = (request: Checked, caller: Caller) => Promise<object>
  * implement, fails the request before anything is read or written.
  */
 export function checkedCommands<Commands extends object>(commands: Commands, calls: StoreCalls): Commands {
-  const checked = (name: string, run: Command): Command =>
+  const checked = (row: Row, run: Command): Command =>
     withRefusals(inRegionError, async (request: Checked, caller) => {
       const { context } = request
       calls.checkCluster(context)
-      const isRaw = name.startsWith('Raw') && name !== 'RawCoprocessor'
+      const isRaw = row.api === 'raw'
       checkApiVersion(context, isRaw && calls.v1Keys === undefined && !hasOwnPrefix(request))
       checkFeatures(request)
       if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)
       return await run(request, caller)
     })
   return Object.fromEntries(
-    Object.entries(commands).map(([name, run]) => [name, checked(name, run as Command)]),
+    Object.entries(commands).map(([name, run]) => [name, checked(commandOf(name), run as Command)]),
   ) as Commands
 }
 

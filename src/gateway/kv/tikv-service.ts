@@ -11,7 +11,7 @@ import type { MethodTable } from '../grpc/method-table.js'
 import { withSchemaPuts } from '../import/schema-puts.js'
 import type { ImportPorts } from '../import/staging.js'
 import { withLargeBatches } from './large-batches.js'
-import { largeRequests } from './large-requests.js'
+import { commandOf } from '../methods.js'
 import { lockWaitCommands } from './lock-waits.js'
 import { mvccCommands } from './mvcc-commands.js'
 import { FastPath } from './fast-path.js'
@@ -57,25 +57,12 @@ export function addTikvService(
   const schemaPuts = imports && { RawBatchPut: withSchemaPuts(checked.RawBatchPut, env, calls, imports.external) }
   const commands = bounded({ ...checked, ...schemaPuts }, running)
   const BatchCommands = batchCommands(options.env, commands, new FastPath(options, calls, running))
-  methods.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands }, largeRequests)
+  methods.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands })
 }
 
 type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
 
-const detailed = [
-  'KvPrewrite',
-  'KvCommit',
-  'KvBatchRollback',
-  'KvPessimisticLock',
-  'KVPessimisticRollback',
-  'KvResolveLock',
-  'KvTxnHeartBeat',
-  'KvCheckTxnStatus',
-  'KvCheckSecondaryLocks',
-  'KvBufferBatchGet',
-] as const
-
-/** As in TiKV, these responses have execution details unless they are region errors. */
+/** Adds execution details to the responses that have them, unless they are region errors. */
 function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): UnaryCalls<TikvService> {
   const timed =
     (run: Command): Command =>
@@ -85,7 +72,8 @@ function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): Unar
         ? extend(response, { execDetailsV2: calls.execDetails(caller) })
         : response
     }
-  return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
+  const detailed = Object.entries(commands).filter(([name]) => commandOf(name).hasDetails)
+  return { ...commands, ...Object.fromEntries(detailed.map(([name, run]) => [name, timed(run as Command)])) }
 }
 
 /** Wraps commands with a limit on the memory of running requests. Beyond it, clients get ServerIsBusy and retry. */

@@ -1,22 +1,8 @@
 import t from 'tap'
 import { barrierTtlMsMax, Identity, listedRole, routeEntries } from '../../../src/common/roles.js'
 import type { Denial, Role } from '../../../src/common/roles.js'
-import { definitions } from '../../../src/kvproto/generated/definitions.js'
 import { routes } from '../../../src/server/http/pd-api/routes.js'
-import { requestRows } from '../../../src/wire/requests.js'
 
-interface Namespace {
-  readonly nested?: Readonly<Record<string, Namespace>>
-  readonly methods?: object
-}
-
-const methodsIn = ({ nested = {} }: Namespace, prefix: string): string[] =>
-  Object.entries(nested).flatMap(([name, inner]) => [
-    ...Object.keys(inner.methods ?? {}).map(method => `/${prefix}${name}/${method}`),
-    ...methodsIn(inner, `${prefix}${name}.`),
-  ])
-
-const grpc = methodsIn(definitions as Namespace, '')
 const pdRoutes = Object.values(routes)
   .flat()
   .map(({ method, path }) => `${method} /pd/api/v1/${path.replace(/\{\w+\}/g, '1')}`)
@@ -35,9 +21,9 @@ const pages = [
 ].map(path => `GET ${path}`)
 
 t.test('src/common/roles.ts lists every route of the three protocols', async t => {
-  t.ok(grpc.length > 80 && pdRoutes.length > 90, 'the routes were found')
+  t.ok(pdRoutes.length > 90, 'the routes were found')
   t.same(
-    [...grpc, ...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(route => listedRole(route) === undefined),
+    [...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(route => listedRole(route) === undefined),
     [],
   )
 })
@@ -54,15 +40,6 @@ t.test('over HTTP, only split and scatter change anything below admin', async t 
   t.same(
     pdRoutes.filter(route => !route.startsWith('GET') && listedRole(route) !== 'admin'),
     ['POST /pd/api/v1/regions/split', 'POST /pd/api/v1/regions/scatter'],
-  )
-})
-
-t.test('a request has the same role in the binary protocol and in gRPC', async t => {
-  const shared = requestRows.filter(({ name }) => grpc.includes(`/tikvpb.Tikv/${name}`))
-  t.ok(shared.length > 20)
-  t.same(
-    shared.filter(({ name, role }) => role !== listedRole(`/tikvpb.Tikv/${name}`)),
-    [],
   )
 })
 
