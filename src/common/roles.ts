@@ -1,4 +1,7 @@
-/** The role that each route needs under TLS: one table for the binary protocol, gRPC and HTTP. docs/security.md summarises it. */
+/**
+ * The roles of certificates under TLS. The role that each request needs is a column of its table: wire/requests.ts, gateway/methods.ts or
+ * server/http/route-table.ts.
+ */
 
 /** The roles in ascending order: each includes the ones before it. */
 export const roles = ['read-only', 'read-write', 'admin'] as const
@@ -6,55 +9,6 @@ export type Role = (typeof roles)[number]
 
 export const isRole = (text: string): text is Role => (roles as readonly string[]).includes(text)
 export const includesRole = (held: Role, needed: Role): boolean => roles.indexOf(held) >= roles.indexOf(needed)
-
-interface Routes {
-  /** Paths, by method. A path that ends in `*` also covers everything below it. The longest match counts. */
-  readonly http: Readonly<Record<string, string>>
-}
-
-const underPd = (paths: string): string => paths.replace(/\S+/g, '/pd/api/v1/$&')
-
-/** The routes that need each role, as lists of names separated by white space. */
-const table: Readonly<Record<Role, Routes>> = {
-  // Readers resolve the locks that they meet, and watches hold GC with expiring barriers.
-  'read-only': {
-    http: {
-      GET: `/ /status /live /ready /metrics /config /regions /region* /dashboard* ${underPd(`ping version status cluster* members* health
-        leader min-resolved-ts* gc* nodes node* stores* store* labels* region* regions* stats* hotspot* trend operators* schedulers*
-        scheduler-config* explain* config*`)}`,
-    },
-  },
-  'read-write': {
-    http: { POST: underPd('regions/split regions/scatter') },
-  },
-  admin: {
-    http: {
-      POST: `/config /dashboard/api/playground
-        ${underPd('leader* members* node* stores* store* operators* schedulers* scheduler-config* config* admin*')}`,
-      PATCH: underPd('config*'),
-      DELETE: underPd('members* gc* node* store* operators* schedulers* scheduler-config* config* admin*'),
-    },
-  },
-}
-
-const words = (text: string): readonly string[] => text.trim().split(/\s+/)
-
-/** Every entry of the table. A route is written `RawGet`, `/tikvpb.Tikv/RawGet` or `GET /status`. */
-export const routeEntries: readonly (readonly [route: string, role: Role])[] = roles.flatMap(role => {
-  const { http } = table[role]
-  return [...Object.entries(http).flatMap(([method, paths]) => words(paths).map(path => `${method} ${path}`))].map(
-    route => [route, role] as const,
-  )
-})
-
-const byRoute: ReadonlyMap<string, Role> = new Map(routeEntries)
-const prefixes = routeEntries
-  .flatMap(([route, role]) => (route.endsWith('*') ? [[route.slice(0, -1), role] as const] : []))
-  .sort(([left], [right]) => right.length - left.length)
-
-/** The role that a route requires; undefined if the table does not list the route. */
-export const listedRole = (route: string): Role | undefined =>
-  byRoute.get(route) ?? prefixes.find(([prefix]) => route === prefix || route.startsWith(`${prefix}/`))?.[1]
 
 /** The longest TTL of a GC barrier that a non-admin client may set. */
 export const barrierTtlMsMax = 24 * 3_600_000
@@ -80,8 +34,8 @@ export class Identity {
     this.#onDenied = onDenied
   }
 
-  /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
-  denial(requested: string, needs: Role = listedRole(requested) ?? 'admin'): string | undefined {
+  /** @param needs  the role in the route's row. Without a row it needs admin. @returns why the client may not use it; that is logged */
+  denial(requested: string, needs: Role = 'admin'): string | undefined {
     if (this.role === 'admin') return undefined
     const { commonName, role } = this
     if (includesRole(role, needs)) return undefined

@@ -20,6 +20,9 @@ const cachedMax = 16
 /** How long a response about one node or region is shared. */
 const liveMs = 500
 
+/** The paths below `apiPrefix` that the leader serves. Each has a row in the table of HTTP routes. */
+export type View = 'overview' | 'series' | 'heat' | 'regions' | 'explain' | 'node' | 'locate' | 'events'
+
 /** Serves the data of the dashboard page and `karst top`. Responses are cached, so each further viewer costs PD little more than HTTP. */
 export class Dashboard {
   readonly #port: DashboardPort
@@ -49,7 +52,8 @@ export class Dashboard {
     if (survey === undefined) return undefined
     const { leadership } = survey
     const cacheKey = `${path}?${String(query)}`
-    switch (path) {
+    const view = path as View
+    switch (view) {
       case 'overview':
         return await this.#shared(path, () => this.#overview(survey))
       case 'series':
@@ -74,6 +78,7 @@ export class Dashboard {
       case 'events':
         return await this.#shared(cacheKey, () => this.#port.events(leadership, eventQueryOf(query)), liveMs)
       default:
+        view satisfies never
         throw notFound(
           'unknown path; there are overview, series, heat, regions, explain, node, locate, events and playground',
         )

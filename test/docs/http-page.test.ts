@@ -4,18 +4,35 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { runtimeFields } from '../../src/server/config/runtime-keys.js'
-import { absent, routes } from '../../src/server/http/pd-api/routes.js'
+import { absent } from '../../src/server/http/pd-api/handlers.js'
+import { pageRoutes, pdRoutes } from '../../src/server/http/routes.js'
+import type { PageRoute, PdRoute } from '../../src/server/http/routes.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { oneLine } from '../server/http/pd-api/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { markdownTable as table } from './markdown.js'
 
 useSteadyClock()
 
 const path = new URL('../../../docs/http-api.md', import.meta.url)
 const [written = ''] = readFileSync(path, 'utf8').split(/(?<=--rewrite -->)/)
 
-const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
-  [head, head.map(() => '---'), ...rows].map(cells => `| ${cells.join(' | ')} |`).join('\n')
+const access = {
+  anybody: 'anybody',
+  anyHost: 'anybody',
+  token: 'loopback, token',
+  tidb: 'loopback, TiDB',
+  loopback: 'loopback',
+}
+const servers = { all: 'all', store: 'store', pd: 'PD', pdMember: 'any member', pdLeader: 'leader' }
+const head = ['request', 'served by', 'TLS role', 'without TLS', 'keys in']
+const cellsOf = (route: PageRoute | PdRoute): string[] => [
+  `\`${route.name}\``,
+  servers[route.server],
+  route.role,
+  access[route.access],
+  route.keys.join(', '),
+]
 
 const page = `${[
   written,
@@ -23,11 +40,11 @@ const page = `${[
     ['key', 'meaning'],
     runtimeFields.map(({ key, doc }) => [`\`${key}\``, doc]),
   ),
-  ...Object.entries(routes).flatMap(([title, ofTitle]) => [
-    `## ${title}`,
+  ...[...new Set(pdRoutes.map(({ topic }) => topic))].flatMap(topic => [
+    `## ${topic}`,
     table(
-      ['request', 'role', 'JSON format', 'description'],
-      ofTitle.map(one => [`\`${one.method} ${one.path}\``, one.role, one.follows, one.doc]),
+      [...head, 'JSON format', 'description'],
+      pdRoutes.filter(one => one.topic === topic).map(one => [...cellsOf(one), one.follows, one.doc]),
     ),
   ]),
   '## Unsupported paths',
@@ -35,6 +52,12 @@ const page = `${[
   table(
     ['path', 'reason'],
     Object.entries(absent).map(([start, reason]) => [`\`${start}\``, reason]),
+  ),
+  '## Status pages',
+  "These paths are outside PD's API, on the status address of a store, a node or a PD member.",
+  table(
+    [...head, 'description'],
+    pageRoutes.map(one => [...cellsOf(one), one.doc]),
   ),
 ].join('\n\n')}\n`
 if (process.argv.includes('--rewrite')) writeFileSync(path, page)

@@ -8,6 +8,7 @@ import { isRole } from '../../common/roles.js'
 import { actions, apiPrefix } from '../../dashboard/api.js'
 import type { Playground } from '../../dashboard/api.js'
 import { Dashboard } from '../../dashboard/dashboard.js'
+import type { View } from '../../dashboard/dashboard.js'
 import type { MemberSample } from '../../dashboard/activity.js'
 import { responseMsMax } from '../../dashboard/store-probe.js'
 import type { DashboardPort } from '../../dashboard/survey.js'
@@ -21,20 +22,27 @@ import { diskSpace } from '../data/files.js'
 import { processLoad } from '../metrics/node-load.js'
 import { karstVersion } from '../version.js'
 import { forwardToLeader } from './leader-pages.js'
+import { pageHandlerOf, pageNameOf } from './routes.js'
+import type { PagesOf, PagesWith } from './routes.js'
 import type { RequestTimings } from '../metrics/request-timings.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
 /** The dashboard's page, built by scripts/build.mjs. */
 const bundle = join(packageRoot, 'dist/dashboard')
 const index = ['index.html', 'text/html'] as const
-const files = new Map<string, readonly [name: string, type: string]>([
-  ['/', index],
-  ['/dashboard', index],
-  ['/dashboard/', index],
-  ['/dashboard/main.js', ['main.js', 'text/javascript']],
-  ['/dashboard/style.css', ['style.css', 'text/css']],
-  ['/dashboard/icon.svg', ['icon.svg', 'image/svg+xml']],
-])
+type FilePage = PagesWith<{ response: 'file' }>
+const files: Readonly<Record<FilePage, readonly [name: string, type: string]>> = {
+  'GET /': index,
+  'GET /dashboard': index,
+  'GET /dashboard/': index,
+  'GET /dashboard/main.js': ['main.js', 'text/javascript'],
+  'GET /dashboard/style.css': ['style.css', 'text/css'],
+  'GET /dashboard/icon.svg': ['icon.svg', 'image/svg+xml'],
+}
+/** PD's other pages. pd-pages.ts serves `POST /config`. */
+type DataPage = Exclude<PagesOf<'pd'>, FilePage | 'POST /config'>
+type WithRow<Name extends DataPage> = Name
+type ViewPage = WithRow<`GET ${typeof apiPrefix}${View}`>
 /** Forbids inline and cross-origin resources, and turning strings into markup. */
 const headers = {
   'content-security-policy':
@@ -115,7 +123,7 @@ export const withDashboard = (
 ): StatusPages => ({
   ...pages,
   page: async request => {
-    const file = request.method === 'GET' ? files.get(request.path) : undefined
+    const file = pageHandlerOf(files, request)
     if (file !== undefined) {
       const stored = await readFile(join(bundle, file[0]))
       // The page's links are relative, so that a reverse proxy can serve it under any path prefix.
@@ -140,14 +148,15 @@ async function data(
   dashboard: MemberDashboard,
   playground: Playground | undefined,
 ): Promise<StatusPage> {
-  const [path, query] = [request.path.substring(apiPrefix.length), request.query]
+  const { query } = request
+  const name = pageNameOf(request) as DataPage | undefined
   if (request.trust !== 'loopback' && request.trust !== 'token' && !isRole(request.trust)) {
     throw new ApiError(
       'Unauthenticated',
       'open the dashboard on a PD host over loopback, or use the token in security.status-token-file',
     )
   }
-  if (request.method === 'POST' && path === 'playground' && playground !== undefined) {
+  if (name === 'POST /dashboard/api/playground' && playground !== undefined) {
     await playground
       .act({ action: parameter(query, 'action').choice(actions), id: parameter(query, 'id').id() })
       .catch((error: unknown) => {
@@ -159,8 +168,11 @@ async function data(
       `the dashboard accepts only GET; only a playground accepts POST ${apiPrefix}playground`,
     )
   }
-  if (path === 'playground') return { kind: 'json', body: (await playground?.state()) ?? null }
-  if (request.path === samplePath) return { kind: 'json', body: dashboard.sample() }
-  const body = await dashboard.respond(path, query)
+  if (name === 'GET /dashboard/api/playground' || name === 'POST /dashboard/api/playground')
+    return { kind: 'json', body: (await playground?.state()) ?? null }
+  if (name === 'GET /dashboard/api/member-sample') return { kind: 'json', body: dashboard.sample() }
+  // The rows that are left must be views of the dashboard. It responds to any other path with 404.
+  name satisfies ViewPage | undefined
+  const body = await dashboard.respond(request.path.substring(apiPrefix.length), query)
   return body === undefined ? forwardToLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }
 }

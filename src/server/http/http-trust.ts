@@ -16,13 +16,6 @@ const loopbackName = /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i
 /** A web page can point a name of its own at 127.0.0.1 (DNS rebinding), but the browser then sends that name as the host. */
 export const isCalledLoopback = (headers: IncomingHttpHeaders): boolean => loopbackName.test(headers.host ?? '')
 
-/**
- * Whether a path is exempt from the Host header check. Probes and scrapers send whatever name they were given.
- * The dashboard's files are public, and its data needs trust anyway.
- */
-export const isForAnyHost = (path: string): boolean =>
-  /^\/(live|ready|metrics|pd\/api\/v1\/(ping|health)|dashboard(\/.*)?)?$/.test(path)
-
 /** True if a browser sent this request for a page from another origin. Other programs send neither header. */
 export function isCrossSite({ origin, host, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'

@@ -11,8 +11,10 @@ import { hostList } from '../network/host-list.js'
 import { isLoopback, portOf } from '../network/advertise.js'
 import { isCode } from '../data/files.js'
 import { HttpConnections, httpHolderOf } from './http-connections.js'
-import { isCalledLoopback, isCrossSite, isForAnyHost, trustOf } from './http-trust.js'
+import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
 import type { Trust } from './http-trust.js'
+import { isForAnyHost, pageHandlerOf, pageRoutes, roleFor, routesAt } from './routes.js'
+import type { PagesWith } from './routes.js'
 import { toJson } from './json.js'
 import { metricsContentType } from '../metrics/metrics.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
@@ -41,6 +43,9 @@ export interface StatusPages {
   /** The pages specific to this kind of node. Returns undefined if there is no such page. */
   page?(request: StatusRequest): StatusPage | undefined | Promise<StatusPage | undefined>
 }
+
+/** The handlers of a node's pages, by the names of their routes. */
+export type PageHandlers<Name extends string> = Readonly<Record<Name, NonNullable<StatusPages['page']>>>
 
 export interface StatusRequest {
   /** HEAD is passed as GET. Other methods get here only from a trusted sender, and never from a cross-site page. */
@@ -93,7 +98,7 @@ export const pagesOpenMax = 64
 /** A client that reads nothing for this long is disconnected, which frees its pages. */
 const stallMsMax = 60_000
 export const bodyBytesMax = 1 << 20
-const commonPaths = ['/status', '/live', '/ready', '/metrics', '/config']
+const commonPaths = pageRoutes.filter(({ response }) => response === 'probe').map(({ path }) => path)
 const requestMsMax = 10_000
 /** The limit per connection on pipelined requests to `commonPaths`. They have no shared limit, so that probes always get through. */
 const commonPipelinedMax = 4
@@ -230,7 +235,8 @@ export class StatusServer {
   ): Promise<void> {
     const { headers, method = 'GET' } = request
     const identity = identityOf(request.socket)
-    const denial = identity?.denial(`${method === 'HEAD' ? 'GET' : method} ${path}`)
+    const routed = method === 'HEAD' ? 'GET' : method
+    const denial = identity?.denial(`${routed} ${path}`, roleFor({ method: routed, path }))
     if (denial !== undefined) return sendJson(response, 403, { code: 'PermissionDenied', error: denial })
     const isLocal = identity === undefined && isLoopback(this.#accepted.get(request.socket)?.address ?? this.address)
     // The operator chose this name and it resolved to loopback, so it is as good as localhost.
@@ -251,8 +257,9 @@ export class StatusServer {
       method === 'GET' && trust !== 'none' && path.startsWith('/pd/') && path.endsWith('/region-label/rules/ids')
     if (!hasBody && (method === 'GET' || method === 'HEAD'))
       return this.#route({ ...parsed, method: 'GET', body: '' }, response)
-    if (commonPaths.includes(path) && !(method === 'POST' && path === '/config')) {
-      const allowed = path === '/config' ? 'GET, HEAD, POST' : 'GET, HEAD'
+    const methods = routesAt(path).flatMap(route => (route.method === 'GET' ? ['GET', 'HEAD'] : [route.method]))
+    if (commonPaths.includes(path) && !methods.includes(method)) {
+      const allowed = methods.join(', ')
       return sendJson(response.setHeader('allow', allowed), 405, { error: `${path} accepts ${allowed}, not ${method}` })
     }
     if (isCrossSite(headers)) return sendJson(response, 403, { error: 'cross-site requests cannot make changes' })
@@ -274,23 +281,10 @@ export class StatusServer {
   }
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
-    const { path, query } = request
     const pages = this.#pages
     if (pages === undefined) return sendJson(response, 503, { error: 'the server is starting' })
-    switch (request.method === 'GET' ? path : '') {
-      case '/status':
-        return sendJson(response, 200, pages.status())
-      case '/config':
-        return sendJson(response, 200, await pages.config(request.headers))
-      case '/ready':
-        return sendChecks(response, 'ready', await pages.ready(), query.has('verbose'))
-      case '/live':
-        return sendChecks(response, 'live', pages.live?.() ?? [], query.has('verbose'))
-      case '/metrics':
-        return this.#sendMetrics(pages, response)
-      default:
-        return this.#sendPage(request, response)
-    }
+    const probe = pageHandlerOf(probes, request)
+    return probe === undefined ? this.#sendPage(request, response) : probe(pages, request, response)
   }
 
   async #sendPage(request: StatusRequest, response: ServerResponse): Promise<void> {
@@ -332,17 +326,27 @@ export class StatusServer {
       if (!page.cursor) return
     }
   }
+}
 
-  #sendMetrics({ metrics }: StatusPages, response: ServerResponse): void {
-    metrics.text().then(
-      text => {
-        response.writeHead(200, { 'content-type': metricsContentType }).end(text)
-      },
-      (error: unknown) => {
-        sendJson(response, 500, { error: String(error) })
-      },
-    )
-  }
+type Probe = (pages: StatusPages, request: StatusRequest, response: ServerResponse) => void | Promise<void>
+
+const probes: Readonly<Record<PagesWith<{ response: 'probe' }>, Probe>> = {
+  'GET /status': (pages, _request, response) => {
+    sendJson(response, 200, pages.status())
+  },
+  'GET /config': async (pages, { headers }, response) => {
+    sendJson(response, 200, await pages.config(headers))
+  },
+  'GET /ready': async (pages, { query }, response) => {
+    sendChecks(response, 'ready', await pages.ready(), query.has('verbose'))
+  },
+  'GET /live': (pages, { query }, response) => {
+    sendChecks(response, 'live', pages.live?.() ?? [], query.has('verbose'))
+  },
+  'GET /metrics': async ({ metrics }, _request, response) => {
+    const text = await metrics.text()
+    response.writeHead(200, { 'content-type': metricsContentType }).end(text)
+  },
 }
 
 /** @returns undefined if the body is too long. The rest is still read, or the sender would get a reset instead of the response. */

@@ -14,9 +14,11 @@ import { changeSettings } from '../store/store-config.js'
 import { withSections } from './config-page.js'
 import { gcRatioIn, gcRatioPage, setGcRatio } from './gc-ratio.js'
 import type { BrGcPause } from '../store/gc-pause.js'
+import { pageHandlerOf } from './routes.js'
+import type { PagesOf } from './routes.js'
 import { storeHtml } from './store-html.js'
 import type { NodeMetrics } from '../metrics/metrics.js'
-import type { NodeState, ReadyCheck, StatusPage, StatusPages, StatusRequest } from './status-http.js'
+import type { NodeState, PageHandlers, ReadyCheck, StatusPage, StatusPages, StatusRequest } from './status-http.js'
 import { karstVersion } from '../version.js'
 import { cacheBytesOf } from '../store/cache-size.js'
 
@@ -61,6 +63,15 @@ export function storePages(
   standardView = (): KeyView => '1',
   restore?: RestorePorts,
 ): StatusPages {
+  const handlers: PageHandlers<PagesOf<'store'>> = {
+    'GET /': () => ({
+      kind: 'html',
+      body: storeHtml(`karst ${source.name} (store ${source.storeId})`, source.settings.pdAddresses),
+    }),
+    'GET /regions': ({ query }) => regionsPage(source, query),
+    'GET /region/{id}': ({ path }) => regionPage(source, path),
+    'POST /config': request => setConfig(source, request, restore?.gcPause),
+  }
   return {
     metrics,
     status: () => storeStatus(source),
@@ -83,12 +94,7 @@ export function storePages(
       const page = withSections({ ...flat, ...cache, ...api, ...gcRatio, ...importThreads })
       return isTidb ? page : { ...page, ...flat }
     },
-    page: request =>
-      request.method === 'GET'
-        ? storePage(source, request.path, request.query)
-        : request.path === '/config'
-          ? setConfig(source, request, restore?.gcPause)
-          : undefined,
+    page: request => pageHandlerOf(handlers, request)?.(request),
   }
 }
 
@@ -192,22 +198,17 @@ function storeReady(source: StorePageSource): readonly ReadyCheck[] {
   return checks
 }
 
-function storePage(source: StorePageSource, path: string, query: URLSearchParams): StatusPage | undefined {
-  if (path === '/') {
-    return {
-      kind: 'html',
-      body: storeHtml(`karst ${source.name} (store ${source.storeId})`, source.settings.pdAddresses),
-    }
-  }
-  if (path === '/regions') {
-    const peers = source.store?.peers(0) ?? []
-    const from = fromHex(query.get('key') ?? '') === undefined ? '' : (query.get('key') ?? '').toLowerCase()
-    const rows = peers
-      .map(peerView)
-      .filter(row => row.startKey >= from)
-      .sort((left, right) => (left.startKey < right.startKey ? -1 : 1))
-    return { kind: 'json', body: { count: peers.length, regions: rows.slice(0, regionsShownMax) } }
-  }
+function regionsPage(source: StorePageSource, query: URLSearchParams): StatusPage {
+  const peers = source.store?.peers(0) ?? []
+  const from = fromHex(query.get('key') ?? '') === undefined ? '' : (query.get('key') ?? '').toLowerCase()
+  const rows = peers
+    .map(peerView)
+    .filter(row => row.startKey >= from)
+    .sort((left, right) => (left.startKey < right.startKey ? -1 : 1))
+  return { kind: 'json', body: { count: peers.length, regions: rows.slice(0, regionsShownMax) } }
+}
+
+function regionPage(source: StorePageSource, path: string): StatusPage | undefined {
   const match = /^\/region\/(\d{1,15})$/.exec(path)
   if (match === null) return undefined
   const id = regionId(Number(match[1]))

@@ -1,6 +1,8 @@
 /** The status pages of a whole node. */
+import { pageHandlerOf } from '../http/routes.js'
+import type { PagesOf } from '../http/routes.js'
 import { storeHtml } from '../http/store-html.js'
-import type { NodeState, ReadyCheck, StatusPages } from '../http/status-http.js'
+import type { NodeState, PageHandlers, ReadyCheck, StatusPages } from '../http/status-http.js'
 import { withSections } from '../http/config-page.js'
 import type { LiveConfig } from '../config/live.js'
 import { exposition } from '../metrics/exposition.js'
@@ -45,6 +47,12 @@ export const storeName = ({ storeId, number }: Pick<StoreSummary, 'storeId' | 'n
 
 export function nodePages(face: NodeFace): StatusPages {
   const pd = face.config.values.list('pd.endpoints')
+  const error =
+    "settings are changed online for each store: use `karst ctl config set store`, or a store's address from /status"
+  const handlers: PageHandlers<PagesOf<'all'>> = {
+    'GET /': () => ({ kind: 'html', body: storeHtml(`karst node ${face.host}`, pd) }),
+    'POST /config': () => ({ kind: 'json', code: 400, body: { code: 'InvalidArgument', error } }),
+  }
   return {
     metrics: { text: () => nodeMetrics(face) },
     status: () => ({
@@ -62,13 +70,7 @@ export function nodePages(face: NodeFace): StatusPages {
     ready: () => nodeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
     config: () => withSections(face.config.all()),
-    page: ({ method, path }) => {
-      if (method === 'GET')
-        return path === '/' ? { kind: 'html', body: storeHtml(`karst node ${face.host}`, pd) } : undefined
-      const error =
-        "settings are changed online for each store: use `karst ctl config set store`, or a store's address from /status"
-      return path === '/config' ? { kind: 'json', code: 400, body: { code: 'InvalidArgument', error } } : undefined
-    },
+    page: request => pageHandlerOf(handlers, request)?.(request),
   }
 }
 

@@ -1,46 +1,47 @@
 import t from 'tap'
-import { barrierTtlMsMax, Identity, listedRole, routeEntries } from '../../../src/common/roles.js'
+import { barrierTtlMsMax, Identity } from '../../../src/common/roles.js'
 import type { Denial, Role } from '../../../src/common/roles.js'
-import { routes } from '../../../src/server/http/pd-api/routes.js'
+import { pageRoutes, pdPrefix, pdRoutes, roleFor } from '../../../src/server/http/routes.js'
 
-const pdRoutes = Object.values(routes)
-  .flat()
-  .map(({ method, path }) => `${method} /pd/api/v1/${path.replace(/\{\w+\}/g, '1')}`)
-const pages = [
-  '/',
-  '/status',
-  '/live',
-  '/ready',
-  '/metrics',
-  '/config',
-  '/regions',
-  '/region/1',
-  '/dashboard',
-  '/dashboard/main.js',
-  '/dashboard/api/overview',
-].map(path => `GET ${path}`)
+const routes = [...pageRoutes, ...pdRoutes.map(route => ({ ...route, path: pdPrefix + route.path }))]
 
-t.test('src/common/roles.ts lists every route of the three protocols', async t => {
-  t.ok(pdRoutes.length > 90, 'the routes were found')
+t.test('every HTTP route gets the role of its own row', async t => {
+  t.ok(routes.length > 120, 'the routes were found')
   t.same(
-    [...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(route => listedRole(route) === undefined),
-    [],
-  )
-})
-
-t.test('it lists no route twice', async t => {
-  const listed = routeEntries.map(([route]) => route)
-  t.same(
-    listed.filter((route, at) => listed.indexOf(route) !== at),
+    routes.filter(({ method, path, role }) => roleFor({ method, path: path.replace(/\{\w+\}/g, '1') }) !== role),
     [],
   )
 })
 
 t.test('over HTTP, only split and scatter change anything below admin', async t => {
   t.same(
-    pdRoutes.filter(route => !route.startsWith('GET') && listedRole(route) !== 'admin'),
-    ['POST /pd/api/v1/regions/split', 'POST /pd/api/v1/regions/scatter'],
+    routes.filter(({ method, writes }) => writes === (method === 'GET')),
+    [],
+    'all methods but GET write',
   )
+  t.same(
+    routes.filter(({ writes, role }) => writes && role !== 'admin').map(({ name }) => name),
+    ['POST regions/split', 'POST regions/scatter'],
+  )
+  t.same(
+    routes.filter(({ writes, access }) => writes && access.startsWith('any')),
+    [],
+    'and none is open without TLS',
+  )
+})
+
+t.test('an HTTP request without a row needs admin, unless it is a GET next to others', async t => {
+  for (const route of [
+    'GET /new',
+    'GET /statusx',
+    'PUT /pd/api/v1/stores',
+    'POST /pd/api/v1/regions/x',
+    'GET /pd/api/v1/admin/log',
+  ]) {
+    const [method = '', path = ''] = route.split(' ')
+    t.equal(roleFor({ method, path }), 'admin', route)
+  }
+  t.equal(roleFor({ method: 'GET', path: '/pd/api/v1/regions/cpu' }), 'read-only')
 })
 
 t.test('an identity denies what its role lacks, and what is not listed', async t => {

@@ -6,11 +6,10 @@ import type { ApiHost } from './call.js'
 import { ApiError, invalid, notFound } from '../../../common/http/api-error.js'
 import { isRole } from '../../../common/roles.js'
 import { goJson } from './go-json.js'
-import { absent, routes } from './routes.js'
-import type { Route } from './routes.js'
+import { absent, handlers } from './handlers.js'
+import { pdPrefix, pdRoutes, pdRoutesAt, pdSegmentsOf } from '../routes.js'
+import type { PdRoute } from '../routes.js'
 
-const prefix = '/pd/api/v1/'
-const allRoutes = Object.values(routes).flat()
 const loggedLengthMax = 256
 
 /** PD's HTTP API on one member. */
@@ -50,19 +49,20 @@ export class PdApi {
     try {
       const { route, params } = routeFor(request)
       refuseFlashback(request, route)
-      if (route.role === 'admin') checkChange(request, route)
+      if (route.writes) checkChange(request, route)
       await this.#turn()
-      if (route.isLocal !== true && !(await this.#isLeader())) return forwardToLeader
-      if (route.role === 'admin' && sender) endAttribution = this.#host.attribute?.(sender)
-      const response = await route.handler(new Call(this.#host, request, params, this.#turn))
-      if (route.role === 'admin') {
+      if (route.server === 'pdLeader' && !(await this.#isLeader())) return forwardToLeader
+      if (route.writes && sender) endAttribution = this.#host.attribute?.(sender)
+      const response = await handlers[route.name](new Call(this.#host, request, params, this.#turn))
+      if (route.writes) {
         this.#host.env.log('info', 'pd.http-change', {
           method,
           path: path + search,
           body: body.substring(0, loggedLengthMax),
         })
       }
-      const { text, cursor } = response instanceof Piece ? response : new Piece(`${goJson(response)}\n`, '')
+      const { text, cursor } =
+        route.response === 'pieces' ? (response as Piece) : new Piece(`${goJson(response)}\n`, '')
       return { kind: 'bytes', contentType: jsonContentType, body: Buffer.from(text), cursor }
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
@@ -79,17 +79,14 @@ export class PdApi {
  * Reading the schedule settings is the first step of TiDB's FLASHBACK CLUSTER, and TiDB reads them this way for nothing else. A refusal
  * here cancels the job. After its next step TiDB is read-only, and retries the stores' refusals for hours.
  */
-function refuseFlashback({ method, headers }: StatusRequest, route: Route): void {
+function refuseFlashback({ method, headers }: StatusRequest, route: PdRoute): void {
   if (method !== 'GET' || route.path !== 'config/schedule' || headers['x-caller-id'] !== 'tidb-info-syncer') return
   throw invalid('karst does not support FLASHBACK CLUSTER: read old data with AS OF TIMESTAMP, or restore a backup')
 }
 
-/** What TiDB, Lightning and BR change in their ordinary work. */
-const tidbPaths = /^(config\/(placement-rule|rule|region-label)|regions\/|operators|schedulers|admin\/reset-ts)/
-
-function checkChange({ trust, query }: StatusRequest, route: Route): void {
+function checkChange({ trust, query }: StatusRequest, route: PdRoute): void {
   const isTemporary = query.has('ttlSecond') && route.path === 'config'
-  if (trust !== 'loopback' && !isRole(trust) && !(trust === 'tidb' && (isTemporary || tidbPaths.test(route.path)))) {
+  if (trust !== 'loopback' && !isRole(trust) && !(trust === 'tidb' && (isTemporary || route.access === 'tidb'))) {
     const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
     throw new ApiError(
       'PermissionDenied',
@@ -101,32 +98,26 @@ function checkChange({ trust, query }: StatusRequest, route: Route): void {
     throw invalid('only the settings of `POST config` can expire: omit ttlSecond')
 }
 
-function paramsOf({ path }: Route, segments: readonly string[]): ReadonlyMap<string, string> | undefined {
-  const parts = path.split('/')
-  if (parts.length !== segments.length || parts.some((part, at) => !part.startsWith('{') && part !== segments[at]))
-    return undefined
-  return new Map(parts.flatMap((part, at) => (part.startsWith('{') ? [[part.slice(1, -1), segments[at] ?? '']] : [])))
-}
-
 /** @throws ApiError that lists the available paths or methods */
 export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'>): {
-  route: Route
+  route: PdRoute
   params: ReadonlyMap<string, string>
 } {
-  const rest = path.startsWith(prefix) ? path.substring(prefix.length).replace(/\/$/, '') : ''
-  const segments = rest.split('/')
-  const methods = new Set<string>()
-  for (const route of allRoutes) {
-    const params = paramsOf(route, segments)
-    if (params !== undefined && route.method === method) return { route, params }
-    if (params !== undefined) methods.add(route.method)
+  const [routes, segments] = [pdRoutesAt(path), pdSegmentsOf(path)]
+  const route = routes.find(one => one.method === method)
+  if (route !== undefined) {
+    const params = route.segments.flatMap((part, at) =>
+      part.startsWith('{') ? [[part.slice(1, -1), segments[at]!] as const] : [],
+    )
+    return { route, params: new Map(params) }
   }
+  const methods = new Set(routes.map(one => one.method))
   if (methods.size > 0)
     throw new ApiError('MethodNotAllowed', `${path} takes ${[...methods].join(', ')}, not ${method}`)
-  const reason = Object.entries(absent).find(([start]) => rest.startsWith(start))?.[1]
+  const reason = Object.entries(absent).find(([start]) => segments.join('/').startsWith(start))?.[1]
   if (reason !== undefined) throw notFound(`karst does not support ${path}: ${reason}`)
-  const topicOf = (route: Route): string => route.path.split('/')[0] ?? ''
-  const near = allRoutes.filter(route => topicOf(route) === segments[0]).map(route => route.path)
-  const known = new Set(near.length > 0 ? near : allRoutes.map(topicOf))
-  throw notFound(`there is no ${path}; under ${prefix} there are ${[...known].join(', ')}`)
+  const topicOf = (one: PdRoute): string => one.segments[0]!
+  const near = pdRoutes.filter(one => topicOf(one) === segments[0]).map(one => one.path)
+  const known = new Set(near.length > 0 ? near : pdRoutes.map(topicOf))
+  throw notFound(`there is no ${path}; under ${pdPrefix} there are ${[...known].join(', ')}`)
 }

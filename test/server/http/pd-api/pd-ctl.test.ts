@@ -3,13 +3,15 @@ import t from 'tap'
 import type { Test } from 'tap'
 import { storeId } from '../../../../src/common/ids.js'
 import { routeFor } from '../../../../src/server/http/pd-api/api.js'
-import { routes } from '../../../../src/server/http/pd-api/routes.js'
+import { pdRoutes } from '../../../../src/server/http/routes.js'
 import { engineKey, play } from '../../../pd/cluster-kit.js'
 import type { Cluster } from '../../../pd/cluster-kit.js'
 import { escaped, hex, http, informed, requestOf } from './kit.js'
 
-const unasked = new Set(Object.values(routes).flat())
+const unasked = new Set(pdRoutes)
 const [size, time, duration] = [/^[\d.]+([KMGT]i)?B$/, /^\d{4}-.*Z$/, /^(\d+h)?(\d+m)?[\d.]+m?s$/]
+/** The prefix of the raw keys of these tests, in hex or percent-encoded. */
+const keyPattern = /72%?00%?00%?00/
 const none = { length: 0 }
 
 /** @param command  of pd-ctl; in brackets: of another client */
@@ -23,8 +25,17 @@ function session(name: string, stores: number, script: (ctl: Ctl, cluster: Clust
       await informed(cluster)
       await script(
         async (command, request, expected = String) => {
-          unasked.delete(routeFor(requestOf(request)).route)
+          const sent = requestOf(request)
+          const { route } = routeFor(sent)
+          unasked.delete(route)
           const answer = await http(cluster, request)
+          const parts = { path: sent.path, query: sent.search, body: sent.body, response: answer.text }
+          const withKeys = Object.entries(parts).flatMap(([part, text]) => (keyPattern.test(text) ? [part] : []))
+          t.same(
+            withKeys.filter(part => !route.keys.some(listed => listed === part)),
+            [],
+            `the row of ${route.name} says where its keys are`,
+          )
           t.match(answer, { code: 200, json: expected }, command, { text: answer.text })
           return answer.text
         },

@@ -1,9 +1,7 @@
 import t from 'tap'
-import { routes } from '../../../../src/server/http/pd-api/routes.js'
+import { pdRoutes as all } from '../../../../src/server/http/routes.js'
 import { play } from '../../../pd/cluster-kit.js'
 import { hex, http, informed } from './kit.js'
-
-const all = Object.values(routes).flat()
 
 t.test('a wrong path or value gets the allowed values, and changes nothing', t =>
   play(t, { members: 1, stores: 3 }, async cluster => {
