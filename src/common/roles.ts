@@ -34,11 +34,14 @@ export class Identity {
     this.#onDenied = onDenied
   }
 
+  allows(needs: Role): boolean {
+    return this.role === 'admin' || includesRole(this.role, needs)
+  }
+
   /** @param needs  the role in the route's row. Without a row it needs admin. @returns why the client may not use it; that is logged */
   denial(requested: string, needs: Role = 'admin'): string | undefined {
-    if (this.role === 'admin') return undefined
+    if (this.allows(needs)) return undefined
     const { commonName, role } = this
-    if (includesRole(role, needs)) return undefined
     const route = requested.substring(0, loggedRouteLengthMax)
     this.#onDenied({ commonName, role, route, needs })
     return (

@@ -6,12 +6,12 @@ import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
-import { refuse, Refused } from '../kv/region-errors.js'
+import { refuse } from '../kv/region-errors.js'
 
 const txnMode = 0x78
 const prefixBytes = 4
 /** TiDB's meta data and tables: the only keys that clients without keyspaces may have beside those of others. */
-const oldPrefixes: readonly number[] = [0x6d, 0x74]
+const [tidbMeta, tidbTable] = [0x6d, 0x74]
 
 export const wrongApiVersion =
   'this port serves API V2: connect with API version V2 (keyspace DEFAULT), or use the PD client port, ' +
@@ -21,18 +21,17 @@ export const wrongApiVersion =
 const batchBytesMax = limits.entryBytesMax / 8
 
 /** Transactional keys are `x`, a keyspace of 3 bytes, and the client's key. @throws Refused */
+export function checkTxnKey(apiVersion: number | undefined, key: Uint8Array): void {
+  if (apiVersion !== APIVersion.V2) {
+    if (key[0] !== tidbMeta && key[0] !== tidbTable)
+      refuse(`${wrongApiVersion}. Here, keys without a keyspace must start with \`m\` or \`t\``)
+  } else if (key.length < prefixBytes || key[0] !== txnMode)
+    refuse('a transactional key must start with `x` and a keyspace of 3 bytes')
+}
+
+/** @throws Refused */
 export function checkTxnKeys(context: kvrpcpb.Context | undefined, keys: readonly Uint8Array[]): void {
-  const isNew = context?.apiVersion === APIVersion.V2
-  for (const key of keys) {
-    const [first = 0] = key
-    if (isNew ? first === txnMode && key.length >= prefixBytes : oldPrefixes.includes(first)) continue
-    throw new Refused({
-      kind: 'InvalidArgument',
-      reason: isNew
-        ? 'a transactional key must start with `x` and a keyspace of 3 bytes'
-        : `${wrongApiVersion}. Here, keys without a keyspace must start with \`m\` or \`t\``,
-    })
-  }
+  for (const key of keys) checkTxnKey(context?.apiVersion, key)
 }
 
 /**

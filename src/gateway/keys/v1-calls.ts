@@ -1,10 +1,9 @@
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
-import type { V1Api, V1Keys } from './v1-keys.js'
+import type { V1Keys } from './v1-keys.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { useV2Advice } from './key-view.js'
 import { closedRanges } from '../kv/raw-commands.js'
 import { commandOf } from '../methods.js'
 import type { Command } from '../methods.js'
@@ -72,12 +71,11 @@ function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Enc
 
 export function v1Commands(commands: UnaryCalls<TikvService>, keys: V1Keys): UnaryCalls<TikvService> {
   const translating =
-    (command: Command, run: Call): Call =>
+    ({ name, api }: Command, run: Call): Call =>
     async (request, caller) => {
-      const { name, api } = command
       const isRaw = api === 'raw' || request['isRawKv'] === true
-      const reason = refusalOf(command, request, keys.api)
-      if (reason !== undefined) return { ...inRegionError(reason) }
+      if (keys.api === '1' && usesTtl(name, request))
+        return { ...inRegionError('TTL is not enabled in this cluster (storage.enable-ttl)') }
       if (api === 'codec') return regionErrorOnly(await run(request, caller), keys)
       // Pass an empty bound on untranslated, so that the command refuses it. Translated, it would cover the whole key space.
       if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange))
@@ -121,13 +119,9 @@ function regionErrorOnly(response: Message, keys: V1Keys): Message {
 
 const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
 
-function refusalOf(command: Command, request: Message, api: V1Api): string | undefined {
-  const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
-  if (context?.apiVersion === APIVersion.V2) return `this port serves API version 1: ${useV2Advice}`
-  if (api === '1ttl')
-    return command.api === 'txn' ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
-  const isTimed = command.name === 'RawGetKeyTTL' || (ttl ?? 0n) !== 0n || ttls?.some(one => one !== 0n) === true
-  return isTimed ? 'TTL is not enabled in this cluster (storage.enable-ttl)' : undefined
+function usesTtl(name: string, request: Message): boolean {
+  const { ttl = 0n, ttls } = request as { ttl?: bigint; ttls?: readonly bigint[] }
+  return name === 'RawGetKeyTTL' || ttl !== 0n || ttls?.some(one => one !== 0n) === true
 }
 
 interface WithRegions {

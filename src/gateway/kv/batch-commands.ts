@@ -128,9 +128,7 @@ class BatchStream implements MessageReceiver {
       this.#requestBytes -= counted
       this.#complete({ id, response, claim })
     }
-    // The fast path serves RawPut without a role check, so read-only clients must not use it.
-    const mayWrite = call.identity?.role !== 'read-only'
-    if (this.#fastPath === undefined || bytes.length > limits.frameBytesMax || !mayWrite) done(undefined)
+    if (this.#fastPath === undefined || bytes.length > limits.frameBytesMax) done(undefined)
     else this.#fastPath.run(bytes, caller, done)
   }
 

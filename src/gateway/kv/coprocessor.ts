@@ -133,14 +133,19 @@ function batched(
 export const deadlineOf = ({ timeoutMs }: RequestContext, { arrivedAtMs, call }: Caller): number =>
   Math.min(arrivedAtMs + timeoutMs, call?.deadlineAtMs ?? Infinity)
 
+/** The checks of a coprocessor request, for the general and the fast path. @throws Refused */
+export function checkCoprocessorRequest(startTs: bigint, ranges: number): void {
+  if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
+  if (ranges > rangesMax)
+    throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges, max: rangesMax })
+}
+
 /** @throws Refused */
 function requestIn(calls: StoreCalls, request: coprocessor.Request, caller: Caller): CoprocessorRequest {
   const { tp, data, ranges, startTs, pagingSize, isCacheEnabled, cacheIfMatchVersion } = request
   const codec = txnCodecOf(calls.v1Keys, request.context)
   const context = calls.contextOf(request.context)
-  if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
-  if (ranges.length > rangesMax)
-    throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
+  checkCoprocessorRequest(startTs, ranges.length)
   return {
     client: caller.call,
     context,

@@ -21,7 +21,7 @@ import { BackwardWriter } from '../../kvproto/backward-writer.js'
 import type { Caller } from '../grpc/call.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { readTsOf } from '../keys/txn-keys.js'
-import { coveredRange, deadlineOf } from './coprocessor.js'
+import { checkCoprocessorRequest, coveredRange, deadlineOf } from './coprocessor.js'
 import { delimited, giveUp, varint } from './fast-reader.js'
 import type { FastReader } from './fast-reader.js'
 import { readContext } from './point-requests.js'
@@ -92,11 +92,12 @@ export class FastCoprocessorRequest implements ParsedContext, ScanContext {
     }
   }
 
-  /** @returns the request that the general path would send, or undefined if it must decide */
+  /** @returns the request that the general path would send, or undefined if it must decide @throws Refused */
   toRequest(v1Keys: V1Keys | undefined, caller: Caller): CoprocessorRequest | undefined {
     const codec = this.#codecOf(v1Keys)
     const context = this.context!
-    if (codec === undefined || this.#startTs === 0n) return undefined
+    if (codec === undefined) return undefined
+    checkCoprocessorRequest(this.#startTs, this.ranges.length)
     const ranges: EngineRange[] = []
     for (const { start, end } of this.ranges) ranges.push(codec.engineRange(start, end))
     return {

@@ -6,21 +6,28 @@
  * The store runs each command once. If the result is not a plain success, the general path takes over with that result
  * in place of its own first request, and does all error translation, paging and retrying. So the fast path must send
  * exactly the request that the general path would send first.
+ *
+ * It has no checks of its own. It calls those of the general path (request-checks.ts), and leaves it any command that they refuse.
  */
 import type { Coprocessor, CoprocessorRequest } from '../../coprocessor/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { BatchedRequest } from '../../kvproto/generated/field-numbers.js'
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
-import { logBug } from '../grpc/call.js'
+import { CallError, logBug } from '../grpc/call.js'
 import type { Caller } from '../grpc/call.js'
+import { checkTxnKey } from '../keys/txn-keys.js'
+import { batchedCommands } from '../methods.js'
+import type { Command } from '../methods.js'
 import type { CommandResponse } from './batch-message.js'
 import { CallRuns, handedOver } from './coprocessor.js'
 import { FastCoprocessorRequest } from './fast-coprocessor.js'
-import { delimited, FastReader, unusual } from './fast-reader.js'
+import { delimited, FastReader, giveUp, unusual } from './fast-reader.js'
 import { batchRead, committed, locked, prewritten, rawRead, rawWritten, read, rolledBack } from './fast-responses.js'
 import { isPointCommand, pointRequestOf, snapshotAt } from './point-requests.js'
 import type { ParsedContext, PointRequest } from './point-requests.js'
+import { Refused } from './region-errors.js'
+import { checkCommand } from './request-checks.js'
 import type { RunningRequests } from './running-requests.js'
 import { elapsedNs, rpcOf } from './store-calls.js'
 import type { StoreCalls, StoreCallsOptions } from './store-calls.js'
@@ -48,7 +55,10 @@ interface CoprocessorCall {
   readonly request: CoprocessorRequest
 }
 
-const [rawMode, txnMode, tidbMeta, tidbTable] = Buffer.from('rxmt')
+/** The rows of the commands, by their field numbers in a batch. */
+const rows: Command[] = []
+for (const [cmd, row] of Object.entries(batchedCommands))
+  rows[BatchedRequest[cmd as keyof typeof batchedCommands]] = row
 
 /** Reserves memory for a response of that size. */
 const fits = ({ claim }: Caller, bytes: number): boolean => claim?.reach(bytes) !== false
@@ -113,22 +123,33 @@ export class FastPath {
       const tag = reader.small()
       const command = tag >>> 3
       if (tag !== delimited(command) || reader.end() !== reader.len) return undefined
-      if (command === BatchedRequest.Coprocessor)
-        return this.#coprocessorCall(new FastCoprocessorRequest(reader), caller)
+      if (command === BatchedRequest.Coprocessor) {
+        const parsed = new FastCoprocessorRequest(reader)
+        this.#check(command, parsed, parsed.ranges[0]?.start, caller)
+        const request = parsed.toRequest(this.#options.v1Keys, caller)
+        return request && { name: 'Coprocessor', parsed, request }
+      }
       const parsed = isPointCommand(command)
         ? pointRequestOf(command, reader)
         : TxnRequest.parse(command, reader, this.#storedTxnKey)
-      if (parsed === undefined || !this.#isForThisStore(parsed)) return undefined
-      return parsed instanceof TxnRequest ? this.#txnCall(parsed) : this.#pointCall(parsed)
+      if (parsed === undefined) return undefined
+      const isTxn = parsed instanceof TxnRequest
+      this.#check(command, parsed, isTxn ? parsed.firstKey : parsed.key, caller)
+      return isTxn ? this.#txnCall(parsed) : this.#pointCall(parsed)
     } catch (error) {
-      if (error !== unusual) logBug(this.#options.env, 'BatchCommands', error)
+      if (error !== unusual && !(error instanceof Refused || error instanceof CallError))
+        logBug(this.#options.env, 'BatchCommands', error)
       return undefined
     }
   }
 
-  #coprocessorCall(parsed: FastCoprocessorRequest, caller: Caller): CoprocessorCall | undefined {
-    const request = this.#isForThisStore(parsed) ? parsed.toRequest(this.#options.v1Keys, caller) : undefined
-    return request && { name: 'Coprocessor', parsed, request }
+  /** @throws `unusual`, Refused, CallError */
+  #check(command: number, parsed: ParsedContext, firstKey: Uint8Array | undefined, { call }: Caller): void {
+    const row = rows[command]!
+    // The general path reports a denial, so that it is logged once.
+    if (parsed.context === undefined || call?.identity?.allows(row.role) === false) giveUp()
+    checkCommand(this.#calls, row, parsed, firstKey)
+    this.#calls.checkStore(parsed.storeId)
   }
 
   #pointCall(parsed: PointRequest): Call | undefined {
@@ -176,7 +197,7 @@ export class FastPath {
           : undefined
       return { name: 'KvPessimisticLock', handler: handlers.KvPessimisticLock, request, encode }
     }
-    // The API version is checked along with the keys.
+    // Without keys, the general path may send no request at all.
     if (parsed.keys.length === 0) return undefined
     if (command === BatchedRequest.BatchRollback)
       return {
@@ -214,28 +235,24 @@ export class FastPath {
     return elapsedNs(this.#options.env, caller)
   }
 
-  #isForThisStore({ context, storeId, clusterId }: ParsedContext): boolean {
-    return (
-      context !== undefined &&
-      storeId === this.#options.storeId() &&
-      (clusterId === 0n || clusterId === this.#options.clusterId())
-    )
-  }
-
   readonly #storedTxnKey: StoredKey = (key, apiVersion) => this.#storedKey(true, key, apiVersion)
 
   /**
    * Translates a client's key.
-   * @returns undefined if it is empty, outside the DEFAULT keyspace, or not valid in this port's key view
+   * @returns undefined if it is unusual: empty, in a cluster with TTL, or in another keyspace than DEFAULT
+   * @throws Refused
    */
   #storedKey(isTxn: boolean, key: Uint8Array, apiVersion: number): Uint8Array | undefined {
     const { v1Keys } = this.#options
     if (v1Keys !== undefined) {
-      if (apiVersion !== APIVersion.V1 || key.length === 0 || v1Keys.api !== '1') return undefined
-      return isTxn ? v1Keys.txn(key) : v1Keys.raw(key)
+      if (key.length === 0 || v1Keys.api !== '1') return undefined
+      if (!isTxn) return v1Keys.raw(key)
+      const stored = v1Keys.txn(key)
+      checkTxnKey(APIVersion.V2, stored)
+      return stored
     }
-    if (apiVersion === APIVersion.V1) return isTxn && (key[0] === tidbMeta || key[0] === tidbTable) ? key : undefined
-    const isInDefault = key.length > 4 && key[0] === (isTxn ? txnMode : rawMode) && (key[1]! | key[2]! | key[3]!) === 0
-    return apiVersion === APIVersion.V2 && isInDefault ? key : undefined
+    if (isTxn) checkTxnKey(apiVersion, key)
+    if (apiVersion !== APIVersion.V2) return isTxn ? key : undefined
+    return key.length > 4 && (key[1]! | key[2]! | key[3]!) === 0 ? key : undefined
   }
 }

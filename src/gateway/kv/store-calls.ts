@@ -100,11 +100,20 @@ export class StoreCalls {
   }
 
   /** @throws CallError when the request is addressed to another cluster */
-  checkCluster(context: kvrpcpb.Context | undefined): void {
+  checkCluster(context: Pick<kvrpcpb.Context, 'clusterId'> | undefined): void {
     const clusterId = context?.clusterId
+    if (clusterId === undefined || clusterId === 0n) return
     const ownCluster = this.#options.clusterId()
-    if (clusterId !== undefined && clusterId !== 0n && ownCluster !== 0n && clusterId !== ownCluster) {
+    if (ownCluster !== 0n && clusterId !== ownCluster) {
       throw new CallError(Status.INVALID_ARGUMENT, `this is cluster ${ownCluster}, not ${clusterId}`)
+    }
+  }
+
+  /** @param requested  0: any store @throws Refused when the request is addressed to another store */
+  checkStore(requested: number): void {
+    const own = this.#options.storeId()
+    if (requested !== 0 && requested !== own) {
+      throw new Refused({ kind: 'StoreNotMatch', requestStoreId: requested as StoreId, actualStoreId: own as StoreId })
     }
   }
 
@@ -113,10 +122,7 @@ export class StoreCalls {
     const { regionId, regionEpoch, peer } = context ?? {}
     this.checkCluster(context)
     // Check the store id here, because a command's first request may not be addressed to a region.
-    const [requested, own] = [idOf(peer?.storeId), this.#options.storeId()]
-    if (requested !== 0 && requested !== own) {
-      throw new Refused({ kind: 'StoreNotMatch', requestStoreId: requested as StoreId, actualStoreId: own as StoreId })
-    }
+    this.checkStore(idOf(peer?.storeId))
     const requestedMs = Number(context?.maxExecutionDurationMs ?? 0n)
     return {
       regionId: idOf(regionId) as RegionId,

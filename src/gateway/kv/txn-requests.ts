@@ -5,7 +5,6 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { limits } from '../../common/flow/limits.js'
-import type { Mutation } from '../../mvcc/commands.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import {
   BatchedRequest,
@@ -17,16 +16,22 @@ import {
   PessimisticLockRequest as Lock,
   PrewriteRequest as Prewrite,
 } from '../../kvproto/generated/field-numbers.js'
-import { Op } from '../../kvproto/generated/kvrpcpb.js'
 import { fitsOneBatch } from '../keys/txn-keys.js'
 import { delimited, giveUp, varint } from './fast-reader.js'
 import type { FastReader } from './fast-reader.js'
 import { waitTagOf } from './lock-waits.js'
 import { readContext, snapshotAt } from './point-requests.js'
 import type { ParsedContext } from './point-requests.js'
-import { assertionLevels, assertions, ops, pessimisticActions, waitMsOf } from './txn-writing.js'
+import {
+  assertionLevelOf,
+  checkPessimisticChecks,
+  isForceLock,
+  lockKeyOf,
+  mutationOf,
+  waitMsOf,
+} from './txn-writing.js'
 
-/** The stored form of a client's key, or undefined if the fast path does not serve that key. */
+/** The stored form of a client's key, or undefined if the fast path does not serve that key. @throws Refused */
 export type StoredKey = (key: Uint8Array, apiVersion: number) => Uint8Array | undefined
 
 /** Computed once: V8 does not fold imported constants. */
@@ -120,7 +125,7 @@ interface ParsedMutation {
   assertion: number
 }
 
-/** A parsed command. Its methods build the request of that command, and throw `unusual` if the general path has to handle it. */
+/** A parsed command. Its methods build the request of that command, and throw `unusual` or Refused to leave it to the general path. */
 // Hot path: measure changes with client-go transactions.
 export class TxnRequest implements ParsedContext {
   context: RequestContext | undefined
@@ -175,6 +180,11 @@ export class TxnRequest implements ParsedContext {
     return request
   }
 
+  /** As the client sent it. */
+  get firstKey(): Uint8Array | undefined {
+    return this.#mutations.length > 0 ? this.#mutations[0]!.key : this.keys[0]
+  }
+
   batchGet(): Requests['KvGet'] {
     return { context: this.context!, at: snapshotAt(this.#ts(BatchGet.version)), keys: this.#storedKeys() }
   }
@@ -199,16 +209,9 @@ export class TxnRequest implements ParsedContext {
     const forUpdateTs = this.#ts(Prewrite.forUpdateTs)
     const hasActions = forUpdateTs !== 0n && this.#actions.length > 0
     const expected = forUpdateTs === 0n ? undefined : this.#expected
-    if (expected !== undefined) for (const index of expected.keys()) if (index >= this.#mutations.length) giveUp()
-    const mutations = this.#mutations.map(
-      ({ op, key, value, assertion }, at): Mutation => ({
-        op: ops.get(op) ?? giveUp(),
-        key: this.#stored(key),
-        value,
-        assertion: assertions[assertion] ?? giveUp(),
-        pessimisticAction: pessimisticActions[hasActions ? (this.#actions[at] ?? giveUp()) : 0] ?? giveUp(),
-        expectedForUpdateTs: expected?.get(at),
-      }),
+    checkPessimisticChecks(this.#mutations.length, hasActions ? this.#actions.length : 0, expected?.keys())
+    const mutations = this.#mutations.map((mutation, at) =>
+      mutationOf(mutation, this.#stored(mutation.key), hasActions ? this.#actions[at]! : 0, expected?.get(at)),
     )
     return {
       context: this.context!,
@@ -224,19 +227,15 @@ export class TxnRequest implements ParsedContext {
       skipConstraintCheck: this.#isSet(Prewrite.skipConstraintCheck),
       secondaries: this.#isSet(Prewrite.useAsyncCommit) ? this.#storedKeys() : undefined,
       isRetryRequest: this.isRetry,
-      assertionLevel: assertionLevels[this.#scalars[Prewrite.assertionLevel] as number] ?? giveUp(),
+      assertionLevel: assertionLevelOf(this.#scalars[Prewrite.assertionLevel] as number),
       generation: 0n,
       txnSource: 0n,
     }
   }
 
   lock(): Requests['KvPessimisticLock'] {
-    if (this.#scalars[Lock.wakeUpMode]! > 1) giveUp()
     const waitTimeout = this.#ts(Lock.waitTimeout)
-    const keys = this.#mutations.map(({ op, key, assertion }) => ({
-      key: op < Op.SharedLock ? this.#stored(key) : giveUp(),
-      shouldNotExist: (assertions[assertion] ?? giveUp()) === 'NotExist',
-    }))
+    const keys = this.#mutations.map(mutation => lockKeyOf(mutation, this.#stored(mutation.key)))
     return {
       context: this.context!,
       primary: this.#stored(this.#primary),
@@ -248,7 +247,7 @@ export class TxnRequest implements ParsedContext {
       returnValues: this.#isSet(Lock.returnValues),
       checkExistence: this.#isSet(Lock.checkExistence),
       lockOnlyIfExists: this.#isSet(Lock.lockOnlyIfExists),
-      allowLockWithConflict: this.#isSet(Lock.wakeUpMode),
+      allowLockWithConflict: isForceLock(this.#scalars[Lock.wakeUpMode] as number),
       // The field is signed, and was read as unsigned. Any negative value means the same.
       waitMs: waitMsOf(waitTimeout > int64Max ? -1n : waitTimeout),
       tag: this.#waitTag(),

@@ -3,6 +3,7 @@ import type { Ts } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import type { Assertion } from '../../common/keys/key-error.js'
 import type { Mutation } from '../../mvcc/commands.js'
+import type { Requests } from '../../wire/messages.js'
 import { APIVersion, LockResult, Op } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
@@ -28,42 +29,78 @@ type Writes = Pick<
   | 'KVPessimisticRollback'
 >
 
-export const ops = new Map<number, Mutation['op']>([
+const ops = new Map<number, Mutation['op']>([
   [Op.Put, 'Put'],
   [Op.Del, 'Del'],
   [Op.Lock, 'Lock'],
   [Op.Insert, 'Insert'],
   [Op.CheckNotExists, 'CheckNotExists'],
 ])
-export const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
-export const assertionLevels = ['Off', 'Fast', 'Strict'] as const
-export const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck'] as const
+const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
+const assertionLevels = ['Off', 'Fast', 'Strict'] as const
+const pessimisticActions = ['SkipPessimisticCheck', 'DoPessimisticCheck', 'DoConstraintCheck'] as const
 
 type PessimisticChecks = Pick<kvrpcpb.PrewriteRequest, 'pessimisticActions' | 'forUpdateTsConstraints'>
 const noChecks: PessimisticChecks = { pessimisticActions: [], forUpdateTsConstraints: [] }
 
+// --- Both the general and the fast path translate with these functions, which throw Refused. ---
+
+type SentMutation = Pick<kvrpcpb.Mutation, 'op' | 'value' | 'assertion'>
+
+/** @param actions  the number of `pessimistic_actions` @param constrained  the indexes in `for_update_ts_constraints` */
+export function checkPessimisticChecks(
+  mutations: number,
+  actions: number,
+  constrained: Iterable<number> | undefined,
+): void {
+  // More actions than mutations are fine: client-rust sends the actions of the whole transaction with each region's mutations.
+  if (actions > 0 && actions < mutations)
+    refuse(`${actions} pessimistic_actions for ${mutations} mutations: send one for each`)
+  if (constrained === undefined) return
+  for (const index of constrained)
+    if (index >= mutations) refuse(`for_update_ts_constraints names mutation ${index}, but there are only ${mutations}`)
+}
+
+/** @param key  in its stored form */
+export const mutationOf = (
+  { op, value, assertion }: SentMutation,
+  key: Uint8Array,
+  action: number,
+  expectedForUpdateTs: Ts | undefined,
+): Mutation => ({
+  op:
+    ops.get(op) ??
+    refuse(`a mutation of kind ${op} cannot be prewritten${op >= Op.SharedLock ? ' (karst has no shared locks)' : ''}`),
+  key,
+  value,
+  assertion: knownValue('assertion', assertions, assertion),
+  pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, action),
+  expectedForUpdateTs,
+})
+
+/** @param key  in its stored form */
+export function lockKeyOf(
+  { op, assertion }: SentMutation,
+  key: Uint8Array,
+): Requests['KvPessimisticLock']['keys'][number] {
+  if (op < Op.Put || op >= Op.SharedLock)
+    refuse(`a pessimistic lock of op ${op} is not supported: use PessimisticLock (karst has no shared locks)`)
+  return { key, shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist' }
+}
+
+export const assertionLevelOf = (level: number): (typeof assertionLevels)[number] =>
+  knownValue('assertion_level', assertionLevels, level)
+
+const wakeUpModes = ['Normal', 'ForceLock'] as const
+export const isForceLock = (mode: number): boolean => knownValue('wake_up_mode', wakeUpModes, mode) === 'ForceLock'
+
+// --- The general path. ---
+
 function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: PessimisticChecks): readonly Mutation[] {
   const { pessimisticActions: actions, forUpdateTsConstraints: constraints } = checks
-  // More actions than mutations are fine: client-rust sends the actions of the whole transaction with each region's mutations.
-  if (actions.length > 0 && actions.length < mutations.length) {
-    refuse(`${actions.length} pessimistic_actions for ${mutations.length} mutations: send one for each`)
-  }
-  const stray = constraints.find(({ index }) => index >= mutations.length)
-  if (stray !== undefined)
-    refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
   const expected = new Map(constraints.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
-  return mutations.map(({ op, key, value, assertion }, at) => ({
-    op:
-      ops.get(op) ??
-      refuse(
-        `a mutation of kind ${op} cannot be prewritten${op >= Op.SharedLock ? ' (karst has no shared locks)' : ''}`,
-      ),
-    key,
-    value,
-    assertion: knownValue('assertion', assertions, assertion),
-    pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0),
-    expectedForUpdateTs: expected.get(at),
-  }))
+  checkPessimisticChecks(mutations.length, actions.length, expected.keys())
+  return mutations.map((mutation, at) => mutationOf(mutation, mutation.key, actions[at] ?? 0, expected.get(at)))
 }
 
 const keysOf = (mutations: readonly kvrpcpb.Mutation[]): readonly Uint8Array[] => mutations.map(({ key }) => key)
@@ -92,7 +129,7 @@ async function prewrite(
       skipConstraintCheck,
       secondaries: request.useAsyncCommit ? request.secondaries : undefined,
       isRetryRequest: context?.isRetryRequest === true,
-      assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel),
+      assertionLevel: assertionLevelOf(request.assertionLevel),
       generation: 0n,
       txnSource: context?.txnSource ?? 0n,
     },
@@ -122,7 +159,7 @@ async function flush(
     generation,
     lockTtl,
     txnSource: context?.txnSource ?? 0n,
-    assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel),
+    assertionLevel: assertionLevelOf(request.assertionLevel),
   }
   // Count the primary key in each mutation's size, because each lock holds it.
   const errors = await inSizedBatches(
@@ -148,10 +185,8 @@ async function lock(
 ): Promise<Sent<kvrpcpb.PessimisticLockResponse>> {
   const { context, mutations, lockTtl, returnValues, checkExistence, lockOnlyIfExists } = request
   checkTxnKeys(context, [request.primaryLock, ...keysOf(mutations)])
-  const allowLockWithConflict = knownValue('wake_up_mode', ['Normal', 'ForceLock'], request.wakeUpMode) === 'ForceLock'
-  const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
-  if (other !== undefined)
-    refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
+  const allowLockWithConflict = isForceLock(request.wakeUpMode)
+  const keys = mutations.map(mutation => lockKeyOf(mutation, mutation.key))
   const tag = context && waitTagOf(context.resourceGroupTag)
   const { errors, locked } = await lockInParts(
     calls,
@@ -159,10 +194,7 @@ async function lock(
       context: calls.contextOf(context),
       primary: request.primaryLock,
       startTs: request.startVersion as Ts,
-      keys: mutations.map(({ key, assertion }) => ({
-        key,
-        shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist',
-      })),
+      keys,
       forUpdateTs: request.forUpdateTs as Ts,
       minCommitTs: request.minCommitTs as Ts,
       lockTtl,
