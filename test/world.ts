@@ -7,6 +7,7 @@ import type { Env, LogFields, LogLevel, Network, Timer } from '../src/common/env
 import type { Knobs } from '../src/common/knobs.js'
 import type { DrawnKnobs } from '../src/sim/drawn-knobs.js'
 import { seededRandom } from '../src/verify/random.js'
+import { fixtureKnobs } from './knobs.js'
 
 interface Event {
   readonly atMs: number
@@ -25,10 +26,10 @@ export class World {
   /** Called at each failpoint that a node passes. */
   onFailpoint: ((node: string, name: string) => void) | undefined
 
-  /** @param knobs  from `drawKnobs`. Default: all internal limits have their usual values. */
+  /** @param knobs  from `drawKnobs`. Default: the usual values, unless the file calls `useDrawnKnobs`. */
   constructor(
     seed = 1,
-    readonly knobs?: DrawnKnobs,
+    readonly knobs: DrawnKnobs | undefined = fixtureKnobs(),
   ) {
     this.random = seededRandom(seed)
   }

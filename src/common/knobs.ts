@@ -18,7 +18,7 @@ export interface Knob {
   readonly name: string
   /** The value in production, and the largest that a test draws. */
   readonly usual: number
-  /** The smallest value with which the code is correct. Every integer from here to `usual` is valid. */
+  /** The smallest value with which the code is correct and still makes timely progress. Every integer from here to `usual` is valid. */
   readonly least: number
   /** `cluster`: all nodes must have the same value, because replicas or the two ends of a connection depend on it. */
   readonly scope: 'node' | 'cluster'

@@ -148,7 +148,7 @@ export class Leadership {
       isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
       gcProblems: () => this.gc.problems(),
     })
-    this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
+    this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
       env,

@@ -20,6 +20,7 @@ interface Flags {
   readonly json?: boolean
   readonly disks?: boolean
   readonly oneZone?: boolean
+  readonly usualKnobs?: boolean
 }
 
 /** Registers the `karst sim` command. */
@@ -36,6 +37,7 @@ export function register(program: Command): void {
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: also corrupt and fill disks')
     .option('--one-zone', 'cluster level: no distant zones, shared hosts, mixed timings, degraded machines or kvproto')
+    .option('--usual-knobs', 'cluster level: keep internal sizes and counts at their production values')
     .option('--json', 'print one JSON object per run')
     .addHelpText(
       'after',
@@ -77,7 +79,8 @@ async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, 
         }
       : undefined
   const disksFail = flags.disks === true || simulator.needsDiskFaults
-  const options = { seed, untilMs: flags.until, print, disksFail, isOneZone: flags.oneZone === true }
+  const drawsKnobs = flags.usualKnobs !== true && !simulator.hasBugs
+  const options = { seed, untilMs: flags.until, print, disksFail, isOneZone: flags.oneZone === true, drawsKnobs }
   const { outcome, otherHash } =
     flags.twice === true
       ? await simulator.runTwice(at, options)

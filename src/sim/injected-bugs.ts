@@ -34,7 +34,10 @@ interface BugTools {
 }
 
 export function addBugOption(sim: Command): void {
-  sim.option('--plant <names>', 'inject bugs from test/plants, comma-separated: P2,P47; needs a git checkout of karst')
+  sim.option(
+    '--plant <names>',
+    'inject bugs from test/plants, comma-separated: P2,P47; implies --usual-knobs; needs a git checkout of karst',
+  )
 }
 
 async function loadTools(): Promise<BugTools | undefined> {

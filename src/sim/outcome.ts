@@ -22,6 +22,8 @@ export interface Outcome {
   /** Absent if no disk faults were enabled. */
   readonly disksFail?: boolean
   readonly isOneZone?: boolean
+  /** The knobs that did not have their usual values. Absent if the run was not allowed to draw them. */
+  readonly knobs?: readonly string[]
   /** The last events, formatted. Empty unless the run failed. */
   readonly lastEvents: readonly string[]
 }
@@ -36,10 +38,15 @@ export function report(outcome: Outcome, commit: string): string {
   const { failure } = outcome
   if (failure === undefined) return `✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}`
   const until = Math.ceil(outcome.simulatedMs) + 1
-  const flags = `${outcome.disksFail === true ? ' --disks' : ''}${outcome.isOneZone === true ? ' --one-zone' : ''}`
+  const flags = [
+    outcome.disksFail === true ? ' --disks' : '',
+    outcome.isOneZone === true ? ' --one-zone' : '',
+    outcome.level === 'cluster' && outcome.knobs === undefined ? ' --usual-knobs' : '',
+  ].join('')
   return [
     `✗ sim  seed=${outcome.seed}  level=${outcome.level}  commit=${commit}  at=${outcome.simulatedMs.toFixed(1)}ms  phase=${outcome.phase}`,
     `  plan     ${outcome.plan}`,
+    ...(outcome.knobs ?? []).map(line => `  knob     ${line}`),
     `  violated ${failure.rule}    ${failure.oracle}`,
     ...failure.facts.split('\n').map(line => `  ${line}`),
     `        ms  node       region  event          (last ${outcome.lastEvents.length}, --log full for all)`,

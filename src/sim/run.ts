@@ -12,6 +12,8 @@ export interface SeedOptions {
   /** At cluster level, also corrupt and fill disks. A seed runs differently with and without it. */
   readonly disksFail?: boolean
   readonly isOneZone?: boolean
+  /** At cluster level, most seeds draw the values of knobs. Without it all are usual, as for the recorded seeds of injected bugs. */
+  readonly drawsKnobs?: boolean
 }
 
 /** Some cluster seeds begin with a drill in a world of its own, chosen by the remainder of the seed. */

@@ -1,7 +1,8 @@
 import { assert } from '../common/assert.js'
 import { copyBytes } from '../common/encoding/bytes.js'
 import type { Connection, ConnectionHandler, Listener, Network } from '../common/env.js'
-import { transportLimits } from '../transport/limits.js'
+import { knobValue } from '../common/knobs.js'
+import { senderKnobs } from '../transport/limits.js'
 import { sendBufferBytesMin } from './geography.js'
 import type { Pipe, Sender } from './geography.js'
 import type { Links } from './links.js'
@@ -17,7 +18,6 @@ const retransmitMs = 200
 /** How often a blocked stream checks whether its link is open again. */
 const blockedCheckMs = 40
 /** Like the real network, this one cuts what a dialler sends into pieces, though only between zones. */
-const { pieceBytesMax } = transportLimits
 /** Overwrites a borrowed message after delivery, to expose handlers that keep it. */
 const poison = 0xcc
 
@@ -184,13 +184,16 @@ class End implements Connection, Sender {
   isPumping = false
   /** Every simulated client counts as local, so that it may send administrative requests. */
   readonly isLocal = true
+  readonly pieceBytes: number
 
   constructor(
     readonly stream: Stream,
     readonly env: SimEnv,
     readonly remote: string,
     readonly pipe: Pipe | undefined,
-  ) {}
+  ) {
+    this.pieceBytes = knobValue(senderKnobs.pieceBytes, env.knobs)
+  }
 
   /** The size of the kernel's send buffer. `bufferedBytes` counts only the excess. */
   get kernelBytes(): number {
@@ -285,8 +288,8 @@ class Stream {
     if (from.pipe === undefined) this.transmit(from, bytes.length, bytes, from.env.node.world.scheduler.now)
     else if (from !== this.left || from.isWhole) from.sendThrough(from.pipe, bytes)
     else
-      for (let at = 0; at < bytes.length; at += pieceBytesMax)
-        from.sendThrough(from.pipe, bytes.subarray(at, at + pieceBytesMax))
+      for (let at = 0; at < bytes.length; at += from.pieceBytes)
+        from.sendThrough(from.pipe, bytes.subarray(at, at + from.pieceBytes))
     return true
   }
 

@@ -89,29 +89,16 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
 
 /** Limits that are not configurable. */
 export const storeLimits = {
-  /** An entry takes no more requests at this size. A single request may be larger (limits.entryBytesMax). */
-  entryBytesAim: 1 << 20,
-  loneWriteBytesMin: 16 << 10,
-  /** Bytes that one region proposes per turn, because they are copied to the log and to each follower. The rest waits. */
-  proposeTurnBytes: 256 << 10,
   /** Requests per entry. The header counts them in 16 bits. */
   entrySectionsMax: 0xffff,
-  /** Requests per conditional entry. They read the engine at apply, and one entry should take only a few ms. */
-  conditionalSectionsMax: 1024,
-  /** Committed bytes per region that Raft has handed out and that are not applied yet. */
-  applyingBytesMax: 8 << 20,
   /** The backlog at which a follower of a busy region applies (apply-deferral.ts). Must be below `replicaLagEntriesMax`. */
   deferredApplyEntriesMax: 32,
   deferredApplyBytesMax: 64 << 10,
   /** The most that a leader withholds from a lazy follower. Together with the deferred entries, below `replicaLagEntriesMax`. */
   withheldProposalsMax: 64,
   withheldBytesMax: 256 << 10,
-  /** Bytes of entries applied in one turn, over all regions. The rest waits for the next turn. */
-  applyTurnBytes: 2 << 20,
   /** A turn applies no further conditional entries after this time. */
   applyTurnMs: 4,
-  /** The size at which the applier writes its engine batch and starts another. */
-  applyBatchBytesAim: 1 << 20,
   /** Vote requests that are buffered for regions whose split is not applied here yet. */
   parkedMessagesMax: 4096,
   /** How long a vote request is buffered for a region whose split is not applied here yet. A candidate repeats its request. */
@@ -133,9 +120,7 @@ export const storeLimits = {
   logGcPatience: 4,
   /** An oversized log triggers an engine flush when 1/n of its size limit was appended since the last flush. */
   logGcFlushShare: 8,
-  /** Log GC visits regions in slices: the regions per slice, the engine reads per slice, and the pause between slices. */
-  logGcSliceRegions: 4096,
-  logGcSliceChecks: 128,
+  /** The pause between the slices in which log GC visits regions. */
   logGcSlicePauseMs: 20,
   /** A region with nothing to truncate is checked again after this time, unless a flush or new entries prompt it sooner. */
   logGcRecheckMs: 5_000,
@@ -159,8 +144,6 @@ export const storeLimits = {
   replicaWaitMsMax: 1_000,
   /** A region without reads or writes for this long is quiet: its leader lets the lease lapse and sends fewer heartbeats. */
   quietMs: 1_000,
-  /** Chunks of one snapshot in flight. */
-  snapshotWindow: 4,
   /** Chunks per snapshot that may wait for the receiver's disk: one window, plus those left by broken streams. */
   snapshotUnwrittenMax: 16,
   /** The pause before an ingest is retried on a full disk, or while compaction is behind. */
@@ -180,39 +163,26 @@ export const storeLimits = {
   replayBytes: 4 << 20,
   /** Unacknowledged append bytes per follower of a region. A stalled follower must not fill the leader's memory. */
   inflightBytesMax: 16 << 20,
-  /** The split checker: regions measured per run, parts per split, and the initial and maximum backoff after a failure. */
-  splitChecksPerRun: 32,
-  splitPartsMax: 4,
+  /** The split checker's initial and maximum backoff after a failure. */
   splitBackoffMs: [500, 120_000],
   /** A region's size is checked whenever 1/n of the split size has been written to it. */
   splitCheckShare: 16,
   /** A store sends heartbeats at least this often, whatever is configured: PD counts it as disconnected after 20 s. */
   storeHeartbeatMsMax: 10_000,
-  /** Region heartbeats built per turn. */
-  heartbeatsPerTurn: 128,
   /** The interval of periodic checks that have no timer of their own: disk space, request timeouts, stale peers. */
   pollMs: 1_000,
   /** Expired rows are swept when they are 1/n of a region's bytes. That bounds both the wasted space and the wasted reads. */
   expiredShare: 8,
   /** Fewer expired bytes than this do not justify a compaction. */
   expiredBytesMin: 1 << 20,
-  /** Limits of one page of a sweep: rows, key bytes, and bytes read from disk. */
-  sweepRows: 1024,
-  sweepKeyBytes: 256 << 10,
+  /** The bytes that one page of a sweep reads from disk. */
   sweepReadBytes: 8 << 20,
   /** After each page, a sweep pauses for this multiple of the page's duration, and for at least `sweepPauseMsMin`. */
   sweepPauseFactor: 4,
   sweepPauseMsMin: 10,
   /** How long a sweep waits if the store is busy. */
   sweepBusyMs: 1_000,
-  /** Regions whose expiry statistics are checked in one turn. */
-  sweepSliceRegions: 64,
-  /** Bytes of writes to a region that are tracked while a page is read. With more, the sweep stops and a later round resumes it. */
-  watchedBytesMax: 4 << 20,
-  /** GC of deleted keys: keys per turn, rows and bytes read per key, and the pause after a batch of deletes. */
-  gcKeys: 64,
-  gcRows: 256,
-  gcBytes: 256 << 10,
+  /** The pause of GC after a batch of deleted keys. */
   gcPauseMs: 5,
   /** A key whose region changes during this many reads is left for a later compaction to report. */
   gcTriesMax: 64,

@@ -1,4 +1,5 @@
 import type { StorageError } from '../common/errors.js'
+import { knobValues } from '../common/knobs.js'
 import type { RequestContext } from '../wire/messages.js'
 import type { RegionView, StoreDependencies } from './api.js'
 import { ContainedReader } from './contained-callbacks.js'
@@ -17,6 +18,7 @@ import { Merges } from './merge/merges.js'
 import { HandOver } from './peer/hand-over.js'
 import { Hibernation } from './peer/hibernation.js'
 import type { Peer, PeerContext } from './peer/peer.js'
+import { entryKnobs } from './peer/proposals.js'
 import { onRoleChange } from './peer/role-change.js'
 import { RaftRouter } from './raft-router.js'
 import { LeaderReads } from './read/leader-reads.js'
@@ -130,7 +132,7 @@ export class StoreParts {
     this.checks = new CheckPoints(shared, turn, quarantine)
     this.unsafeRecovery = new UnsafeRecovery({ shared, turn, lifecycle, context, installer: this.snapshots.installer })
     this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
-    this.versions = deps.versions && new VersionCollector(shared, deps.versions, shared.foreground)
+    this.versions = deps.versions && new VersionCollector(shared, deps.versions, shared.foreground, deps.env.knobs)
   }
 
   #peerContext(): PeerContext {
@@ -139,6 +141,7 @@ export class StoreParts {
       env,
       log,
       config,
+      entryLimits: knobValues(entryKnobs, env.knobs),
       ledger,
       ticks: timetable.ticks,
       voteGuard,

@@ -2,9 +2,11 @@ import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import type { RegionId } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
+import { knob, knobValue } from '../common/knobs.js'
+import type { Knobs } from '../common/knobs.js'
 
 /** The most regions in one block of the table. A larger block is split in two. */
-const blockMax = 256
+const blockRegions = knob('store.region-table.block', { usual: 256, least: 2 })
 
 /** A position between regions, before `blocks[block][at]`. After the last region, block = blocks.length. */
 interface Place {
@@ -21,6 +23,11 @@ export class RegionTable {
   /** The regions in key order, in non-empty blocks. */
   readonly #blocks: Region[][] = []
   readonly #byId = new Map<RegionId, Region>()
+  readonly #blockMax: number
+
+  constructor(knobs?: Knobs) {
+    this.#blockMax = knobValue(blockRegions, knobs)
+  }
 
   get size(): number {
     return this.#byId.size
@@ -49,7 +56,7 @@ export class RegionTable {
     const index = Math.min(place.block, blocks.length - 1)
     const block = blocks[index]!
     block.splice(place.block === index ? place.at : block.length, 0, region)
-    if (block.length > blockMax) blocks.splice(index + 1, 0, block.splice(blockMax / 2))
+    if (block.length > this.#blockMax) blocks.splice(index + 1, 0, block.splice(this.#blockMax >> 1))
   }
 
   delete(regionId: RegionId): void {

@@ -128,7 +128,7 @@ export class StoreShared {
   )
   readonly neighbours: Neighbours = new Neighbours(this)
   readonly leaderChoice: LeaderChoice = new LeaderChoice(this)
-  readonly table = new RegionTable()
+  readonly table: RegionTable
   readonly observers = new Observers(this)
   readonly ledger = new WriteLedger()
   readonly flushes: Flushes = new Flushes(this)
@@ -228,6 +228,7 @@ export class StoreShared {
       },
       isOverloaded,
     })
+    this.table = new RegionTable(deps.env.knobs)
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.backlog = new CompactionBacklog({
@@ -250,6 +251,7 @@ export class StoreShared {
     })
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({
+      knobs: deps.env.knobs,
       engine,
       evaluator,
       childAction,

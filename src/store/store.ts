@@ -5,6 +5,7 @@ import type { IngestHistory } from '../common/files/ingest-history.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
+import { knobValue } from '../common/knobs.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
@@ -17,7 +18,7 @@ import { Recovery, writeFirstRegion } from './recovery/recovery.js'
 import { replicaFor } from './requests.js'
 import type { StoreShared } from './shared.js'
 import { StoreTimers } from './timers.js'
-import { deleteRows } from './write/row-deletes.js'
+import { deletedRows, deleteRows } from './write/row-deletes.js'
 import { noOptions } from './write/write-ledger.js'
 import type { WriteDone } from './write/write-ledger.js'
 
@@ -34,6 +35,7 @@ export function createStore(deps: StoreDependencies): StoreApi {
 class Store implements StoreApi {
   readonly #parts: StoreParts
   readonly #shared: StoreShared
+  readonly #deletedRowsMax: number
   readonly #timers: StoreTimers
   #isStarted = false
   readonly checks: StoreParts['checks']
@@ -46,6 +48,7 @@ class Store implements StoreApi {
     if (problems.length > 0) throw new Error(`store configuration: ${problems.join('; ')}`)
     const parts = (this.#parts = new StoreParts(deps))
     this.#shared = parts.shared
+    this.#deletedRowsMax = knobValue(deletedRows, deps.env.knobs)
     this.checks = parts.checks
     this.ingests = parts.ingests
     this.unsafeRecovery = parts.unsafeRecovery
@@ -139,7 +142,7 @@ class Store implements StoreApi {
   }
 
   deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void {
-    deleteRows(this, job, done)
+    deleteRows(this, job, this.#deletedRowsMax, done)
   }
 
   read(context: RequestContext, range: KeyRange, done: (result: Result<RegionView, ServerError>) => void): void {

@@ -1,4 +1,6 @@
 import { limits } from '../common/flow/limits.js'
+import { knob } from '../common/knobs.js'
+import type { KnobValues } from '../common/knobs.js'
 
 /** The transport's fixed limits. Times are in ms and sizes in bytes. */
 export const transportLimits = {
@@ -22,8 +24,6 @@ export const transportLimits = {
   receiptMs: 400,
   /** A ping that takes this much longer than two round trips is queued behind data. */
   pingLateMs: 250,
-  /** Frames above this size are sent in segments even on a local path, which may be slow too. */
-  unpacedBytesMax: 2 << 20,
 
   backoffMsMin: 50,
   backoffMsMax: 2_000,
@@ -60,15 +60,24 @@ export const transportLimits = {
   raftQueueBytesMax: 64 << 20,
   /** The default budget of the queues to all stores together (peers/queue-budget.ts). */
   raftQueuesBytesMax: 128 << 20,
-  /** Raft batches are split into frames of this size, so that the receiver can start before all has arrived. */
-  raftFrameBytesSoft: 512 << 10,
-  raftFrameEnvelopesMax: 4_096,
   /** The newest Raft messages that are kept while a store is being dialled. */
   raftKeptMax: 64,
   raftKeptBytesMax: 1 << 20,
   /** A store that has been sent nothing for this long is no longer redialled in the background. */
   raftWantedMs: 30_000,
 } as const
+
+/** How a sender divides what it sends. A receiver accepts any division. */
+export const senderKnobs = {
+  /** The size of the messages in which a frame travels to a server. */
+  pieceBytes: knob('transport.piece-bytes', { usual: transportLimits.pieceBytesMax, least: 16 }),
+  /** Frames above this size are sent in segments even on a local path, which may be slow too. */
+  unpacedBytesMax: knob('transport.unpaced-bytes', { usual: 2 << 20, least: 0 }),
+  /** Raft batches are split into frames of this size, so that the receiver can start before all has arrived. */
+  raftFrameBytesSoft: knob('transport.raft-frame.bytes', { usual: 512 << 10, least: 0 }),
+  raftFrameEnvelopesMax: knob('transport.raft-frame.envelopes', { usual: 4_096, least: 1 }),
+}
+export type SenderLimits = KnobValues<typeof senderKnobs>
 
 /** Memory and time limits for all clients of one server together. They are configured under `server.…`, or by PD's own keys. */
 export interface ServerBudgets {

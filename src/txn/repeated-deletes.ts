@@ -1,6 +1,8 @@
 import { toHex } from '../common/encoding/bytes.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { ok } from '../common/result.js'
+import { knob, knobValue } from '../common/knobs.js'
+import type { Knobs } from '../common/knobs.js'
 import type { RegionView } from '../store/api.js'
 import type { WriteEnds } from './term-write.js'
 
@@ -13,7 +15,7 @@ interface Delete {
   waiters: Done[] | undefined
 }
 
-const deletesMax = 1_024
+const recentDeletes = knob('txn.repeated-deletes.deletes', { usual: 1_024, least: 0 })
 
 /**
  * TiKV's clients send UnsafeDestroyRange to every store, and here each of them deletes in all regions. A region's leader writes one Raft
@@ -22,6 +24,11 @@ const deletesMax = 1_024
 export class RepeatedDeletes {
   /** The recent deletes, oldest first. */
   readonly #deletes = new Map<string, Delete>()
+  readonly #deletesMax: number
+
+  constructor(knobs?: Knobs) {
+    this.#deletesMax = knobValue(recentDeletes, knobs)
+  }
 
   /**
    * Deduplicates range deletes. A request joins an identical delete that is not applied yet, because every acknowledged write precedes that
@@ -36,7 +43,7 @@ export class RepeatedDeletes {
     const waiters = [done]
     const own: Delete = { afterIndex: visibleIndex, waiters }
     this.#deletes.delete(name)
-    if (this.#deletes.set(name, own).size > deletesMax) this.#deletes.delete(this.#deletes.keys().next().value!)
+    if (this.#deletes.set(name, own).size > this.#deletesMax) this.#deletes.delete(this.#deletes.keys().next().value!)
     return result => {
       own.waiters = undefined
       if (!result.ok && this.#deletes.get(name) === own) this.#deletes.delete(name)

@@ -97,13 +97,14 @@ export class Scheduler {
   readonly #writer = new BatchWriter()
   readonly #slab = new ByteSlab()
   readonly #patience: OverloadQueue
-  readonly #repeats = new RepeatedDeletes()
+  readonly #repeats: RepeatedDeletes
   readonly #deletes = new RangeDeletes()
   #running = 0
   #isSaving = false
 
   constructor(ports: SchedulerPorts) {
     this.#ports = ports
+    this.#repeats = new RepeatedDeletes(ports.env.knobs)
     this.#patience = new OverloadQueue(ports.env, () => ports.store.isBusy)
     ports.store.observe(this.#deletes)
   }

@@ -20,6 +20,7 @@ import type { RpcChannel } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { seed } from '../seed.js'
 import { hello } from '../transport/real.js'
+import { fixtureKnobs } from '../knobs.js'
 
 export interface SimClusterOptions {
   /** Of PD: 1 or 3. */
@@ -32,7 +33,7 @@ export interface SimClusterOptions {
   readonly hasDiskSpace?: boolean
   /** The number of nodes, which get the stores in turn. Default: each store is on a host of its own. */
   readonly nodes?: number
-  /** From `drawKnobs`. Default: all internal limits have their usual values. */
+  /** From `drawKnobs`. Default: the usual values, unless the file calls `useDrawnKnobs`. */
   readonly knobs?: DrawnKnobs
 }
 
@@ -73,7 +74,7 @@ export class SimCluster {
     pd = {},
     hasDiskSpace,
     nodes,
-    knobs,
+    knobs = fixtureKnobs(),
   }: SimClusterOptions) {
     const random = new SimRandom(seed, 'test')
     const stores = geo?.stores.length ?? 3
@@ -84,11 +85,10 @@ export class SimCluster {
     // A plan with full disks makes the stores measure theirs. No fault is injected, because the nemesis is not started.
     const diskFaults = { ...calm.diskFaults, full: Number(hasDiskSpace === true) }
     this.#world = new ClusterWorld(
-      { ...calm, ...hosts, stores, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo },
+      { ...calm, ...hosts, stores, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo, knobs },
       random,
       new Trace(undefined),
     )
-    Object.assign(this.#world, { knobs })
     this.#env = this.machine()
   }
 

@@ -6,6 +6,9 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
 import { TxnWorld } from './txn-kit.js'
+import { useDrawnKnobs } from '../knobs.js'
+
+useDrawnKnobs(t)
 
 const world = await TxnWorld.start()
 const { cluster } = world

@@ -1,4 +1,5 @@
 /** Situations that have gone wrong in databases of this kind, each with what is right. */
+import t from 'tap'
 import { KarstClient } from '../../src/client/client.js'
 import { TimeoutError } from '../../src/client/errors.js'
 import { LockTimeoutError } from '../../src/client/txn/errors.js'
@@ -12,6 +13,9 @@ import { rounds } from '../long.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
 import { TxnWorld } from './txn-kit.js'
+import { useDrawnKnobs } from '../knobs.js'
+
+useDrawnKnobs(t)
 
 const world = await TxnWorld.start()
 const { cluster } = world

@@ -1,4 +1,5 @@
 /** The transactional client on a cluster: what one transaction sees, and what two do to each other. */
+import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import {
   DeadlockError,
@@ -9,6 +10,9 @@ import {
 } from '../../src/client/txn/errors.js'
 import type { Row } from '../../src/common/encoding/rows.js'
 import { SimCluster } from './sim-cluster.js'
+import { useDrawnKnobs } from '../knobs.js'
+
+useDrawnKnobs(t)
 
 const cluster = await SimCluster.start()
 const { test } = cluster

@@ -1,8 +1,12 @@
 /** A watch as programs use it, against a simulated cluster. */
+import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Change, Watch } from '../../src/index.js'
 import { SimCluster } from './sim-cluster.js'
+import { useDrawnKnobs } from '../knobs.js'
+
+useDrawnKnobs(t)
 
 const cluster = await SimCluster.start()
 const { test, pause } = cluster

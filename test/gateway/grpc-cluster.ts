@@ -7,6 +7,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster, ClusterOptions } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { GrpcClient } from './grpc-client.js'
+import { fixtureKnobs } from '../knobs.js'
 
 export type ApiVersion = 1 | 2
 export type KeyMode = 'raw' | 'txn'
@@ -28,7 +29,8 @@ export class GrpcCluster {
   static async start(api: ApiVersion, options: ClusterOptions = {}): Promise<GrpcCluster> {
     const storeConfig = { 'server.grpc-addr': '127.0.0.1:0', 'storage.api-version': api, ...options.storeConfig }
     const pdConfig = { 'grpc-addr': '127.0.0.1:0', ...options.pdConfig }
-    return new GrpcCluster(await startCluster({ stores: 1, ...options, storeConfig, pdConfig }), api)
+    const cluster = await startCluster({ stores: 1, ...options, storeConfig, pdConfig }, fixtureKnobs()?.forNode)
+    return new GrpcCluster(cluster, api)
   }
 
   /** The first store. */

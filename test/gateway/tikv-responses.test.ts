@@ -7,6 +7,9 @@ import type { KvPair } from '../../src/kvproto/generated/kvrpcpb.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { GrpcCluster } from './grpc-cluster.js'
+import { useDrawnKnobs } from '../knobs.js'
+
+useDrawnKnobs(t)
 
 useSteadyClock()
 

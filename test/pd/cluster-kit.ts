@@ -36,6 +36,7 @@ import type { RpcChannel } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { Hello, RegionRoute } from '../../src/wire/messages.js'
+import { fixtureKnobs } from '../knobs.js'
 
 const secret = clusterSecretOf('the secret of a scripted cluster')
 const never = new AbortController().signal
@@ -46,7 +47,7 @@ export interface Shape {
   readonly members: number
   readonly stores: number
   readonly seed?: number
-  /** From `drawKnobs`. Default: all internal limits have their usual values. */
+  /** From `drawKnobs`. Default: the usual values, unless the file calls `useDrawnKnobs`. */
   readonly knobs?: DrawnKnobs
   /** Of virtual time; default an hour. */
   readonly msMax?: number
@@ -74,6 +75,7 @@ export class Cluster implements SimWorld {
       : undefined,
   )
   readonly links: Links
+  readonly knobs: DrawnKnobs | undefined
   /** Those that run. */
   readonly members = new Map<string, PdNode>()
   readonly pages = new Map<string, LeaderPages>()
@@ -98,6 +100,7 @@ export class Cluster implements SimWorld {
   readonly #founders: readonly PdMember[]
 
   constructor(readonly shape: Shape) {
+    this.knobs = shape.knobs ?? fixtureKnobs()
     this.random = new SimRandom(shape.seed ?? 1, 'script')
     this.scheduler = new Scheduler(this.random.fork('scheduler'))
     this.links = new Links(this.random.fork('links'))
@@ -135,9 +138,6 @@ export class Cluster implements SimWorld {
     return this.#network.of(env)
   }
 
-  get knobs(): DrawnKnobs | undefined {
-    return this.shape.knobs
-  }
   get now(): number {
     return this.scheduler.now
   }

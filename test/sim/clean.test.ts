@@ -36,7 +36,7 @@ t.test('seeds at cluster level break no rule, and do something', async t => {
     do seed++
     while (!isLong && !plansEveryEvent(seed))
     seeds++
-    const outcome = await mustPass(t, 'cluster', seed)
+    const outcome = await mustPass(t, 'cluster', seed, false, true)
     for (const event of Object.keys(outcome.logged ?? {})) unseen.delete(event)
     operations += outcome.operations.ok
     faults += Object.values(outcome.faults).reduce((sum, count) => sum + count, 0)

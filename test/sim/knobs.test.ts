@@ -6,7 +6,12 @@ import { knob, knobValue, knobValues } from '../../src/common/knobs.js'
 import type { Knob, Knobs } from '../../src/common/knobs.js'
 import { connect, startCluster } from '../../src/index.js'
 import * as internal from '../../src/server/cluster.js'
+import { drawPlan } from '../../src/sim/cluster/run.js'
 import { DrawnKnobs, fixedKnobs } from '../../src/sim/drawn-knobs.js'
+import { OracleFailure } from '../../src/sim/failure.js'
+import { report } from '../../src/sim/outcome.js'
+import { SimRandom } from '../../src/sim/random.js'
+import { runTwice } from '../../src/sim/run.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 const rows = knob('test.rows', { usual: 1_024, least: 2 })
@@ -56,6 +61,29 @@ void t.test('the report lists the values that were handed out and are not the us
   const knobs = new DrawnKnobs(1, { [rows.name]: 3, [shared.name]: 5, [other.name]: 'usual' })
   for (const node of ['b', 'a']) knobValues({ shared, rows, other }, knobs.forNode(node))
   t.same(knobs.describe(), ['test.rows: a=3 b=3', 'test.shared: 5'])
+})
+
+const planOf = (seed: number, drawsKnobs: boolean) => drawPlan(new SimRandom(seed, 'cluster'), { drawsKnobs })
+
+void t.test('most cluster seeds draw knobs, which changes nothing else of their plan', async t => {
+  const drawing = seeds.filter(seed => planOf(seed, true).knobs)
+  t.ok(drawing.length > 0.6 * seeds.length && drawing.length < 0.9 * seeds.length, `${drawing.length} seeds`)
+  const { knobs, ...rest } = planOf(drawing[0]!, true)
+  t.equal(knobs?.seed, drawing[0])
+  t.strictSame(rest, planOf(drawing[0]!, false))
+})
+
+void t.test('a cluster seed with drawn knobs is deterministic, and its report shows them', async t => {
+  // An even seed has no drill.
+  const seed = seeds.find(one => one % 2 === 0 && planOf(one, true).knobs && !planOf(one, true).gateway)!
+  const { outcome, otherHash } = await runTwice('cluster', { seed, untilMs: 2_000, print: undefined, drawsKnobs: true })
+  t.equal(outcome.failure, undefined)
+  t.equal(otherHash, undefined)
+  const { knobs, ...failed } = { ...outcome, failure: new OracleFailure('a rule', 'a file', '') }
+  const text = report({ ...failed, knobs: knobs! }, 'this')
+  t.match(text, /^ {2}knob +store\.[a-z.-]+: store-1=\d+/m)
+  t.notMatch(text, '--usual-knobs')
+  t.match(report(failed, 'this'), /replay .* --usual-knobs$/)
 })
 
 void t.test('every knob has a name of its own', async t => {

@@ -5,8 +5,8 @@ import { runSeed } from '../../src/sim/run.js'
 
 type Test = typeof t
 
-export const run = (level: Level, seed: number, isOneZone = false): Promise<Outcome> =>
-  runSeed(level, { seed, untilMs: undefined, print: undefined, isOneZone })
+export const run = (level: Level, seed: number, isOneZone = false, drawsKnobs = false): Promise<Outcome> =>
+  runSeed(level, { seed, untilMs: undefined, print: undefined, isOneZone, drawsKnobs })
 
 /** A clean run, or the whole report of what broke. */
 export async function mustPass(
@@ -14,8 +14,9 @@ export async function mustPass(
   level: Level,
   seed: number,
   isOneZone = false,
+  drawsKnobs = false,
 ): Promise<Outcome> {
-  const outcome = await run(level, seed, isOneZone)
+  const outcome = await run(level, seed, isOneZone, drawsKnobs)
   t.equal(outcome.failure === undefined ? 'passes' : report(outcome, 'this'), 'passes', `${level} level, seed ${seed}`)
   return outcome
 }

@@ -2,7 +2,7 @@ import t from 'tap'
 import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { logIndex, storeId, term } from '../../src/common/ids.js'
 import type { StoreId } from '../../src/common/ids.js'
-import { transportLimits } from '../../src/transport/limits.js'
+import { senderKnobs, transportLimits } from '../../src/transport/limits.js'
 import { createRaftLinks } from '../../src/transport/peers/raft-links.js'
 import type { RaftLinksHandle } from '../../src/transport/peers/raft-links.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
@@ -136,7 +136,7 @@ t.test(
       .sent.slice(2)
       .map(bytes => bytes.length)
     t.ok(
-      sizes.every(size => size <= transportLimits.raftFrameBytesSoft || size < (15 << 20) + 1_000),
+      sizes.every(size => size <= senderKnobs.raftFrameBytesSoft.usual || size < (15 << 20) + 1_000),
       String(sizes),
     )
     t.same(s.sentRaft().slice(1).flat(), ['Raft x2', 'Raft x2', 'Raft x2', 'Raft x2', 'Raft x2', 'Raft x1', 'Raft x1'])

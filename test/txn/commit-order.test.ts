@@ -6,6 +6,9 @@ import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import { runCommitOrderDrill } from '../../src/sim/cluster/commit-order-drill.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { key, put, TxnStores } from './stores.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 type More = Partial<Requests['KvPrewrite']>
 

@@ -1,4 +1,5 @@
 import { deepEqual } from 'node:assert/strict'
+import t from 'tap'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/keys/key-error.js'
@@ -12,6 +13,9 @@ import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { boundsOf, recordsOf } from '../../src/txn/direct-ingest.js'
 import { SimCluster } from '../client/sim-cluster.js'
 import { contextOf, key, TestClient } from './test-client.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 const cluster = await SimCluster.start()
 const { test } = cluster

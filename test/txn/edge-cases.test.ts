@@ -5,6 +5,9 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import type { RegionStore } from '../../src/store/api.js'
 import { around, key, put, TxnStores } from './stores.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 t.test('a lock waiter gets an error at once when its region changes leader or splits', t => {
   for (const event of ['transfer', 'split'] as const) {

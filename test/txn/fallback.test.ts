@@ -7,6 +7,9 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { tsAt } from './action-store.js'
 import { key, put, TxnStores } from './stores.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 type More = Partial<Requests['KvPrewrite']>
 

@@ -6,7 +6,7 @@ import {
   encodeIngestHistory,
   historyWithin,
   ingestedKeyBytesMax,
-  ingestedRangesMax,
+  ingestedRanges,
   ingestsIn,
   isMissed,
   joinedHistory,
@@ -42,7 +42,7 @@ t.test('coalescing, splits and merges keep the limits and forget no ingest', t =
     const right = historyWithin(whole, { startKey: utf8(`${cut}`), endKey: utf8('') })
     return [whole, decodeIngestHistory(encodeIngestHistory(joinedHistory(right, left)))].every(
       history =>
-        history.ranges.length <= ingestedRangesMax &&
+        history.ranges.length <= ingestedRanges.usual &&
         history.ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0) <= ingestedKeyBytesMax &&
         all.every(({ name, oldestTs }, at) => stops(history, name, oldestTs) && stops(history, name, 99 + at)),
     )

@@ -9,6 +9,9 @@ import { noExtras } from '../../src/wire/context.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
 import { key, put, TxnStores } from './stores.js'
 import type { Name } from './test-client.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 /** Keys before `m` are in the source, the others in region 1, which another store leads. */
 class Halves extends TxnStores {

@@ -11,6 +11,9 @@ import { versionRules } from '../../src/mvcc/gc.js'
 import type { Pin, RegionStore } from '../../src/store/api.js'
 import type { Machine } from '../store/kit.js'
 import { around, key, put, TxnStores } from './stores.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 const config = { gcCheckMs: 50, idleFlushMs: 100 }
 const long = 'x'.repeat(1_100)

@@ -10,6 +10,9 @@ import type { EngineReader } from '../../src/engine/api.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import type { Pin, RegionStore, RegionView } from '../../src/store/api.js'
 import { around, key, put, TxnStores } from './stores.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 const long = 'x'.repeat(1_100)
 const range = { start: encodeBytes(key('b')), end: encodeBytes(key('d')) }

@@ -1,4 +1,5 @@
 /** Commands of transactions over the wire, on a cluster: what they find, what they wait for, and what they are told. */
+import t from 'tap'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
@@ -9,6 +10,9 @@ import type { Requests, Responses } from '../../src/wire/messages.js'
 import { SimCluster } from '../client/sim-cluster.js'
 import { key, TestClient } from './test-client.js'
 import type { Name } from './test-client.js'
+import { useDrawnKnobs, wholePages } from '../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 const cluster = await SimCluster.start()
 const { test } = cluster

@@ -7,6 +7,7 @@ import { compareBytes } from '../encoding/bytes.js'
 import { ts } from '../ids.js'
 import type { Ts } from '../ids.js'
 import { laterTs, tsMax, tsZero } from '../keys/ts-codec.js'
+import { knob } from '../knobs.js'
 import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
 import type { ReplayedDeletes } from './replayed-deletes.js'
 
@@ -42,7 +43,7 @@ export interface IngestHistory {
 export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
 
 /** The limits of one region's history. Beyond them, neighbouring ranges are coalesced. */
-export const ingestedRangesMax = 64
+export const ingestedRanges = knob('store.ingest-history.ranges', { usual: 64, least: 1, scope: 'cluster' })
 export const ingestedKeyBytesMax = 64 << 10
 
 // --- queries ---------------------------------------------------------------------------------------------------------
@@ -102,17 +103,21 @@ const withPause = (history: IngestHistory, gcPauseTs = tsZero): IngestHistory =>
 const withDeletes = (history: IngestHistory, more: readonly ReplayedDeletes[] = []): IngestHistory =>
   more.length === 0 ? history : { ...history, deletes: coalescedDeletes([...(history.deletes ?? []), ...more]) }
 
-export function withNote(history: IngestHistory, note: IngestNote): IngestHistory {
+export function withNote(history: IngestHistory, note: IngestNote, rangesMax = ingestedRanges.usual): IngestHistory {
   const { gcPauseTs, ...unpaused } = history
   if (note.kind === 'pause') return withDeletes(withPause(history, note.pauseTs), note.deletes && [note.deletes])
   if (note.kind === 'resume') return gcPauseTs !== undefined && gcPauseTs <= note.pauseTs ? unpaused : history
-  return { ...history, ...withRangeNote(history, note) }
+  return { ...history, ...withRangeNote(history, note, rangesMax) }
 }
 
-function withRangeNote({ ranges, floorTs }: IngestHistory, note: Exclude<IngestNote, PauseNote>): IngestHistory {
+function withRangeNote(
+  { ranges, floorTs }: IngestHistory,
+  note: Exclude<IngestNote, PauseNote>,
+  rangesMax: number,
+): IngestHistory {
   if (note.kind === 'open') {
     const { start, end, oldestTs, watched } = note
-    return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }], watched), floorTs }
+    return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }], rangesMax, watched), floorTs }
   }
   const { ingestedTs, safePoint } = note
   const kept = ranges.map(one => (isOpen(one) ? { ...one, ingestedTs } : one)).filter(one => one.ingestedTs > safePoint)
@@ -134,10 +139,14 @@ export function historyWithin(
 }
 
 /** The history of two merged regions. */
-export function joinedHistory(one: IngestHistory, other: IngestHistory): IngestHistory {
+export function joinedHistory(
+  one: IngestHistory,
+  other: IngestHistory,
+  rangesMax = ingestedRanges.usual,
+): IngestHistory {
   if (one === noIngests && other === noIngests) return noIngests
   const joined: IngestHistory = {
-    ranges: bounded([...one.ranges, ...other.ranges]),
+    ranges: bounded([...one.ranges, ...other.ranges], rangesMax),
     floorTs: laterTs(one.floorTs, other.floorTs),
   }
   return [one, other].reduce((all, part) => withDeletes(withPause(all, part.gcPauseTs), part.deletes), joined)
@@ -151,9 +160,9 @@ const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
  * the streams there that are behind its time. So the pair that was ingested longest ago goes first,
  * and a pair that touches a watched range goes last.
  */
-function bounded(ranges: IngestedRange[], watched: readonly Span[] = []): IngestedRange[] {
+function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly Span[] = []): IngestedRange[] {
   ranges.sort((left, right) => compareBytes(left.start, right.start))
-  while (ranges.length > ingestedRangesMax || (ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax)) {
+  while (ranges.length > rangesMax || (ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax)) {
     const pairs = ranges.slice(1).map((right, at) => coalesced(ranges[at]!, right))
     const unwatched = pairs.filter(pair => !watched.some(span => overlaps(pair, span)))
     const best = (unwatched.length > 0 ? unwatched : pairs).reduce((oldest, pair) =>

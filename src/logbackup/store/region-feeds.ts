@@ -2,7 +2,7 @@ import { AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
-import { ingestedRangesMax } from '../../common/files/ingest-history.js'
+import { ingestedRanges } from '../../common/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
@@ -63,7 +63,7 @@ const feedKnobs = {
   endedMax: knob('logbackup.ended-spans', { usual: 1_024, least: 0 }),
   imagesAtOnceMax: knob('logbackup.images-at-once', { usual: 2, least: 1 }),
   /** A feed with more pending bulk writes starts again, and gets them from the region's history. A whole history must fit. */
-  bulkWritesMax: knob('logbackup.pending-bulk-writes', { usual: 256, least: ingestedRangesMax }),
+  bulkWritesMax: knob('logbackup.pending-bulk-writes', { usual: 256, least: ingestedRanges.usual }),
   ...imageKnobs,
 }
 /** An ingest responds before the timestamp of its end only after this long, or after a leader change (txn/ingest/ingest-recorder.ts). */

@@ -1,5 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { hasFeature } from '../../wire/features.js'
 import type { ClusterState } from '../core/cluster-state.js'
 import type { EtcdProposal, PdCommand } from '../core/commands.js'
@@ -12,6 +14,11 @@ import { EtcdError } from './etcd-error.js'
 import { LeaseTimers } from './lease-timers.js'
 import { Proposals } from './proposals.js'
 import { RecentEvents } from './recent-events.js'
+
+const knobs = {
+  /** The most lease expiries that may be in the Raft log at a time. */
+  expiringMax: knob('pd.etcd.expiring-leases', { usual: 256, least: 1 }),
+}
 
 export interface EtcdPorts {
   readonly env: Env
@@ -31,11 +38,10 @@ export type EtcdMember = Omit<
 >
 
 const expiryCheckMs = 250
-/** The most lease expiries that may be in the Raft log at a time. */
-const expiringMax = 256
 
 /** One member's replica of the etcd store. Any member accepts writes and linearizable reads. Promises reject with EtcdError. */
 export class EtcdReplica {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #ports: EtcdPorts
   readonly #proposals: Proposals
   readonly #timers: LeaseTimers
@@ -48,6 +54,7 @@ export class EtcdReplica {
   #isClosed = false
 
   constructor(ports: EtcdPorts) {
+    this.#limits = knobValues(knobs, ports.env.knobs)
     this.#ports = ports
     this.#timers = new LeaseTimers(ports.env.clock)
     this.#proposals = new Proposals(ports.env.clock, command => {
@@ -187,7 +194,7 @@ export class EtcdReplica {
     if (!isServing || nowMs < this.#expiryCheckAtMs) return
     this.#expiryCheckAtMs = nowMs + expiryCheckMs
     for (const [id, lease] of this.state.leases) {
-      if (this.#expiring.size >= expiringMax) break
+      if (this.#expiring.size >= this.#limits.expiringMax) break
       if (this.#expiring.has(id) || this.#timers.leftMs(lease) > 0) continue
       this.#expire(id, lease.stamp)
     }

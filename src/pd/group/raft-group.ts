@@ -67,12 +67,7 @@ export class RaftGroup {
   #isStopped = false
   /** A raft snapshot is being written: the state in memory is older than the log. */
   #isRestoring = false
-  readonly #outgoing = new SnapshotSender(
-    piece => this.#post(piece),
-    to => {
-      this.#node.reportSnapshot(to, false)
-    },
-  )
+  readonly #outgoing: SnapshotSender
   readonly #incoming = new SnapshotAssembly()
   #seen = { leader: peerId(0), term: term(0), isReady: false }
   /** When this member last heard from a leader or held the lease. */
@@ -103,6 +98,13 @@ export class RaftGroup {
     this.#deps = { ...deps, config: { ...deps.config, ...timing } }
     this.#voteGuard = new VoteGuard(deps.env, timing, guardRecordIn(deps.raftLog))
     this.#env = deps.env
+    this.#outgoing = new SnapshotSender(
+      piece => this.#post(piece),
+      to => {
+        this.#node.reportSnapshot(to, false)
+      },
+      deps.env.knobs,
+    )
     const { memberId } = deps
     this.#storage = new PdRaftStorage(deps.raftLog, deps.founderIds.map(peerId), () => this.#record())
     const record = this.#storage.loadRecord()

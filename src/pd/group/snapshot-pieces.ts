@@ -4,17 +4,22 @@
  */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { Knobs, KnobValues } from '../../common/knobs.js'
 import type { Message } from '../../raft/types.js'
 
-const wholeBytesMax = limits.frameBytesMax - (64 << 10)
-/** The leader sends one piece a tick, so that heartbeats do not wait behind the whole snapshot. */
-const pieceBytes = 4 << 20
+const pieceKnobs = {
+  wholeBytesMax: knob('pd.snapshot.whole-bytes', { usual: limits.frameBytesMax - (64 << 10), least: 0 }),
+  /** The leader sends one piece a tick, so that heartbeats do not wait behind the whole snapshot. */
+  pieceBytes: knob('pd.snapshot.piece-bytes', { usual: 4 << 20, least: 1 << 10 }),
+}
+type PieceLimits = KnobValues<typeof pieceKnobs>
 /** The largest PD snapshot. It exceeds twice the etcd store's limit, because the history keeps a revision that may delete every key. */
 const snapshotBytesMax = 256 << 20
 const contextBytes = 8
 
 /** @param message  a Snapshot message. The pieces share its memory. */
-function piecesOf(message: Message): Message[] {
+function piecesOf(message: Message, { wholeBytesMax, pieceBytes }: PieceLimits): Message[] {
   const { meta, data } = message.snapshot!
   if (data.length <= wholeBytesMax) return [message]
   return Array.from({ length: Math.ceil(data.length / pieceBytes) }, (_, at) => {
@@ -59,6 +64,7 @@ export class SnapshotSender {
     Message['to'],
     { readonly term: number; readonly pieces: Message[]; ticksLeft: number }
   >()
+  readonly #limits: PieceLimits
   readonly #send: (piece: Message) => boolean
   readonly #onLost: (to: Message['to']) => void
 
@@ -66,13 +72,14 @@ export class SnapshotSender {
    * @param send  returns false if the link took nothing
    * @param onLost  also called for a snapshot that has arrived, which Raft ignores
    */
-  constructor(send: (piece: Message) => boolean, onLost: (to: Message['to']) => void) {
+  constructor(send: (piece: Message) => boolean, onLost: (to: Message['to']) => void, knobs?: Knobs) {
+    this.#limits = knobValues(pieceKnobs, knobs)
     this.#send = send
     this.#onLost = onLost
   }
 
   start(message: Message): void {
-    const pieces = piecesOf(message)
+    const pieces = piecesOf(message, this.#limits)
     const ticksLeft = lostTicks * (1 + Math.min(queuedMebibytesMax, message.snapshot!.data.length >> 20))
     if (this.#send(pieces[0]!)) pieces.shift()
     this.#transfers.set(message.to, { term: message.term, pieces, ticksLeft })

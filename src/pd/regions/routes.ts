@@ -1,12 +1,16 @@
 import type { Env, Timer } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type { LedRegions } from '../../wire/messages.js'
 import { RegionFeed } from '../core/region-feed.js'
 import type { RegionRecord } from '../core/region-record.js'
 import type { RegionTree } from '../core/region-tree.js'
 
-/** Regions processed in one event-loop turn, which takes a few milliseconds. */
-const regionsPerStep = 4_096
+const knobs = {
+  /** Regions processed in one event-loop turn, which takes a few milliseconds. */
+  regionsPerStep: knob('pd.routes.step-regions', { usual: 4_096, least: 1 }),
+}
 
 /**
  * The region tree that a leader serves routes from. It starts with the tree *inherited* from its time as a follower, which is
@@ -15,6 +19,7 @@ const regionsPerStep = 4_096
  * the inherited tree. The inherited tree is dropped once the confirmed one is complete.
  */
 export class Routes {
+  readonly #limits: KnobValues<typeof knobs>
   readonly feed: RegionFeed
   readonly #env: Env
   readonly #confirmed: RegionTree
@@ -32,6 +37,7 @@ export class Routes {
     term: number,
     trees: { readonly confirmed: RegionTree; readonly inherited: RegionTree | undefined },
   ) {
+    this.#limits = knobValues(knobs, env.knobs)
     this.#env = env
     this.feed = new RegionFeed(term)
     this.#confirmed = trees.confirmed
@@ -91,7 +97,7 @@ export class Routes {
 
   #adopt(stores: ReadonlyMap<StoreId, LedRegions>, after: string | undefined): void {
     const nowMs = this.#env.clock.monotonicMs()
-    let left = regionsPerStep
+    let left = this.#limits.regionsPerStep
     let last = after
     this.#isAdopting = true
     this.#inherited?.walkAfter(after, record => {

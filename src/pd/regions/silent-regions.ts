@@ -1,4 +1,6 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { knob, knobValue } from '../../common/knobs.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { Operator, RegionBeat } from '../../wire/messages.js'
 import { PatrolPace } from '../core/patrol-pace.js'
 import type { RegionRecord } from '../core/region-record.js'
@@ -7,7 +9,7 @@ import { Lazy } from '../scheduling/replica-scheduler.js'
 import type { ReplicaScheduler } from '../scheduling/replica-scheduler.js'
 
 /** Regions checked in one tick, which takes a few milliseconds. */
-const regionsPerTick = 2_048
+const regionsPerTick = knob('pd.silent-regions.regions', { usual: 2_048, least: 1 })
 /** The most operators in one response. */
 const operatorsMax = 1_024
 
@@ -20,10 +22,11 @@ export class SilentRegions {
   readonly #scheduler: ReplicaScheduler
   readonly #isLed: (region: RegionRecord) => boolean
   #after: string | undefined
-  readonly #pace = new PatrolPace(regionsPerTick)
+  readonly #pace: PatrolPace
 
   /** @param isLed  true if a live store leads the region. Otherwise an operator would use a slot and never run. */
-  constructor(tree: RegionTree, scheduler: ReplicaScheduler, isLed: (region: RegionRecord) => boolean) {
+  constructor(tree: RegionTree, scheduler: ReplicaScheduler, isLed: (region: RegionRecord) => boolean, knobs?: Knobs) {
+    this.#pace = new PatrolPace(knobValue(regionsPerTick, knobs))
     this.#isLed = isLed
     this.#tree = tree
     this.#scheduler = scheduler

@@ -2,6 +2,8 @@ import { validateBoundary, txnBoundaryOf } from '../../common/keys/boundary.js'
 import { toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { keyBytes, keyText } from '../core/key-text.js'
 import { planOf } from '../core/operator-steps.js'
 import type { Operators } from '../core/operators.js'
@@ -11,6 +13,10 @@ import { placeOf } from '../core/schedule/moves.js'
 import type { PlacementKeeper } from './placement-keeper.js'
 import type { RegionMerger } from './region-merger.js'
 
+const knobs = {
+  regionsPerPatrol: knob('pd.boundary-repair.regions', { usual: 4_096, least: 1 }),
+}
+
 export interface RepairPort {
   readonly env: Env
   readonly tree: RegionTree
@@ -19,7 +25,6 @@ export interface RepairPort {
   readonly merger: Pick<RegionMerger, 'force'>
 }
 
-const regionsPerPatrol = 4_096
 const repairsPerPatrol = 16
 /** A repair that cannot start is logged this often. */
 const warnMs = 60_000
@@ -31,6 +36,7 @@ const { space } = KeyCodec.v1
  * merges the small region in between into its left neighbour. The caller runs it only while the V1 view holds transactional data.
  */
 export class BoundaryRepair {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #port: RepairPort
   /** Where the current pass continues; undefined between passes. */
   #next: Uint8Array | undefined
@@ -39,6 +45,7 @@ export class BoundaryRepair {
   #warnedAtMs = -Infinity
 
   constructor(port: RepairPort) {
+    this.#limits = knobValues(knobs, port.env.knobs)
     this.#port = port
   }
 
@@ -50,8 +57,8 @@ export class BoundaryRepair {
       if (this.#cleanAt === tree.changes) return
       this.#cleanAt = tree.changes
     }
-    const regions = tree.scan(this.#next ?? space.start, space.end, regionsPerPatrol)
-    const last = regions[regionsPerPatrol - 1]
+    const regions = tree.scan(this.#next ?? space.start, space.end, this.#limits.regionsPerPatrol)
+    const last = regions[this.#limits.regionsPerPatrol - 1]
     this.#next = last === undefined || last.end === '' ? undefined : keyBytes(last.end)
     let started = 0
     for (const region of regions) {

@@ -3,6 +3,8 @@ import { listText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { isSmall, validateMerge, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
 import type { MergeBounds, MergeConfig, MergeOperator } from '../core/merge-checker.js'
 import { secondVoterRefusal } from '../core/nodes.js'
@@ -13,6 +15,11 @@ import type { Operators } from '../core/operators.js'
 import type { RegionLabels } from '../core/region-labels.js'
 import type { RegionRecord } from '../core/region-record.js'
 import type { RegionTree } from '../core/region-tree.js'
+
+const knobs = {
+  /** Regions checked in one patrol. */
+  regionsPerPatrol: knob('pd.merger.regions', { usual: 4_096, least: 1 }),
+}
 
 export interface MergerPort {
   readonly env: Env
@@ -38,8 +45,6 @@ export interface MergerPort {
 
 /** The delay before a failed merge is retried, because each attempt briefly blocks writes. */
 const tryAgainMs = 10_000
-/** Regions checked in one patrol. */
-const regionsPerPatrol = 4_096
 /** A region with more requests per second is not merged: it may have been split by load, and would be split again. */
 const requestsMax = 500
 
@@ -55,6 +60,7 @@ const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', rea
  * as soon as either region needs another operator or changes.
  */
 export class RegionMerger {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #port: MergerPort
   readonly #splitAtMs = new Map<RegionId, number>()
   readonly #triedAtMs = new Map<RegionId, number>()
@@ -62,6 +68,7 @@ export class RegionMerger {
   #after: string | undefined
 
   constructor(port: MergerPort) {
+    this.#limits = knobValues(knobs, port.env.knobs)
     this.#port = port
     this.#begunAtMs = port.env.clock.monotonicMs()
   }
@@ -197,14 +204,14 @@ export class RegionMerger {
   }
 
   #findMerges(slots: number, merging: Set<RegionId>, nowMs: number): void {
-    let left = regionsPerPatrol
+    let left = this.#limits.regionsPerPatrol
     const from = this.#after
     this.#after = undefined
     const small: RegionRecord[] = []
     const bounds = this.#port.bounds()
     this.#port.tree.walkAfter(from, region => {
       if (isSmall(region, this.#port.config, bounds)) small.push(region)
-      if (--left > 0 && small.length < regionsPerPatrol / 8) return true
+      if (--left > 0 && small.length < this.#limits.regionsPerPatrol / 8) return true
       this.#after = region.start
       return false
     })

@@ -9,6 +9,8 @@ import { endWithin, regionContains } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { Knobs, KnobValues } from '../../common/knobs.js'
 import type { ExportedSet, ExportOutcome, ExportRequest, Exports } from '../../gateway/backup/api.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import { readFailure } from '../../store/api.js'
@@ -20,7 +22,13 @@ import type { BackupSettings } from '../config/backup-fields.js'
 import { blockingLocks } from './blocking-locks.js'
 import { ExportPacer } from './export-pacer.js'
 
+const knobs = {
+  /** The bytes that an export reads between two checks of its pace and its deadline. */
+  stepBytes: knob('store.export.step-bytes', { usual: 1 << 20, least: 1 }),
+}
+
 export interface ExporterOptions {
+  readonly knobs?: Knobs | undefined
   readonly settings: Pick<BackupSettings, 'bytesPerSecond' | 'fileBytes'>
   /** The rate limit of requests that only compute digests. */
   readonly importBytesPerSecond: () => number
@@ -32,7 +40,6 @@ export interface ExporterOptions {
 /** Each running export holds one set of files in memory, and during a step one thread of libuv's pool, which has four. */
 const runningMax = 2
 const waitingMax = 256
-const stepBytes = 1 << 20
 
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 const stopping = busy('the store is starting or stopping')
@@ -50,6 +57,7 @@ interface Snapshot {
 }
 
 export class Exporter implements Exports {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #options: ExporterOptions
   readonly #pacer: ExportPacer
   readonly #digestPacer: ExportPacer
@@ -61,6 +69,7 @@ export class Exporter implements Exports {
   readonly #counts = { export_read_bytes_total: 0, export_file_bytes_total: 0 }
 
   constructor(options: ExporterOptions) {
+    this.#limits = knobValues(knobs, options.knobs)
     this.#options = options
     const isSaturated = (): boolean => options.store()?.foreground.isSaturated === true
     this.#pacer = new ExportPacer(() => options.settings.bytesPerSecond, isSaturated)
@@ -205,7 +214,7 @@ export class Exporter implements Exports {
         const { bytesRead, resume, built } = await builder.step(
           pin.shared,
           { start: from, end },
-          stepBytes,
+          this.#limits.stepBytes,
           startMs >= finishAtMs,
         )
         this.#counts.export_read_bytes_total += bytesRead

@@ -4,6 +4,8 @@ import type { Env } from '../../common/env.js'
 import { unlessBadRecord } from '../../common/errors.js'
 import { PackedKeys } from '../../common/encoding/packed-keys.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { PendingRead, ReadDone, Row, ScanPage, ValuesPage } from '../../engine/api.js'
 import { GcRule, longValueKey } from '../../mvcc/gc.js'
@@ -12,10 +14,14 @@ import { decodeLock, LockType } from '../../mvcc/lock.js'
 import { rawExpiring } from '../../rawkv/codec.js'
 import type { CheckPoint, Pin } from '../../store/api.js'
 
+const knobs = {
+  /** A page is read on another thread, and hashed in one event-loop turn. */
+  rowsMax: knob('store.digest.rows', { usual: 512, least: 1 }),
+  bytesMax: knob('store.digest.bytes', { usual: 256 << 10, least: 1 }),
+}
+
 export const digestParts = ['raw rows', 'locks', 'versions', 'long values'] as const
 
-/** A page is read on another thread, and hashed in one event-loop turn. */
-const page = { rowsMax: 512, bytesMax: 256 << 10 } as const
 const overloadPauseMs = 20
 
 class Part {
@@ -67,16 +73,19 @@ function lockedValueKey({ key, value }: Row): Uint8Array | undefined {
 }
 
 class PinReader {
+  readonly #limits: KnobValues<typeof knobs>
   constructor(
     readonly env: Env,
     readonly pin: Pin,
-  ) {}
+  ) {
+    this.#limits = knobValues(knobs, env.knobs)
+  }
 
   async *pages(cf: Cf): AsyncGenerator<readonly Row[]> {
     const { startKey, endKey: end } = this.pin.region
     for (let start = startKey; ; ) {
       const { rows, more, resume } = await this.#read<ScanPage>(done =>
-        this.pin.scanLater({ cf, start, end, ...page, isOnce: true }, done),
+        this.pin.scanLater({ cf, start, end, ...this.#limits, isOnce: true }, done),
       )
       yield rows
       if (!more) return
@@ -88,7 +97,7 @@ class PinReader {
     const keys = wanted.filter(key => key !== undefined)
     while (keys.length > 0) {
       const { values } = await this.#read<ValuesPage>(done =>
-        this.pin.multiGetLater(Cf.Default, PackedKeys.of(keys), page.bytesMax, done),
+        this.pin.multiGetLater(Cf.Default, PackedKeys.of(keys), this.#limits.bytesMax, done),
       )
       for (const [at, value] of values.entries()) if (value !== undefined) part.add({ key: keys[at]!, value })
       keys.splice(0, values.length)

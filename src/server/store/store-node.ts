@@ -379,6 +379,7 @@ export class StoreNode implements StorePageSource {
     })
     const folder = this.#storage?.folder
     const exports = new Exporter({
+      knobs: this.env.knobs,
       settings: settings.backup,
       importBytesPerSecond: () => settings.raft.ingestBytesPerSecond,
       store: () => assembly.store,

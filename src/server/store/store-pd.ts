@@ -3,6 +3,8 @@ import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { LedSummary } from '../../common/cluster/led-regions.js'
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type { RaftLog } from '../../engine/api.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
@@ -10,6 +12,11 @@ import type { HeartbeatsDone, StorePd } from '../../store/api.js'
 import type { RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
 import { loadPdPosition, savePdPosition } from './pd-position.js'
 import type { V1Transactions } from './v1-transactions.js'
+
+const knobs = {
+  /** One request carries at most this many region heartbeats. */
+  heartbeatsPerRequestMax: knob('store.heartbeats.per-request', { usual: 256, least: 1 }),
+}
 
 /**
  * Stores of a new cluster join one by one, and PD never calls a store. So for this long after its start a store sends frequent
@@ -19,8 +26,6 @@ const youngMs = 5_000
 const earlyHeartbeatMs = 150
 /** A recurring warning is logged at most this often. */
 const againMs = 30_000
-/** One request carries at most this many region heartbeats. */
-const heartbeatsPerRequestMax = 256
 /** Bounds on the polling interval that PD requests. */
 const pollMsMin = 50
 const pollMsMax = 10_000
@@ -61,6 +66,7 @@ export interface StorePdOptions {
  * only each region's latest heartbeat is queued.
  */
 export class StorePdAdapter implements StorePd {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #options: StorePdOptions
   #beats = new Map<RegionId, RegionBeat>()
   /** Set when a digest of all led regions is due after `#beats`. */
@@ -82,6 +88,7 @@ export class StorePdAdapter implements StorePd {
   readonly #loggedRefusedAtMs = new Map<string, number>()
 
   constructor(options: StorePdOptions) {
+    this.#limits = knobValues(knobs, options.env.knobs)
     this.#options = options
   }
 
@@ -160,7 +167,7 @@ export class StorePdAdapter implements StorePd {
     this.#isSending = true
     const beats: RegionBeat[] = []
     for (const [regionId, heartbeat] of this.#beats) {
-      if (beats.length === heartbeatsPerRequestMax) break
+      if (beats.length === this.#limits.heartbeatsPerRequestMax) break
       beats.push(heartbeat)
       this.#beats.delete(regionId)
     }

@@ -3,6 +3,7 @@ import type { PdConfig } from '../../pd/config.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
 import type { StreamSettings } from '../../txn/stream/api.js'
+import { DrawnKnobs } from '../drawn-knobs.js'
 import type { FaultKind, FaultPlan } from '../faults.js'
 import { describePlan, drawFaults } from '../faults.js'
 import type { GeoPlan } from '../geography.js'
@@ -68,6 +69,8 @@ export interface ClusterPlan {
   readonly gateway?: GatewayPlan
   /** If undefined, no consumer follows the change feed. */
   readonly feed?: FeedPlan
+  /** If undefined, all knobs have their usual values. */
+  readonly knobs?: DrawnKnobs | undefined
 }
 
 /**
@@ -187,6 +190,10 @@ export function drawClusterPlan(random: SimRandom, disksFail: boolean): ClusterP
   const plan = drawSwarm(random, disksFail)
   return random.fork('everything').chance(0.1) ? withEverything(plan) : plan
 }
+
+/** Some seeds keep the usual values of all knobs, so that the production values are tested together too. */
+export const withKnobs = (plan: ClusterPlan, random: SimRandom): ClusterPlan =>
+  random.chance(0.75) ? { ...plan, knobs: new DrawnKnobs(random.seed) } : plan
 
 /** Turns all features and faults on, which independent choices rarely do. Fault rates are low, so that the cluster makes progress. */
 function withEverything(plan: ClusterPlan): ClusterPlan {

@@ -15,7 +15,7 @@ import { describeHosts, withHosts } from './hosts.js'
 import { leftoversOf } from './leftovers.js'
 import { demandProgress, describeDegradation, withDegradation } from './liveness.js'
 import { checkRoutes } from './pd-audit.js'
-import { describeCluster, drawClusterPlan } from './plan.js'
+import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './region-audit.js'
 import type { Gateway, Scene } from './scene.js'
@@ -106,15 +106,17 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     plan: `${describeCluster(plan)}; ${describers.map(describe => describe(plan)).join('')}`,
     ...(options.disksFail === true && { disksFail: true }),
     ...(options.isOneZone === true && { isOneZone: true }),
+    ...(options.drawsKnobs === true && { knobs: world.knobs?.describe() ?? [] }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
 }
 
 export function drawPlan(
   random: SimRandom,
-  { disksFail, isOneZone }: Pick<RunOptions, 'disksFail' | 'isOneZone'>,
+  { disksFail, isOneZone, drawsKnobs }: Pick<RunOptions, 'disksFail' | 'isOneZone' | 'drawsKnobs'>,
 ): ClusterPlan {
   let plan = drawClusterPlan(random.fork('plan'), disksFail === true)
+  if (drawsKnobs === true) plan = withKnobs(plan, random.fork('knob-plan'))
   if (isOneZone === true) return plan
   const zones = random.fork('zone-plan')
   if (zones.chance(zonesShare)) plan = withZones(plan, zones)

@@ -15,6 +15,7 @@ import type { Hello, Operator, PeerInfo } from '../../wire/messages.js'
 import { NodeKilled, OracleFailure } from '../failure.js'
 import type { FaultTargets } from '../faults.js'
 import { Nemesis } from '../faults.js'
+import type { DrawnKnobs } from '../drawn-knobs.js'
 import { Geography } from '../geography.js'
 import { SimHistory } from '../history.js'
 import { Links } from '../links.js'
@@ -83,6 +84,7 @@ const stepOf = (op: LogOp, isPd: boolean): string => {
 /** PD, stores and clients on simulated machines, and the network between them. */
 export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly scheduler: Scheduler
+  readonly knobs: DrawnKnobs | undefined
   readonly gateway: Gateway | undefined
   /** Set before `boot` in runs with consumers of the change feed. */
   feeds: Feeds | undefined
@@ -144,6 +146,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     readonly trace: Trace,
     createGateway?: (world: Scene) => Gateway,
   ) {
+    this.knobs = plan.knobs
     this.gateway = createGateway?.(this)
     this.scheduler = new Scheduler(random.fork('scheduler'))
     this.geography = new Geography(this.scheduler, random.fork('geography'))

@@ -6,7 +6,7 @@ import { decodeCheckpoint, logFolders } from '../../logbackup/format/continuous.
 import { engineKeyOfVersion, userKey, versionKey } from '../../mvcc/keys.js'
 import { decodeWrite, isData, WriteType } from '../../mvcc/write.js'
 import { textOfKey } from '../../verify/transactions/txn-keys.js'
-import { describeCluster, drawClusterPlan } from '../cluster/plan.js'
+import { describeCluster, drawClusterPlan, withKnobs } from '../cluster/plan.js'
 import { describeState, form } from '../cluster/run.js'
 import type { VersionBook } from '../cluster/version-book.js'
 import { ClusterWorld } from '../cluster/world.js'
@@ -189,14 +189,14 @@ class Drill {
   }
 }
 
-export async function runLogBackupDrill({ seed, print, wallMs }: RunOptions): Promise<Outcome> {
+export async function runLogBackupDrill({ seed, print, wallMs, drawsKnobs }: RunOptions): Promise<Outcome> {
   const startedAt = wallMs()
   const random = new SimRandom(seed, 'log-backup-drill')
   const drawn = drawClusterPlan(random.fork('plan'), false)
   // The drill is about transactions, so it has few raw clients.
   const plan = { ...drawn, clients: 1, loops: 1, transactions: { ...drawn.transactions, clients: 3 } }
   const trace = new Trace(print)
-  const world = new ClusterWorld(plan, random, trace)
+  const world = new ClusterWorld(drawsKnobs === true ? withKnobs(plan, random.fork('knob-plan')) : plan, random, trace)
   const drill = new Drill(world)
   const failure = await drill.run().then(
     () => undefined,
@@ -218,6 +218,7 @@ export async function runLogBackupDrill({ seed, print, wallMs }: RunOptions): Pr
     faults: Object.fromEntries(world.nemesis.counts),
     logged: Object.fromEntries(world.logged),
     plan: `${title}: ${describeCluster(plan)}`,
+    ...(drawsKnobs === true && { knobs: world.knobs?.describe() ?? [] }),
     lastEvents: failure === undefined ? [] : lastEventsOf(trace, failure.regions, 40),
   }
 }

@@ -8,12 +8,15 @@ import {
   decodeIngestNote,
   encodeIngestHistory,
   historyWithin,
+  ingestedRanges,
   joinedHistory,
   noIngests,
   withNote,
 } from '../../common/files/ingest-history.js'
 import type { IngestHistory } from '../../common/files/ingest-history.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { Knobs, KnobValues } from '../../common/knobs.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'
@@ -25,14 +28,21 @@ import { ApplyOp } from '../api.js'
 import type { ApplyEvaluator, DiskTimes } from '../api.js'
 import { decodeMembersContext, decodeSplit, EntryFlag, entryHeaderBytes, EntryKind, readEntryHeader } from './entry.js'
 import type { SplitPart } from './entry.js'
-import { initialLog, storeLimits } from '../config.js'
+import { initialLog } from '../config.js'
 import { takesIngest } from '../ingest/ingest-entry.js'
 import { changedRegion } from '../membership/members.js'
-import { encodeMergeFacts, inheritedFacts, isMergeKind, noMerges } from '../merge/merge-records.js'
+import { encodeMergeFacts, inheritedFacts, isMergeKind, mergeHistory, noMerges } from '../merge/merge-records.js'
 import type { MergeFacts } from '../merge/merge-records.js'
 import { isAttempt, reshaped, takes } from '../merge/merge-rules.js'
 import { Overlay } from './overlay.js'
 import { applyKey, encodeApplyState, encodeRegion, ingestKey, mergeKey, regionKey } from './state-records.js'
+
+const knobs = {
+  /** The size at which the applier writes its engine batch and starts another. */
+  batchBytesAim: knob('store.apply.batch-bytes', { usual: 1 << 20, least: 0 }),
+  ingestedRangesMax: ingestedRanges,
+  takenMax: mergeHistory,
+}
 
 /**
  * A replica's applied state. Only the applier and Raft snapshots change it. Entries up to the *applied* index have been sent to
@@ -131,6 +141,7 @@ export interface ApplierPorts {
   readonly evaluator: ApplyEvaluator
   readonly childAction: (child: Region, isReplay: boolean) => ChildAction
   readonly diskTimes?: DiskTimes | undefined
+  readonly knobs?: Knobs | undefined
   /** Called before the rows of a range are deleted, while their size can still be measured. */
   readonly onClearing?: (range: Pick<Region, 'startKey' | 'endKey'>) => void
   /** Wraps engine callbacks, so that an exception stops the store. */
@@ -145,6 +156,7 @@ export interface ApplierPorts {
  *                            └─ otherwise: submitted to the engine's thread, in order ─┘
  */
 export class Applier {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #ports: ApplierPorts
   readonly #writer = new BatchWriter()
   /** The records of a large entry. They begin the current batch, and the engine reads them in place. */
@@ -162,6 +174,7 @@ export class Applier {
   onVisible: () => void = () => {}
 
   constructor(ports: ApplierPorts) {
+    this.#limits = knobValues(knobs, ports.knobs)
     this.#ports = ports
   }
 
@@ -204,7 +217,7 @@ export class Applier {
     state.appliedTerm = entry.term
     this.#touched.add(state)
     this.#counted++
-    if (this.#lead !== undefined || this.#writer.bytes > storeLimits.applyBatchBytesAim) this.flush()
+    if (this.#lead !== undefined || this.#writer.bytes > this.#limits.batchBytesAim) this.flush()
     return outcome
   }
 
@@ -356,7 +369,7 @@ export class Applier {
     if (header.kind !== EntryKind.Data) throw new StorageError('corruption', `raft entry of kind ${header.kind}`)
     const records = entry.data.subarray(entryHeaderBytes)
     if (header.flags & EntryFlag.Conditional) return this.#conditional(state, records, header.wallMs)
-    if (records.length <= storeLimits.applyBatchBytesAim || this.#isReplaying) this.#writer.append(records, 0)
+    if (records.length <= this.#limits.batchBytesAim || this.#isReplaying) this.#writer.append(records, 0)
     else {
       this.flush()
       this.#lead = records
@@ -386,7 +399,7 @@ export class Applier {
       else if (op <= BatchOp.DeleteRange) this.#plain(op, cf, key, value, overlay)
       else if (op === ApplyOp.NoteIngest) {
         const note = decodeIngestNote(value)
-        ingests = withNote(ingests, note)
+        ingests = withNote(ingests, note, this.#limits.ingestedRangesMax)
         if (note.kind === 'pause' && note.oldestTs < (replayedTs ?? tsMax)) replayedTs = note.oldestTs
       } else results[results.length - 1]!.push(this.#evaluate(op, key, value, wallMs, overlay))
     }
@@ -458,14 +471,14 @@ export class Applier {
         error: new StorageError('corruption', 'the source region of a merge is missing or in the wrong state'),
       }
     }
-    const next = reshaped(state, entry, header, source)
+    const next = reshaped(state, entry, header, source, this.#limits.takenMax)
     if (next === undefined) return { kind: 'stale' }
     state.region = next.region
     state.merge = next.merge
     this.#writeRegion(next.region)
     this.#writer.put(Cf.Raft, mergeKey(next.region.regionId), encodeMergeFacts(next.merge))
     if (next.kind !== 'grown') return { kind: next.kind }
-    this.#setIngests(state, joinedHistory(state.ingests, source!.ingests))
+    this.#setIngests(state, joinedHistory(state.ingests, source!.ingests, this.#limits.ingestedRangesMax))
     const taken = source!.region.regionId
     this.#touched.delete(source!)
     deleteRecords(this.#writer, taken)

@@ -1,6 +1,8 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import { Stage } from '../../common/metrics/request-trace.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { EntryType } from '../../raft/types.js'
 import type { Entry, Message } from '../../raft/types.js'
 import type { Applied, ApplyWork, ReplicaState } from './applier.js'
@@ -12,6 +14,11 @@ import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import { epochNotMatch } from '../requests.js'
 import type { StoreShared } from '../shared.js'
+
+const knobs = {
+  /** Bytes of entries applied in one turn, over all regions. The rest waits for the next turn. */
+  turnBytes: knob('store.apply.turn-bytes', { usual: 2 << 20, least: 1 }),
+}
 
 type Shared = Pick<
   StoreShared,
@@ -42,6 +49,7 @@ export interface PumpEvents {
  * that wait for the engine. A conditional entry waits until the earlier entries of its region are visible, and blocks only that region.
  */
 export class ApplyPump {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #events: PumpEvents
   readonly #peers = new Set<Peer>()
@@ -49,6 +57,7 @@ export class ApplyPump {
   #hasBacklog = false
 
   constructor(shared: Shared, events: PumpEvents) {
+    this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#events = events
   }
@@ -141,7 +150,7 @@ export class ApplyPump {
     for (; work.at < entries.length; work.at++) {
       const { state } = peer
       if (peer.isRemoved || state === undefined) return true
-      if (turn.bytes >= storeLimits.applyTurnBytes) return this.#stop()
+      if (turn.bytes >= this.#limits.turnBytes) return this.#stop()
       if (applier.handedBytes >= this.#shared.config.applyPendingBytesMax) return false
       const entry = entries[work.at]!
       const isMerge = isCommitMerge(entry)

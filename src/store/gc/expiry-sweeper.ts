@@ -1,5 +1,7 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { ExpiryEstimate, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -9,6 +11,16 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { noOptions } from '../write/write-ledger.js'
 import { endWatch, WriteWatch } from '../write/write-watch.js'
+
+const knobs = {
+  /** Limits of one page of a sweep: rows and key bytes. */
+  pageRows: knob('store.sweep.rows', { usual: 1_024, least: 1 }),
+  pageKeyBytes: knob('store.sweep.key-bytes', { usual: 256 << 10, least: 1 }),
+  /** Regions whose expiry statistics are checked in one turn. */
+  sliceRegions: knob('store.sweep.regions', { usual: 64, least: 1 }),
+  /** Bytes of writes to a region that are tracked while a page is read. With more, the sweep stops and a later round resumes it. */
+  watchedBytesMax: knob('store.sweep.watched-bytes', { usual: 4 << 20, least: 0 }),
+}
 
 type Shared = Pick<StoreShared, 'engine' | 'env' | 'foreground' | 'guarded' | 'later' | 'peers' | 'ttlClock'>
 
@@ -40,6 +52,7 @@ const never: ExpiryEstimate = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0,
  * One page of one region is in progress at a time. A region is scanned only if its file statistics show that it is worthwhile.
  */
 export class ExpirySweeper {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #rows: ExpiringRows
   readonly #ports: SweeperPorts
@@ -54,6 +67,7 @@ export class ExpirySweeper {
   #bytesSwept = 0
 
   constructor(shared: Shared, rows: ExpiringRows, ports: SweeperPorts) {
+    this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#rows = rows
     this.#ports = ports
@@ -107,7 +121,7 @@ export class ExpirySweeper {
   }
 
   #slice(nowMs: number): void {
-    for (let checked = 0; checked < storeLimits.sweepSliceRegions; checked++) {
+    for (let checked = 0; checked < this.#limits.sliceRegions; checked++) {
       const next = this.#round!.next()
       if (next.done === true) {
         this.#round = undefined
@@ -143,7 +157,7 @@ export class ExpirySweeper {
     const unsweptRows = found.expiredRows - found.deletions
     if (!isLargeShare(found.freshBytes, found.bytes) && !isLargeShare(unsweptRows, found.rows)) return undefined
     const rowBytes = found.bytes / Math.max(1, found.rows)
-    const rowsMax = Math.max(1, Math.min(storeLimits.sweepRows, Math.floor(storeLimits.sweepReadBytes / rowBytes)))
+    const rowsMax = Math.max(1, Math.min(this.#limits.pageRows, Math.floor(storeLimits.sweepReadBytes / rowBytes)))
     return { peer, region, start, rowsMax, rowBytes, untilMs: nowMs }
   }
 
@@ -163,7 +177,7 @@ export class ExpirySweeper {
         this.#page(sweep)
       })
     const sinceMs = this.#shared.env.clock.monotonicMs()
-    const watch = new WriteWatch(peer)
+    const watch = new WriteWatch(peer, this.#limits.watchedBytesMax)
     const read = (): void => {
       if (peer.isRemoved || !watch.isGoodFor(peer)) return this.#end(sweep)
       if ((peer.state?.visibleIndex ?? 0) < watch.floor) return this.#shared.later(1, read)
@@ -173,7 +187,7 @@ export class ExpirySweeper {
           start: sweep.start,
           end: this.#clip(sweep.region).end,
           rowsMax: sweep.rowsMax,
-          bytesMax: storeLimits.sweepKeyBytes,
+          bytesMax: this.#limits.pageKeyBytes,
           valueTailBytes: this.#rows.tailBytes,
           isOnce: true,
         },

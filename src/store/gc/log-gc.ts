@@ -1,5 +1,7 @@
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId } from '../../common/ids.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { LogBatch, LogSpace } from '../../engine/api.js'
 import { storeLimits } from '../config.js'
@@ -7,6 +9,14 @@ import type { Peer } from '../peer/peer.js'
 import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { applyKey, decodeApplyState } from '../apply/state-records.js'
+
+export const logGcKnobs = {
+  /** Log GC visits regions in slices: the regions and the engine reads of one slice. */
+  sliceRegions: knob('store.log-gc.slice-regions', { usual: 4_096, least: 1 }),
+  sliceChecks: knob('store.log-gc.slice-checks', { usual: 128, least: 1 }),
+  /** How many of the regions that pin the oldest segments are truncated per run. */
+  oldestMax: knob('store.log-gc.oldest', { usual: 64, least: 1 }),
+}
 
 type Shared = Pick<
   StoreShared,
@@ -21,9 +31,6 @@ type Shared = Pick<
  * - `for all`: the log is several times its limit, so ignore all followers.
  */
 type Pins = 'no' | 'for followers' | 'for the living' | 'for all'
-
-/** How many of the regions that pin the oldest segments are truncated per run. */
-const oldestMax = 64
 
 /** The state at a region's last check, used to decide when another check is worthwhile. */
 interface Check {
@@ -40,6 +47,7 @@ interface Check {
  * region with nothing to truncate is skipped until something relevant changes, and one with a short log until it grows.
  */
 export class LogGc {
+  readonly #limits: KnobValues<typeof logGcKnobs>
   readonly #shared: Shared
   readonly #lastChecks = new WeakMap<Peer, Check>()
   /** The peers with grown logs that the current round has not visited yet. */
@@ -52,6 +60,7 @@ export class LogGc {
   #largeSinceMs: number | undefined
 
   constructor(shared: Shared) {
+    this.#limits = knobValues(logGcKnobs, shared.env.knobs)
     this.#shared = shared
     this.#flushedAtMs = shared.env.clock.monotonicMs()
   }
@@ -62,7 +71,7 @@ export class LogGc {
     const pins = this.#pinsOf(space)
     if (pins !== 'no') {
       const batch = log.batch()
-      for (const regionId of log.oldestRegions(oldestMax)) this.#cut(regionId, batch, pins)
+      for (const regionId of log.oldestRegions(this.#limits.oldestMax)) this.#cut(regionId, batch, pins)
       this.#append(batch)
     }
     this.#flush(space, pins !== 'no')
@@ -88,7 +97,7 @@ export class LogGc {
     const { log, grown } = this.#shared
     const batch = log.batch()
     let checked = 0
-    for (let seen = 0; seen < storeLimits.logGcSliceRegions && checked < storeLimits.logGcSliceChecks; seen++) {
+    for (let seen = 0; seen < this.#limits.sliceRegions && checked < this.#limits.sliceChecks; seen++) {
       const next = this.#round!.next()
       if (next.done === true) {
         this.#round = undefined

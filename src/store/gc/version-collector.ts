@@ -3,6 +3,8 @@ import type { StorageError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { Knobs, KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine, Row, ScanOptions, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -11,6 +13,14 @@ import type { Applier, ReplicaState } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
 import type { Pins } from '../read/pins.js'
 import { readOf } from '../shared.js'
+
+const knobs = {
+  /** The deleted keys that one turn collects. */
+  keys: knob('store.gc.keys', { usual: 64, least: 1 }),
+  /** The rows and bytes that are read of one key at a time. */
+  rows: knob('store.gc.rows', { usual: 256, least: 1 }),
+  bytes: knob('store.gc.bytes', { usual: 256 << 10, least: 1 }),
+}
 
 export interface CollectorPorts {
   readonly engine: Engine
@@ -53,6 +63,7 @@ const everything = { start: emptyBytes, end: emptyBytes }
  * delete and a restore can turn a hidden version into the current one.
  */
 export class VersionCollector {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: CollectorPorts
   readonly #rows: VersionedRows
   readonly #load: Pick<LoadSignal, 'isOverloaded'>
@@ -65,7 +76,13 @@ export class VersionCollector {
   #unflushed = 0
   #versions = 0
 
-  constructor(shared: CollectorPorts, rows: VersionedRows, load: Pick<LoadSignal, 'isOverloaded'>) {
+  constructor(
+    shared: CollectorPorts,
+    rows: VersionedRows,
+    load: Pick<LoadSignal, 'isOverloaded'>,
+    knobsOfNode?: Knobs,
+  ) {
+    this.#limits = knobValues(knobs, knobsOfNode)
     this.#shared = shared
     this.#rows = rows
     this.#load = load
@@ -147,7 +164,7 @@ export class VersionCollector {
   #next(): void {
     const writer = new BatchWriter()
     const cold: Task[] = []
-    for (const task of this.#tasks.splice(-storeLimits.gcKeys).reverse()) {
+    for (const task of this.#tasks.splice(-this.#limits.keys).reverse()) {
       const replica = this.#shared.stableReplicaAt(task.key)
       if (replica === undefined) continue
       if (replica.visibleIndex !== replica.appliedIndex) this.#postpone(task)
@@ -191,8 +208,8 @@ export class VersionCollector {
       cf: Cf.Write,
       start: rest?.start ?? start,
       end,
-      rowsMax: storeLimits.gcRows,
-      bytesMax: storeLimits.gcBytes,
+      rowsMax: this.#limits.rows,
+      bytesMax: this.#limits.bytes,
     }
   }
 

@@ -2,20 +2,27 @@ import type { LogIndex } from '../../common/ids.js'
 import { markOf } from '../../common/cluster/led-regions.js'
 import type { LedSummary } from '../../common/cluster/led-regions.js'
 import type { PeerRef } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type { ReceivedOperator, RegionBeat } from '../../wire/messages.js'
-import { storeLimits } from '../config.js'
 import { downPeersOf, hasDownPeers, pendingPeersOf } from '../peer/followers.js'
 import type { Peer } from '../peer/peer.js'
 import { bytesOf, sizeOf } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
+
+const knobs = {
+  /** Region heartbeats built per turn. */
+  perTurn: knob('store.heartbeats.per-turn', { usual: 128, least: 1 }),
+  /** The regions whose size is measured again per report. */
+  measuredPerReport: knob('store.heartbeats.measured', { usual: 512, least: 1 }),
+}
 
 type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'timetable'>
 
 /** A region counts as busy, and is reported for load balancing, at 1/n of the request rate that triggers a split. */
 const busyShare = 30
 
-/** The regions whose size is measured again per report, and the relative change (1/n) that is reported to PD. */
-const measuredPerReport = 512
+/** The relative change (1/n) of a region's size that is reported to PD. */
 const sizeShare = 8
 /** Regions that are resent to a new PD leader with each report, even if the digest matches. */
 export const resentPerReport = 64
@@ -41,6 +48,7 @@ interface Reported {
  * regions send nothing as long as PD confirms the digest. If it does not, all regions are sent.
  */
 export class RegionHeartbeats {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #events: HeartbeatEvents
   readonly #due = new Set<Peer>()
@@ -53,6 +61,7 @@ export class RegionHeartbeats {
   #toResend: Peer[] = []
 
   constructor(shared: Shared, events: HeartbeatEvents) {
+    this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#events = events
   }
@@ -104,7 +113,7 @@ export class RegionHeartbeats {
     const { engine, peers } = this.#shared
     const { diskBytes } = engine.stats()
     this.#lap ??= peers.values()
-    for (let left = measuredPerReport; left > 0; ) {
+    for (let left = this.#limits.measuredPerReport; left > 0; ) {
       const peer = this.#lap.next().value
       if (peer === undefined) {
         this.#lap = undefined
@@ -167,7 +176,7 @@ export class RegionHeartbeats {
     const beats: RegionBeat[] = []
     let checked = 0
     for (const peer of this.#due) {
-      if (checked++ === storeLimits.heartbeatsPerTurn) break
+      if (checked++ === this.#limits.perTurn) break
       this.#due.delete(peer)
       const heartbeat = this.#heartbeatOf(peer)
       if (heartbeat !== undefined) beats.push(heartbeat)

@@ -3,6 +3,7 @@ import { concatBytes } from '../../common/encoding/bytes.js'
 import { logIndex, regionId, term } from '../../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../../common/ids.js'
 import type { Epoch, Region } from '../../common/cluster/region.js'
+import { knob } from '../../common/knobs.js'
 import { EntryType } from '../../raft/types.js'
 import type { Entry } from '../../raft/types.js'
 import { entryHeaderBytes, EntryKind, writeEntryHeader } from '../apply/entry.js'
@@ -40,7 +41,7 @@ export interface MergeFacts {
 export const noMerges: MergeFacts = { merging: undefined, taken: [], takenSince: 0 }
 
 /** The length of the merge history. Only a peer that was offline for all of these merges could need an older one. */
-const takenMax = 64
+export const mergeHistory = knob('store.merge-history.merges', { usual: 64, least: 1, scope: 'cluster' })
 
 const recordVersion = 1
 
@@ -96,6 +97,7 @@ export const inheritedFacts = ({ taken, takenSince }: MergeFacts): MergeFacts =>
 export function takingFacts(
   known: MergeFacts,
   { by, version, source }: Omit<Taken, 'regionId'> & { readonly source: Descent },
+  takenMax = mergeHistory.usual,
 ): MergeFacts {
   const fresh = [
     ...source.merge.taken.map(one => ({ ...one, version })),

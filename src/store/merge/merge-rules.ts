@@ -39,6 +39,7 @@ export function reshaped(
   entry: Entry,
   { kind, epoch, wallMs }: EntryHeader,
   source: Shaped | undefined,
+  takenMax?: number,
 ): Reshaped {
   const { region, merge } = state
   if (!sameEpoch(epoch, region.epoch)) return undefined
@@ -62,7 +63,7 @@ export function reshaped(
     }
   }
   if (source === undefined) return undefined
-  const facts = takingFacts(merge, { by: region.regionId, version, source })
+  const facts = takingFacts(merge, { by: region.regionId, version, source }, takenMax)
   return { kind: 'grown', region: grown(region, source.region), merge: facts }
 }
 

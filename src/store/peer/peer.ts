@@ -29,7 +29,7 @@ import { LogProgress } from './log-progress.js'
 import { PeerStatus } from './peer-status.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
-import type { AdminDone } from './proposals.js'
+import type { EntryLimits, AdminDone } from './proposals.js'
 import type { RegionLoad } from '../split/region-load.js'
 import { Removals } from '../membership/removals.js'
 import type { DestroyedPeer } from '../apply/state-records.js'
@@ -59,6 +59,7 @@ export interface PeerContext extends PaceContext {
   readonly ledger: WriteLedger
   readonly backlog: CompactionBacklog<Peer>
   readonly config: StoreConfig
+  readonly entryLimits: EntryLimits
   readonly ttlClock: TtlClock
   readonly leaderChoice: LeaderChoice
   /** Called when enough was written to the region that its size should be checked. */
@@ -157,7 +158,7 @@ export class Peer extends PeerStatus implements Locality {
       storage,
       applied: start.state?.appliedIndex ?? logIndex(0),
       maxSizePerMessage: config.raftMessageBytesMax,
-      maxCommittedSizePerReady: storeLimits.applyingBytesMax,
+      maxCommittedSizePerReady: context.entryLimits.applyingBytesMax,
       maxUncommittedEntriesSize: config.uncommittedBytesMax,
       maxInflightMessages: config.raftInflightMessagesMax,
       maxInflightBytes: Math.max(config.raftMessageBytesMax, storeLimits.inflightBytesMax),
@@ -449,12 +450,12 @@ export class Peer extends PeerStatus implements Locality {
   /** Proposes the queued writes. During a leader transfer they wait: usually for milliseconds, at most for an election timeout. */
   proposeQueued(callbacks: (() => void)[]): void {
     if (this.isHandingOver && !this.isRemoved) return
-    const { ledger, backlog } = this.#context
+    const { ledger, backlog, entryLimits } = this.#context
     if (this.isLiveLeader && backlog.delays(this)) return
-    for (let bytes = 0; this.queue.length > 0 && bytes < storeLimits.proposeTurnBytes; ) {
+    for (let bytes = 0; this.queue.length > 0 && bytes < entryLimits.proposeTurnBytes; ) {
       const region = this.region
       if (!this.isLiveLeader || region === undefined) return this.#refuseQueue(callbacks)
-      const { writes: taken, isConditional } = takeEntry(this.queue)
+      const { writes: taken, isConditional } = takeEntry(this.queue, entryLimits)
       const writes = withoutStale(this, taken, ledger, callbacks)
       if (writes.length === 0) continue
       this.watch?.note(writes)

@@ -9,6 +9,8 @@ import { Stage } from '../../common/metrics/request-trace.js'
 import type { RequestTrace } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { knob } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { ApplyOp, recordsHeadroomBytes } from '../api.js'
@@ -100,13 +102,27 @@ function withSections(writes: readonly QueuedWrite[]): Uint8Array {
   return concatBytes(new Uint8Array(entryHeaderBytes), writer.finish())
 }
 
+export const entryKnobs = {
+  /** An entry takes no more requests at this size. A single request may be larger (limits.entryBytesMax). */
+  entryBytesAim: knob('store.entry.bytes', { usual: 1 << 20, least: 0 }),
+  loneWriteBytesMin: knob('store.entry.lone-write-bytes', { usual: 16 << 10, least: 0 }),
+  /** Requests per conditional entry. They read the engine at apply, and one entry should take only a few ms. */
+  conditionalSectionsMax: knob('store.entry.conditional-requests', { usual: 1_024, least: 1 }),
+  /** Bytes that one region proposes per turn, because they are copied to the log and to each follower. The rest waits. */
+  proposeTurnBytes: knob('store.propose.turn-bytes', { usual: 256 << 10, least: 1 }),
+  /** Committed bytes per region that Raft has handed out and that are not applied yet. */
+  applyingBytesMax: knob('store.apply.region-bytes', { usual: 8 << 20, least: 1 }),
+}
+export type EntryLimits = KnobValues<typeof entryKnobs>
+
 export interface TakenEntry {
   readonly writes: QueuedWrite[]
   readonly isConditional: boolean
 }
 
 /** Removes from the queue the leading writes that can share one entry. */
-export function takeEntry(queue: QueuedWrite[]): TakenEntry {
+export function takeEntry(queue: QueuedWrite[], limits: EntryLimits): TakenEntry {
+  const { entryBytesAim, loneWriteBytesMin, conditionalSectionsMax } = limits
   let bytes = 0
   let count = 0
   let has: RequestKind = 'plain'
@@ -116,16 +132,16 @@ export function takeEntry(queue: QueuedWrite[]): TakenEntry {
     const { length } = records
     bytes += length
     // A large write gets an entry of its own, which avoids copying it.
-    if (count > 0 && (bytes > storeLimits.entryBytesAim || length >= storeLimits.loneWriteBytesMin)) break
+    if (count > 0 && (bytes > entryBytesAim || length >= loneWriteBytesMin)) break
     const kind = requestKind(records)
     if (kind !== 'plain') {
       if (has !== 'plain' && kind !== has) break
-      if (kind === 'conditional' && count >= storeLimits.conditionalSectionsMax) break
-      if (kind === 'conditional') countMax = storeLimits.conditionalSectionsMax
+      if (kind === 'conditional' && count >= conditionalSectionsMax) break
+      if (kind === 'conditional') countMax = conditionalSectionsMax
       has = kind
     }
     count++
-    if (length >= storeLimits.loneWriteBytesMin) break
+    if (length >= loneWriteBytesMin) break
   }
   return { writes: queue.splice(0, count), isConditional: has === 'conditional' }
 }

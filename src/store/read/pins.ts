@@ -7,6 +7,8 @@ import type { PackedKeys } from '../../common/encoding/packed-keys.js'
 import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type {
   Cf,
   Engine,
@@ -24,6 +26,11 @@ import { PinEndedError } from '../api.js'
 import type { Pin, PinRequest } from '../api.js'
 import { storeLimits } from '../config.js'
 import { containRead } from '../contained-callbacks.js'
+
+const knobs = {
+  /** The number of recent removals that are kept, to validate the reads that were in progress. */
+  deletionsMax: knob('store.pins.deletions', { usual: 256, least: 2 }),
+}
 
 /** [start, end) of engine keys; an empty end is no bound. */
 interface Range {
@@ -59,8 +66,6 @@ const overloaded: ServerError = {
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The error for a read that cannot be validated, because the row removals since its start are no longer all recorded. It is retried. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
-/** The number of recent removals that are kept, to validate the reads that were in progress. */
-const deletionsMax = 256
 
 const overlap = (left: Range, right: Range): boolean =>
   (right.end.length === 0 || compareBytes(left.start, right.end) < 0) &&
@@ -77,6 +82,7 @@ const concerns = (deletion: Deletion, range: Range, readTs: Ts | undefined): boo
  * completes. A reader therefore gets an error instead of an incomplete result.
  */
 export class Pins {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #holder: Holder
   readonly #pins = new InFlightSet<PinnedState>()
   #deletions: PastDeletion[] = []
@@ -87,6 +93,7 @@ export class Pins {
   #refused = 0
 
   constructor(holder: Holder) {
+    this.#limits = knobValues(knobs, holder.env.knobs)
     this.#holder = holder
   }
 
@@ -125,7 +132,8 @@ export class Pins {
   /** Call it before rows are removed. The affected pins are released, and their reads fail with `refusal`. */
   end(deletion: Deletion, refusal: ServerError): void {
     this.#deletions.push({ era: ++this.#era, deletion, refusal })
-    if (this.#deletions.length > deletionsMax) this.#deletions = this.#deletions.slice(deletionsMax / 2)
+    if (this.#deletions.length > this.#limits.deletionsMax)
+      this.#deletions = this.#deletions.slice(this.#limits.deletionsMax / 2)
     for (const pin of this.#pins) {
       if (!concerns(deletion, pin.range, pin.readTs)) continue
       this.#ended++

@@ -8,6 +8,8 @@ import { decodeIngestHistory } from '../../common/files/ingest-history.js'
 import type { IngestHistory } from '../../common/files/ingest-history.js'
 import { peerOnStore } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, LogBatch, RaftLog } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -40,6 +42,13 @@ import {
   regionKey,
 } from '../apply/state-records.js'
 import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../apply/state-records.js'
+
+const knobs = {
+  /** The records of regions' states that are read at a time. */
+  stateRows: knob('store.recovery.state-rows', { usual: 4_096, least: 1 }),
+  /** Bytes of entries that are read from the log at a time. */
+  replayBytes: knob('store.recovery.replay-bytes', { usual: storeLimits.replayBytes, least: 1 }),
+}
 
 type Shared = Pick<StoreShared, 'applier' | 'deps' | 'engine' | 'env' | 'log'>
 
@@ -118,6 +127,7 @@ export function writeFirstRegion({ log, engine, deps }: Shared, region: Region):
  * recreate their children, which are replayed in turn. Finally it deletes partly installed snapshots.
  */
 export class Recovery {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #states = new Map<RegionId, ReplicaState>()
   readonly #records = new Map<RegionId, LogRecord>()
@@ -127,6 +137,7 @@ export class Recovery {
   #replayed = 0
 
   constructor(shared: Shared) {
+    this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
   }
 
@@ -185,7 +196,13 @@ export class Recovery {
 
   #walk(from: Uint8Array, end: Uint8Array, visit: (key: Uint8Array, value: Uint8Array) => void): void {
     for (let start = from, more = true; more; ) {
-      const page = this.#shared.engine.scan({ cf: Cf.Raft, start, end, rowsMax: 4096, bytesMax: 1 << 20 })
+      const page = this.#shared.engine.scan({
+        cf: Cf.Raft,
+        start,
+        end,
+        rowsMax: this.#limits.stateRows,
+        bytesMax: 1 << 20,
+      })
       for (const { key, value } of page.rows) visit(key, value)
       const last = page.rows[page.rows.length - 1]
       if (last !== undefined) start = concatBytes(last.key, Uint8Array.of(0))
@@ -345,7 +362,7 @@ export class Recovery {
         `region ${regionId} is applied to ${appliedIndex}, its log begins at ${known?.truncatedIndex}`,
       )
     }
-    return log.entries(regionId, plus(appliedIndex, 1), plus(to, 1), storeLimits.replayBytes)
+    return log.entries(regionId, plus(appliedIndex, 1), plus(to, 1), this.#limits.replayBytes)
   }
 
   /** @returns false if the entry needs rows that cannot be read */

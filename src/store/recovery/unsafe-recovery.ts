@@ -8,6 +8,8 @@ import { limits } from '../../common/flow/limits.js'
 import { regionCovers } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { LogStateKind } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
@@ -29,6 +31,10 @@ import type { StoreShared } from '../shared.js'
 import type { SnapshotInstaller } from '../snapshot/snapshot-installer.js'
 import { encodeLogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
+
+const knobs = {
+  reportsPerResponse: knob('store.unsafe-recovery.reports', { usual: 2_048, least: 1 }),
+}
 
 type Shared = Pick<
   StoreShared,
@@ -60,11 +66,11 @@ type Step = Requests['Salvage']
 type Done = (result: RpcResult<'Salvage'>) => void
 
 const actions = ['replay', 'drop', 'refound', 'fill']
-const reportsPerResponse = 2_048
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 
 /** A store's part of unsafe recovery (docs/design/recovery.md): reports its replicas, and runs single steps on leaderless ones. */
 export class UnsafeRecovery {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #ports: UnsafeRecoveryPorts
   readonly #shared: Shared
   /** Each replayed peer's last log index at the time of the replay. */
@@ -72,6 +78,7 @@ export class UnsafeRecovery {
   #creating = 0
 
   constructor(ports: UnsafeRecoveryPorts) {
+    this.#limits = knobValues(knobs, ports.shared.env.knobs)
     this.#ports = ports
     this.#shared = ports.shared
   }
@@ -87,7 +94,7 @@ export class UnsafeRecovery {
     for (const peer of peers.sort((left, right) => left.regionId - right.regionId)) {
       const report = this.#report(peer)
       bytes += report.region.startKey.length + report.region.endKey.length
-      if (replicas.push(report) === reportsPerResponse || bytes > limits.responseBytesMax / 4) break
+      if (replicas.push(report) === this.#limits.reportsPerResponse || bytes > limits.responseBytesMax / 4) break
     }
     respond(ok({ storeId: this.#shared.deps.storeId, replicas }))
   }

@@ -6,6 +6,8 @@ import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
 import { decodeIngestHistory } from '../../common/files/ingest-history.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { ScanPage } from '../../engine/api.js'
 import { putsOf } from '../../engine/batch-writer.js'
@@ -38,6 +40,11 @@ import {
   regionKey,
 } from '../apply/state-records.js'
 import type { ApplyState, SnapshotData } from '../apply/state-records.js'
+
+const knobs = {
+  /** Chunks of one snapshot in flight. */
+  window: knob('store.snapshot.window', { usual: 4, least: 1 }),
+}
 
 type Shared = Pick<
   StoreShared,
@@ -258,6 +265,7 @@ interface JobParts {
 
 /** One transfer: begin, a window of chunks, end. After a broken connection it resumes at the first unacknowledged chunk. */
 class SendJob implements StandbyJob {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #parts: JobParts
   readonly #pace: SnapshotPace
@@ -285,6 +293,7 @@ class SendJob implements StandbyJob {
   isDelegated = false
 
   constructor(shared: Shared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
+    this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#parts = parts
     this.#pace = pace
@@ -354,7 +363,7 @@ class SendJob implements StandbyJob {
 
   /** Reads and sends chunks while the window and the rate limit allow, one per event-loop iteration. */
   #pump(): void {
-    if (this.#isOver || this.#isWaiting || this.#underWay.length >= storeLimits.snapshotWindow) return
+    if (this.#isOver || this.#isWaiting || this.#underWay.length >= this.#limits.window) return
     if (this.#cf >= rowFamilies.length) {
       if (this.#underWay.length === 0) this.#finish()
       return

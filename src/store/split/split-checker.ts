@@ -1,5 +1,7 @@
 import { Backoffs } from '../../common/flow/backoffs.js'
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import { bordersOf, sizeOf } from './region-size.js'
@@ -7,6 +9,13 @@ import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { noIds } from './splits.js'
 import type { Splits } from './splits.js'
+
+const knobs = {
+  /** The regions that one run measures. */
+  checksPerRun: knob('store.split.checks', { usual: 32, least: 1 }),
+  /** The most parts of one split. */
+  partsMax: knob('store.split.parts', { usual: 4, least: 2 }),
+}
 
 type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'onReadFailed'>
 
@@ -16,6 +25,7 @@ type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'onReadFa
  * has been written to it.
  */
 export class SplitChecker {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #shared: Shared
   readonly #splits: Splits
   readonly #due = new Set<Peer>()
@@ -24,6 +34,7 @@ export class SplitChecker {
   readonly #backoffs = new Backoffs<Peer>(...storeLimits.splitBackoffMs)
 
   constructor(shared: Shared, splits: Splits) {
+    this.#limits = knobValues(knobs, shared.env.knobs)
     this.#shared = shared
     this.#splits = splits
   }
@@ -40,7 +51,7 @@ export class SplitChecker {
     this.#backoffs.expire(nowMs)
     for (const peer of this.#due) {
       if (this.#splitting.has(peer) || this.#backoffs.isPaused(peer, nowMs)) continue
-      if (checks++ === storeLimits.splitChecksPerRun) return
+      if (checks++ === this.#limits.checksPerRun) return
       this.#due.delete(peer)
       const { region } = peer
       if (peer.isLiveLeader && region !== undefined)
@@ -55,7 +66,7 @@ export class SplitChecker {
     const size = sizeOf(engine, region)
     if (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys) return
     const parts = Math.ceil(Math.max(size.bytes / config.regionSplitBytes, size.keys / config.regionSplitKeys))
-    const keys = bordersOf(deps, region, Math.min(parts, storeLimits.splitPartsMax))
+    const keys = bordersOf(deps, region, Math.min(parts, this.#limits.partsMax))
     // Probably one key with very many versions. The region is checked again when it has grown.
     if (keys.length === 0) return
     env.log('info', 'region.too-large', { region: region.regionId, ...size, parts: keys.length + 1 })

@@ -3,6 +3,7 @@ import { afterKey, singleKey } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
+import { knob } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -10,7 +11,8 @@ import { readLater } from '../api.js'
 import type { RegionStore, RowDeletes } from '../api.js'
 
 /** The keys of one page become one Raft entry. */
-const page = { cf: Cf.Default, rowsMax: 4_096, bytesMax: 512 << 10, valueTailBytes: 0, isOnce: true } as const
+export const deletedRows = knob('store.range-delete.rows', { usual: 4_096, least: 1 })
+const page = { cf: Cf.Default, bytesMax: 512 << 10, valueTailBytes: 0, isOnce: true } as const
 const late: ServerError = {
   kind: 'Undetermined',
   reason: 'the range delete timed out and may have deleted a part of the range; repeat it',
@@ -20,6 +22,7 @@ const late: ServerError = {
 export function deleteRows(
   store: RegionStore,
   job: RowDeletes,
+  rowsMax: number,
   done: (result: Result<unknown, ServerError>) => void,
 ): void {
   const { context, range, kind, options, isLate } = job
@@ -30,7 +33,7 @@ export function deleteRows(
       const view = viewed.value
       readLater<ScanPage>(
         view,
-        found => view.reader.scanLater({ ...page, start, end: range.end }, found),
+        found => view.reader.scanLater({ ...page, rowsMax, start, end: range.end }, found),
         deletePage,
         done,
       )

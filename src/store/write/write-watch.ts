@@ -3,7 +3,6 @@ import type { LogIndex, Term } from '../../common/ids.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
 import type { WriteOptions } from '../api.js'
-import { storeLimits } from '../config.js'
 import type { QueuedWrite } from './write-ledger.js'
 
 /** The parts of a Peer that a WriteWatch uses. */
@@ -28,7 +27,11 @@ export class WriteWatch {
   readonly #records: Uint8Array[] = []
   #bytes = 0
 
-  constructor(peer: Watched) {
+  /** @param bytesMax  the watch is no longer good after more writes than this */
+  constructor(
+    peer: Watched,
+    readonly bytesMax: number,
+  ) {
     this.#term = peer.node.term
     this.floor = peer.node.lastIndex
     peer.watch = this
@@ -37,18 +40,13 @@ export class WriteWatch {
   note(writes: readonly QueuedWrite[]): void {
     for (const { records } of writes) {
       this.#bytes += records.length
-      if (this.#bytes <= storeLimits.watchedBytesMax) this.#records.push(records)
+      if (this.#bytes <= this.bytesMax) this.#records.push(records)
     }
   }
 
   /** Whether the watch has seen every write that this peer may apply after `floor`. */
   isGoodFor(peer: Watched): boolean {
-    return (
-      peer.watch === this &&
-      peer.isLeader &&
-      peer.node.term === this.#term &&
-      this.#bytes <= storeLimits.watchedBytesMax
-    )
+    return peer.watch === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= this.bytesMax
   }
 
   /** @returns the keys that have not been written since the watch began */

@@ -1,6 +1,7 @@
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import { err } from '../../common/result.js'
+import { knobValue } from '../../common/knobs.js'
 import { FrameDecoder, encodeCancel, encodeRequest } from '../../wire/codec.js'
 import type { FrameError, FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
@@ -9,7 +10,7 @@ import type { CallFailure, CallOptions, CallResult, RpcChannel } from '../api.js
 import { AbortWatch } from './abort-watch.js'
 import { Backoff } from './backoff.js'
 import type { ClusterSecret } from '../auth/handshake.js'
-import { transportLimits } from '../limits.js'
+import { senderKnobs, transportLimits } from '../limits.js'
 import { Link } from './link.js'
 import type { LinkOwner } from './link.js'
 import { LinkLog } from '../link-log.js'
@@ -74,6 +75,7 @@ class Channel implements RpcChannel, LinkOwner {
   readonly address: string
   onSilent: (() => void) | undefined
   readonly #env: Env
+  readonly #unpacedBytesMax: number
   readonly #hello: () => Hello
   readonly #secret: ClusterSecret | undefined
   readonly #backoff: Backoff
@@ -99,6 +101,7 @@ class Channel implements RpcChannel, LinkOwner {
 
   constructor(options: ChannelOptions) {
     this.#env = options.env
+    this.#unpacedBytesMax = knobValue(senderKnobs.unpacedBytesMax, options.env.knobs)
     this.address = options.address
     this.#hello = options.hello
     this.#secret = options.secret
@@ -288,8 +291,7 @@ class Channel implements RpcChannel, LinkOwner {
     const segments = this.#link?.segments
     const nowMs = this.#env.clock.monotonicMs()
     const isPaced =
-      bytes > transportLimits.unpacedBytesMax ||
-      (isBulk ? this.#path.needsPacing(nowMs) : this.#path.isFarOrSlow(nowMs))
+      bytes > this.#unpacedBytesMax || (isBulk ? this.#path.needsPacing(nowMs) : this.#path.isFarOrSlow(nowMs))
     return isPaced || (isBulk && segments?.isEmpty(Stream.Large) === false) ? segments : undefined
   }
 

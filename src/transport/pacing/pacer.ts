@@ -1,9 +1,16 @@
 import type { Env, Timer } from '../../common/env.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { segmentBytesMax } from '../../wire/segments.js'
 import { SendWindow } from './send-window.js'
 
-/** The bytes that are sent, and perhaps compressed, in one event-loop iteration. */
-const turnBytesMax = 256 << 10
+const knobs = {
+  /** The bytes that are sent, and perhaps compressed, in one event-loop iteration. */
+  turnBytesMax: knob('transport.pacer.turn-bytes', { usual: 256 << 10, least: 1 }),
+  /** The largest segment that this node sends. */
+  segmentBytes: knob('transport.segment-bytes', { usual: segmentBytesMax, least: 128 }),
+}
+
 /** A segment is an eighth of the window, so that an urgent message waits for little on a slow path. */
 const segmentsPerWindow = 8
 const segmentBytesMin = 1 << 10
@@ -18,6 +25,7 @@ export interface PacedStream {
 
 /** Shares one send window among the streams of all connections to a node. They take turns, one segment each. */
 export class Pacer {
+  readonly #limits: KnobValues<typeof knobs>
   readonly window = new SendWindow()
   readonly #env: Env
   readonly #ready = new Set<PacedStream>()
@@ -26,6 +34,7 @@ export class Pacer {
   #isResting = false
 
   constructor(env: Env) {
+    this.#limits = knobValues(knobs, env.knobs)
     this.#env = env
   }
 
@@ -47,7 +56,7 @@ export class Pacer {
     const { window } = this
     const nowMs = this.#env.clock.monotonicMs()
     let waitMs = Infinity
-    let leftBytes = turnBytesMax
+    let leftBytes = this.#limits.turnBytesMax
     // A stream that is added again moves to the end, where this loop finds it once more.
     for (const stream of this.#ready) {
       if (leftBytes <= 0) return this.#rest()
@@ -75,7 +84,10 @@ export class Pacer {
   }
 
   get #segmentBytes(): number {
-    return Math.min(Math.max(Math.floor(this.window.bytes / segmentsPerWindow), segmentBytesMin), segmentBytesMax)
+    return Math.min(
+      Math.max(Math.floor(this.window.bytes / segmentsPerWindow), segmentBytesMin),
+      this.#limits.segmentBytes,
+    )
   }
 
   #rest(): void {

@@ -2,6 +2,7 @@ import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import { limits } from '../../common/flow/limits.js'
+import { knobValues } from '../../common/knobs.js'
 import { encodeRaft } from '../../wire/codec.js'
 import type { FrameError, FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
@@ -14,7 +15,8 @@ import type { Incarnations } from '../auth/incarnations.js'
 import type { Counters } from '../counters.js'
 import { staleText } from '../auth/handshake.js'
 import type { ClusterSecret } from '../auth/handshake.js'
-import { transportLimits } from '../limits.js'
+import { senderKnobs, transportLimits } from '../limits.js'
+import type { SenderLimits } from '../limits.js'
 import { Link } from '../outgoing/link.js'
 import type { LinkOwner } from '../outgoing/link.js'
 import { LinkLog } from '../link-log.js'
@@ -81,6 +83,7 @@ export class RaftTarget implements LinkOwner {
   isDirty = false
   readonly #parts: RaftTargetParts
   readonly #env: Env
+  readonly #limits: SenderLimits
   readonly #backoff: Backoff
   readonly #path: PeerPath
   /** The queues of paced appends. Set while the link is ready, if it supports segments. */
@@ -105,6 +108,7 @@ export class RaftTarget implements LinkOwner {
   ) {
     this.#parts = parts
     this.#env = parts.env
+    this.#limits = knobValues(senderKnobs, parts.env.knobs)
     this.#backoff = new Backoff(parts.env)
     this.#path = parts.paths.to(to)
     parts.budget.add(this)
@@ -295,7 +299,7 @@ export class RaftTarget implements LinkOwner {
   #divert(appends: AppendQueues): void {
     const nowMs = this.#env.clock.monotonicMs()
     const needsPacing = this.#path.needsPacing(nowMs)
-    const { unpacedBytesMax } = transportLimits
+    const { unpacedBytesMax } = this.#limits
     if (!needsPacing && appends.isEmpty && this.#queueBytes <= unpacedBytesMax) return
     const [queue, sizes] = [this.#queue, this.#sizes]
     this.#clearQueue()
@@ -340,7 +344,7 @@ export class RaftTarget implements LinkOwner {
 
   /** @returns the end index of the frame that starts at envelope `from`. It has at least one envelope, and more within the limits. */
   #frameEnd(from: number): number {
-    const { raftFrameBytesSoft, raftFrameEnvelopesMax } = transportLimits
+    const { raftFrameBytesSoft, raftFrameEnvelopesMax } = this.#limits
     const last = Math.min(this.#queue.length, from + raftFrameEnvelopesMax)
     let bytes = this.#sizes[from]!
     let end = from + 1

@@ -5,10 +5,11 @@ import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import type { TLSSocket } from 'node:tls'
 import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
+import { knobValue } from '../../common/knobs.js'
 import { formatAddress } from '../address.js'
 import type { HostAndPort } from '../address.js'
 import { maxMessageHeader } from '../memory/large-messages.js'
-import { transportLimits } from '../limits.js'
+import { senderKnobs, transportLimits } from '../limits.js'
 import type { TlsCredentials } from '../tls/credentials.js'
 import { dialProblem, refusalHeader, serverProblem } from '../tls/tls-errors.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
@@ -36,7 +37,7 @@ export class DialledSocket implements Connection, MessageSink {
   #tcp: Socket | undefined
   #isOpen = false
   #isClosing = false
-  #pieceBytesMax: number = transportLimits.pieceBytesMax
+  #pieceBytesMax: number
   #lastError = ''
   #isEnded = false
 
@@ -47,6 +48,7 @@ export class DialledSocket implements Connection, MessageSink {
     onGone: () => void,
   ) {
     this.#env = env
+    this.#pieceBytesMax = knobValue(senderKnobs.pieceBytes, env.knobs)
     this.#handler = handler
     this.#onGone = onGone
   }

@@ -27,11 +27,12 @@ const commonErrors: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind
 // Hot path: measure changes with bench txn.
 export class Commits {
   readonly #ports: CommitPorts
-  readonly prewritten = new Prewritten()
+  readonly prewritten: Prewritten
   readonly delayed: DelayedCommits
 
   constructor(ports: CommitPorts) {
     this.#ports = ports
+    this.prewritten = new Prewritten(ports.env.knobs)
     this.delayed = new DelayedCommits(ports.env, (commits, done) => {
       this.#runGroup(commits, done)
     })

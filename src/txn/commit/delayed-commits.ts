@@ -3,8 +3,15 @@ import type { Env } from '../../common/env.js'
 import type { RegionId, Term } from '../../common/ids.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import type { BeforeEvent, RegionObserver } from '../../store/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
+
+const knobs = {
+  /** A read of more ranges counts as reading its whole region. */
+  comparedRangesMax: knob('txn.delayed-commits.ranges', { usual: 32, least: 0 }),
+}
 
 export const commitDelays = {
   /** After this time, a region's delayed commits join its next prewrite. */
@@ -20,8 +27,6 @@ export const commitDelays = {
   suspendedMs: 1_000,
 } as const
 
-/** A read of more ranges counts as reading its whole region. */
-const comparedRangesMax = 32
 /** The interval at which delays are checked. One timer serves all regions, so that the commits whose delay expires share a sync. */
 const checkMs = 15
 
@@ -63,6 +68,7 @@ const nothing = (): void => {}
  */
 // Hot path: measure changes with bench targets go-txn-10.
 export class DelayedCommits implements RegionObserver {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #env: Env
   readonly #run: RunCommits
   readonly #regions = new Map<RegionId, RegionCommits>()
@@ -72,6 +78,7 @@ export class DelayedCommits implements RegionObserver {
   #groups = 0
 
   constructor(env: Env, run: RunCommits) {
+    this.#limits = knobValues(knobs, env.knobs)
     this.#env = env
     this.#run = run
   }
@@ -140,7 +147,7 @@ export class DelayedCommits implements RegionObserver {
     const isRead = (key: Uint8Array): boolean =>
       all.some(({ start, end }) => compareBytes(start, key) <= 0 && (end.length === 0 || compareBytes(key, end) < 0))
     const isMet =
-      all.length > comparedRangesMax ||
+      all.length > this.#limits.comparedRangesMax ||
       region.delayed.some(({ request }) => request.keys.some(key => isRead(encodeBytes(key))))
     if (!isMet) return read()
     this.#suspend(region, commitDelays.suspendedMs)

@@ -2,10 +2,12 @@ import { InFlightMap } from '../../common/flow/in-flight.js'
 import { equalBytes, hashBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
+import { knob, knobValue } from '../../common/knobs.js'
+import type { Knobs } from '../../common/knobs.js'
 import type { CommitRequest, PrewriteRequest } from '../../mvcc/commands.js'
 
 /** The most transactions tracked. Beyond it all are forgotten, which is safe: their commits just run without a delay. */
-const txnsMax = 16_384
+const trackedTxns = knob('txn.prewritten.txns', { usual: 16_384, least: 1 })
 
 interface Txn {
   readonly primaryHash: number
@@ -26,7 +28,12 @@ interface Txn {
 // Hot path: measure changes with bench txn.
 export class Prewritten {
   readonly #txns = new InFlightMap<Ts, Txn>()
+  readonly #txnsMax: number
   #issuedTs = tsZero
+
+  constructor(knobs?: Knobs) {
+    this.#txnsMax = knobValue(trackedTxns, knobs)
+  }
 
   /** Call it when an async-commit or 1PC prewrite begins. Clients set its `minCommitTs` just above a timestamp that PD has issued. */
   observe({ minCommitTs }: PrewriteRequest): void {
@@ -37,7 +44,7 @@ export class Prewritten {
   add({ startTs, primary, mutations }: PrewriteRequest, maxTs: Ts | undefined): void {
     let txn = this.#txns.get(startTs)
     if (txn === undefined) {
-      if (this.#txns.size === txnsMax) this.#txns.clear()
+      if (this.#txns.size === this.#txnsMax) this.#txns.clear()
       this.#txns.set(startTs, (txn = { primaryHash: hashBytes(primary), open: 0, decidedUpTo: tsZero }))
     }
     txn.open++

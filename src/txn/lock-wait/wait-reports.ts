@@ -4,9 +4,15 @@ import { storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/keys/key-error.js'
 import type { Result } from '../../common/result.js'
+import { knob, knobValues } from '../../common/knobs.js'
+import type { KnobValues } from '../../common/knobs.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
+
+const knobs = {
+  waitsPerReport: knob('txn.wait-reports.waits', { usual: 4_096, least: 1 }),
+}
 
 /** Looks up in PD the leader of the first region. The result is undefined if it is unknown, or if PD names this store. */
 export type FindDetector = (
@@ -37,13 +43,13 @@ const reportIntervalMs = 200
 const retryMs = 50
 /** A detector that does not respond within this time may be down, and about to be replaced. */
 const responseMsMax = 250
-const waitsPerReport = 4_096
 
 /**
  * Reports this store's lock waits to the deadlock detector. One report is in flight at a time, so they arrive in order. After any failure,
  * all waits are resent to the current detector. Each wait is thus known to one detector, and a cycle has one victim.
  */
 export class WaitReports {
+  readonly #limits: KnobValues<typeof knobs>
   readonly #env: Env
   readonly #own: OwnDetector
   readonly #find: FindDetector
@@ -62,6 +68,7 @@ export class WaitReports {
   #timer: Timer | undefined
 
   constructor(env: Env, own: OwnDetector, find: FindDetector) {
+    this.#limits = knobValues(knobs, env.knobs)
     this.#env = env
     this.#own = own
     this.#find = find
@@ -124,8 +131,8 @@ export class WaitReports {
   #sendReport(say: Say): void {
     if (say !== this.#lastDetector) this.#startOver()
     this.#lastDetector = say
-    const reports = this.#began.splice(0, waitsPerReport).filter(report => this.#open.has(report))
-    const [isAll, ended] = [this.#isAll, this.#ended.splice(0, waitsPerReport)]
+    const reports = this.#began.splice(0, this.#limits.waitsPerReport).filter(report => this.#open.has(report))
+    const [isAll, ended] = [this.#isAll, this.#ended.splice(0, this.#limits.waitsPerReport)]
     this.#isAll = false
     for (const report of reports) this.#known.add(report)
     say({ isAll, began: reports.map(({ wait }) => wait), ended }, response => {

@@ -6,6 +6,9 @@ import { features, ownFeatures } from '../../../src/wire/features.js'
 import { http, informed } from '../../server/http/pd-api/kit.js'
 import { play } from '../cluster-kit.js'
 import type { Cluster } from '../cluster-kit.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 const keys = ['mDB', 'n', 't1', 't2', 'u'].map(key => encodeBytes(utf8(key)))
 const split = (cluster: Cluster) =>

@@ -18,6 +18,9 @@ import { flushed, submitted, temporaryFolder } from '../../engine/helpers.js'
 import { engineKey } from '../../pd/cluster-kit.js'
 import { TestEnv, World } from '../../pd/kit.js'
 import { region } from '../../pd/samples.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 const recorded = ['600 #a255faf62011cd8a', '600 #d7ab56c2d4bf1098', '1200 #4895e1e4646eaefb', '1200 #83de314f7adf1b1f']
 

@@ -5,7 +5,7 @@ import type { RegionId } from '../../../src/common/ids.js'
 import { MemRaftLog } from '../../../src/engine/mem-raft-log.js'
 import { EntryType } from '../../../src/raft/types.js'
 import { defaultStoreConfig, storeLimits } from '../../../src/store/config.js'
-import { LogGc } from '../../../src/store/gc/log-gc.js'
+import { LogGc, logGcKnobs } from '../../../src/store/gc/log-gc.js'
 import type { Peer } from '../../../src/store/peer/peer.js'
 import type { StoreShared } from '../../../src/store/shared.js'
 import { decodeRaftKey, encodeApplyState } from '../../../src/store/apply/state-records.js'
@@ -184,8 +184,8 @@ t.test('ten thousand busy regions are cut in one round of small slices', t => {
   store.append(10_000, 30)
   store.flush()
   const first = store.run()
-  t.ok(first > 0 && first <= storeLimits.logGcSliceChecks, `${first} looks in the first slice`)
-  t.ok(store.rest() <= storeLimits.logGcSliceChecks, 'nor more in any other')
+  t.ok(first > 0 && first <= logGcKnobs.sliceChecks.usual, `${first} looks in the first slice`)
+  t.ok(store.rest() <= logGcKnobs.sliceChecks.usual, 'nor more in any other')
   t.equal(store.cut(), 10_000)
   t.equal(store.run(), 0, 'what has nothing to cut costs no look')
   t.equal(store.rest(), 0)

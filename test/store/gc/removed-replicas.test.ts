@@ -11,6 +11,9 @@ import { RegionTable } from '../../../src/store/region-table.js'
 import { waitFor } from '../../../src/verify/waiting.js'
 import { flushed, ingested, key, submitted, temporaryFolder } from '../../engine/helpers.js'
 import { Stores } from '../situation-kit.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 const large = 'v'.repeat(64 << 10)
 

@@ -3,6 +3,9 @@ import t from 'tap'
 import { message as raftMessage } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { Stores } from '../situation-kit.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 const peerStaleMs = 5_000
 

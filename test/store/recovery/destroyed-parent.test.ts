@@ -1,6 +1,9 @@
 /** A store crashes after it has written a replica's tombstone, while the engine has flushed neither that replica's creation nor its splits. */
 import t from 'tap'
 import { Stores } from '../situation-kit.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 /** The regions are `a` | `g` | `p` | `x`. Each was split from its right neighbour, and region 1 has `x`. */
 const keys = ['a', 'g', 'p', 'x']

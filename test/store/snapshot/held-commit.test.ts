@@ -3,6 +3,9 @@ import t from 'tap'
 import { regionId } from '../../../src/common/ids.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { names, Stores } from '../situation-kit.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 t.test(
   'a second snapshot arrives before the held entries are written: the stored commit index stays within the log',

@@ -6,6 +6,9 @@ import type { StoreId, Ts } from '../../../src/common/ids.js'
 import type { KeyError } from '../../../src/common/keys/key-error.js'
 import { SimCluster } from '../../client/sim-cluster.js'
 import { key, TestClient } from '../test-client.js'
+import { useDrawnKnobs } from '../../knobs.js'
+
+useDrawnKnobs(t)
 
 type Deadlock = KeyError & { readonly kind: 'Deadlock' }
 

@@ -10,6 +10,9 @@ import type { RequestExtras, Responses } from '../../../src/wire/messages.js'
 import type { Machine } from '../../store/kit.js'
 import { key, put, TxnStores } from '../stores.js'
 import type { Asked } from '../stores.js'
+import { useDrawnKnobs, wholePages } from '../../knobs.js'
+
+useDrawnKnobs(t, wholePages)
 
 const byReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
 const at = (ts: Ts, more: Partial<ReadAt> = {}): ReadAt => ({
