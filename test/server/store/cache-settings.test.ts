@@ -6,6 +6,7 @@ import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { ts } from '../../../src/common/ids.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../../src/mvcc/lock.js'
@@ -14,7 +15,6 @@ import { getRead } from '../../../src/mvcc/read.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { mustLoadConfig } from '../../../src/server/config/load.js'
 import { storeSchema, storeSettings } from '../../../src/server/config/store-schema.js'
-import { openStoreOnDisk } from '../../../src/server/data/storage.js'
 import { latest } from '../../coprocessor/scan/kit.js'
 import { flushed, temporaryFolder, text } from '../../engine/helpers.js'
 
@@ -25,15 +25,12 @@ const record = (type: WriteType, value?: string) =>
 async function readsWithout(t: Test, setting: string | undefined) {
   const folder = temporaryFolder()
   const keys = setting === undefined ? {} : { [setting]: 'false' }
-  const settings = storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))
-  const storage = await openStoreOnDisk(folder.path, { ...settings, blockCacheBytes: 1_024 }, error => {
-    throw error
-  })
+  const { caches } = storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys }))
+  const engine = openRocksEngine({ path: folder.path, caches, blockCacheBytes: 1_024 })
   t.teardown(async () => {
-    await storage.close()
+    await engine.close()
     folder.remove()
   })
-  const { engine } = storage
   const get = (name: string) => packedRows(getRead(latest, [utf8(name)], 1 << 20))
   const lock = encodeLock(newLock({ type: LockType.Put, primary: utf8('x'), startTs: ts(1n), ttl: 1n }))
   engine.write(new BatchWriter().put(Cf.Lock, keyOf('x unlocked'), lock).finish())
@@ -45,7 +42,7 @@ async function readsWithout(t: Test, setting: string | undefined) {
   engine.write(batch.finish())
   const read = (packed: ReturnType<typeof get>) =>
     packed
-      .decode(engine.records!.read(packed.request()))
+      .decode(engine.records.read(packed.request()))
       .rows.unpack()
       .map(row => text(row.value))
   const range = { start: keyOf('x'), end: keyOf('y'), isReverse: false, keysOnly: false, sampleStep: 0 }
@@ -62,8 +59,8 @@ async function readsWithout(t: Test, setting: string | undefined) {
 
   const used = {
     'storage.row-cache': engine.tryGet(Cf.Default, keyOf('r')) !== 'cold',
-    'storage.newest-versions-cache': engine.records!.tryRead(get('x put').request()) !== 'cold',
-    'storage.live-locks-cache': engine.records!.tryRead(get('x unlocked').request()) !== 'cold',
+    'storage.newest-versions-cache': engine.records.tryRead(get('x put').request()) !== 'cold',
+    'storage.live-locks-cache': engine.records.tryRead(get('x unlocked').request()) !== 'cold',
   }
   const after = results()
   return { before, after, used: { ...used, 'storage.empty-ranges-cache': engine.stats().emptyRanges!.jumps > 0 } }
