@@ -11,7 +11,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { huntInModel, huntNative, isInNativeReader } from './native-plants.mjs'
+import { huntInModel, huntInReads, huntNative, isInNativeReader } from './native-plants.mjs'
 import { huntInTest } from './test-plants.mjs'
 import { buildPlanted, isSimulated, levelsOf, ownPlants, readPlants } from './plants.mjs'
 
@@ -84,9 +84,9 @@ async function huntOne(plant, folder, flags) {
   const { mistakes } = plant
   if (mistakes.length > 0) return { status: 'stale', mistakes }
   if (plant.test !== undefined) return huntInTest(plant, mkdtempSync(join(folder, 'test-')))
-  if (plant.isForModel) {
+  if (plant.isForModel || plant.isForReads) {
     const known = flags.from === undefined && plant.known !== undefined ? [plant.known] : []
-    return await huntInModel(plant, mkdtempSync(join(folder, 'model-')), [...known, { from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }])
+    return await (plant.isForModel ? huntInModel : huntInReads)(plant, mkdtempSync(join(folder, 'model-')), [...known, { from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }])
   }
   if (isInNativeReader(plant)) return await huntNative(plant, mkdtempSync(join(folder, 'native-')))
   if (!isSimulated(plant)) return { status: 'elsewhere', mistakes: ['it fits, and sits where no simulated code is'] }

@@ -1,11 +1,13 @@
 // Bugs on purpose in the native reader of MVCC records. No simulator runs that code: the differential test has to find them.
 // Bugs with `level = "model"`, in the addon or in TypeScript, are for the engine's model test.
+// Those with `level = "reads"` are for the differential test of the read path.
 import { execFile } from 'node:child_process'
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { buildPlanted, plantedFiles } from './plants.mjs'
+import { copyBuild } from './test-plants.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const run = promisify(execFile)
@@ -34,31 +36,53 @@ export async function huntNative(plant, folder) {
     : { status: 'found', seed: Number(seed), rule: 'the native reader answers as the reference', ...where }
 }
 
-/** @returns the first seed that fails in the model test's program `main`, or undefined */
-async function failingSeed(main, addon, { from, seeds }) {
+/** @returns the first seed that fails in the program `main`, with its message, or undefined */
+async function firstFailure(main, addon, { from, seeds }) {
   const flags = [main, '--from', String(from), '--seeds', String(seeds), '--no-shrink']
   const { stdout, stderr } = await run(process.execPath, flags, { env: { ...process.env, KARST_ADDON: addon } }).catch(error => error)
-  if (!/seeds passed/.test(stdout)) throw new Error(`the model test did not finish: ${stderr}`)
-  const seed = /^seed (\d+) failed/m.exec(stdout)?.[1]
-  return seed === undefined ? undefined : Number(seed)
+  if (!/seeds passed/.test(stdout)) throw new Error(`${main} did not finish: ${stderr}`)
+  const [, seed, message] = /^seed (\d+) failed: (.*)/m.exec(stdout) ?? []
+  return seed === undefined ? undefined : { seed: Number(seed), message }
 }
 
-/** @param runs  ranges of seeds, as { from, seeds } @returns a row of hunt-plants.mjs */
-export async function huntInModel(plant, folder, runs) {
+/**
+ * @param test  `buildMain` returns its program with the bug, and `cleanMain` is the path of the one without it
+ * @param runs  ranges of seeds, as { from, seeds }
+ * @returns a row of hunt-plants.mjs
+ */
+async function huntInSeeds({ level, rule, buildMain, cleanMain }, plant, folder, runs) {
   const started = performance.now()
-  const [main, cleanAddon] = [join(folder, 'main.js'), join(root, 'build/Release/karst.node')]
-  let addon = cleanAddon
+  const cleanAddon = join(root, 'build/Release/karst.node')
+  let [main, addon] = [undefined, cleanAddon]
   try {
-    await buildPlanted(plant, main, false, 'import "./test/engine/model/main.ts"')
+    main = await buildMain()
     if (plant.changes.some(({ file }) => file.startsWith('native/'))) addon = await buildAddon(plant, folder)
   } catch (error) {
     return { status: 'stale', mistakes: [`it does not build: ${/error: .*/.exec(error.stderr)?.[0] ?? error.message}`] }
   }
-  let seed
-  for (const range of runs) seed ??= await failingSeed(main, addon, range)
-  const where = { level: 'model', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
-  if (seed === undefined) return { status: 'not found', ...where }
-  const rule = 'the engine reads as its model'
-  const failsClean = await failingSeed(join(root, 'dist/test/engine/model/main.js'), cleanAddon, { from: seed, seeds: 1 }) !== undefined
-  return { status: 'found', seed, rule, ...(failsClean && { cleanRule: rule }), ...where }
+  let failure
+  for (const range of runs) failure ??= await firstFailure(main, addon, range)
+  const where = { level, seconds: ((performance.now() - started) / 1_000).toFixed(1) }
+  if (failure === undefined) return { status: 'not found', ...where }
+  const failsClean = await firstFailure(join(root, 'dist', cleanMain), cleanAddon, { from: failure.seed, seeds: 1 }) !== undefined
+  return { status: 'found', ...failure, rule, ...(failsClean && { cleanRule: rule }), ...where }
+}
+
+export function huntInModel(plant, folder, runs) {
+  const buildMain = async () => {
+    await buildPlanted(plant, join(folder, 'main.js'), false, 'import "./test/engine/model/main.ts"')
+    return join(folder, 'main.js')
+  }
+  return huntInSeeds({ level: 'model', rule: 'the engine reads as its model', buildMain, cleanMain: 'test/engine/model/main.js' }, plant, folder, runs)
+}
+
+export function huntInReads(plant, folder, runs) {
+  const main = 'test/coprocessor/differential/main.js'
+  const buildMain = () => {
+    copyBuild(plant, join(folder, 'dist'))
+    // A server imports some scripts by their path from dist/.
+    symlinkSync(join(root, 'scripts'), join(folder, 'scripts'))
+    return join(folder, 'dist', main)
+  }
+  return huntInSeeds({ level: 'reads', rule: 'a store reads as its model', buildMain, cleanMain: main }, plant, folder, runs)
 }

@@ -5,7 +5,8 @@
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
-//   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it
+//   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it,
+//                                                   and "reads": the differential test of the read path
 //   test = "coprocessor/pool/shortcuts"             a test file that finds it, in place of a simulation; may be absent
 //   [[change]]                                      one or more, made in this order
 //   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc/* by its differential test
@@ -41,9 +42,10 @@ function readPlant(path) {
   plant.disks = said.disks === true
   if (typeof said.test === 'string') plant.test = said.test
   plant.isForModel = said.level === 'model'
+  plant.isForReads = said.level === 'reads'
   if (Number.isSafeInteger(said.seed) && said.seed >= 0) plant.known = { level: said.level ?? 'cluster', from: said.seed, seeds: 1 }
   else if (said.seed !== undefined) mistake('seed must be a whole number, 0 or greater')
-  if (![undefined, 'raft', 'cluster', 'model'].includes(said.level)) mistake('level must be "raft", "cluster" or "model"')
+  if (![undefined, 'raft', 'cluster', 'model', 'reads'].includes(said.level)) mistake('level must be "raft", "cluster", "model" or "reads"')
   if (!Array.isArray(said.change) || said.change.length === 0) mistake('there is no [[change]]')
   else for (const { file, find, put = '' } of said.change) {
     if ([file, find, put].every(text => typeof text === 'string') && find !== '') plant.changes.push({ file, find, put })
@@ -74,7 +76,7 @@ export function levelsOf({ changes }) {
   return changes.some(({ file }) => /^src\/(raft|sim)\//.test(file)) ? ['raft', 'cluster'] : ['cluster']
 }
 
-export const isSimulated = ({ changes, isForModel, test }) => !isForModel && test === undefined && changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
+export const isSimulated = ({ changes, isForModel, isForReads, test }) => !isForModel && !isForReads && test === undefined && changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
 
 const simulator = 'export { runSeed, runTwice } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"'
 

@@ -29,17 +29,26 @@ function failureOf(dist, test) {
 }
 
 /**
- * Runs the test in a copy of the build, not in a bundle, because worker threads load their own files.
+ * Copies the build with the bug's changes to TypeScript. A bundle would not do, because worker threads load their own files.
+ * @param {object} plant
+ * @param {string} folder  empty, and inside the checkout
+ */
+export function copyBuild(plant, folder) {
+  for (const part of ['src', 'test'])
+    cpSync(join(root, 'dist', part), join(folder, part), { recursive: true, filter: path => !path.endsWith('.map') })
+  for (const [file, text] of plantedFiles(plant))
+    if (file.endsWith('.ts')) writeFileSync(join(folder, file.replace(/\.ts$/, '.js')), transformSync(text, { loader: 'ts', target: 'node20' }).code)
+}
+
+/**
+ * Runs the test in a copy of the build.
  * @param {{ test: string }} plant
  * @param {string} folder  empty, and inside the checkout
  * @returns {object} a row of hunt-plants.mjs
  */
 export function huntInTest(plant, folder) {
   const started = performance.now()
-  for (const part of ['src', 'test'])
-    cpSync(join(root, 'dist', part), join(folder, part), { recursive: true, filter: path => !path.endsWith('.map') })
-  for (const [file, text] of plantedFiles(plant))
-    writeFileSync(join(folder, file.replace(/\.ts$/, '.js')), transformSync(text, { loader: 'ts', target: 'node20' }).code)
+  copyBuild(plant, folder)
   const rule = failureOf(folder, plant.test)
   const where = { level: 'test', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
   if (rule === undefined) return { status: 'not found', ...where }

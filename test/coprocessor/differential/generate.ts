@@ -13,8 +13,8 @@ export const seedsPerSetup = 20
 const kib = 1 << 10
 const mib = 1 << 20
 /** A plan ends early when its steps have moved about this many bytes. A row counts as `rowCost` more than its size. */
-const costMax = 48 * mib
-const rowCost = 2_000
+const costMax = 120 * mib
+const rowCost = 5_000
 
 /** The most rows of a table, and the bounds of their sizes. */
 const volumes = {
@@ -27,7 +27,14 @@ const volumes = {
 type Volume = typeof volumes.few
 
 /** The settings that turn a cache off. */
-const cachesOff: readonly Setup['settings'][] = [{ 'coprocessor.column-cache-capacity': 0 }]
+const cachesOff: readonly Setup['settings'][] = [
+  { 'coprocessor.column-cache-capacity': 0 },
+  { 'coprocessor.plan-cache': false },
+  { 'storage.row-cache': false },
+  { 'storage.newest-versions-cache': false },
+  { 'storage.live-locks-cache': false },
+  { 'storage.empty-ranges-cache': false },
+]
 
 export function planOf(seed: number): Plan {
   return new Generator(new SimRandom(seed, 'reads'), setupOf(Math.floor(seed / seedsPerSetup))).plan()
@@ -290,7 +297,7 @@ class Generator {
       ago: this.#ago(),
       descending: this.#random.chance(0.4),
       page: this.#random.chance(0.4) ? this.#magnitude(Math.ceil(rows / 12), rows) : 0,
-      copies: this.#random.chance(0.08) ? this.#magnitude(2, rows * this.#rowBytes() < 64 * kib ? 20 : 2) : 1,
+      copies: this.#random.chance(0.08) ? this.#magnitude(2, rows * this.#rowBytes() < 200 * kib ? 20 : 2) : 1,
       overlaps: this.#random.chance(0.15),
       usesChunks: this.#random.chance(0.7),
       cachesResponses: this.#random.chance(0.3),
