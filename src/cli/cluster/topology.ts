@@ -1,7 +1,7 @@
 /** topology.toml, the one file that an operator edits: its template, and its validation. */
 import { isIP } from 'node:net'
 import { posix } from 'node:path'
-import { nearest } from '../../server/config/did-you-mean.js'
+import { nearest } from '../../common/did-you-mean.js'
 import { show } from '../../server/config/fields.js'
 import { loadConfig, mistakeText } from '../../server/config/load.js'
 import { nodeSchema, storesKey } from '../../server/config/node-schema.js'

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { nearest } from '../../server/config/did-you-mean.js'
+import { nearest } from '../../common/did-you-mean.js'
 import type { Field, Schema, Value } from '../../server/config/fields.js'
 import { LiveConfig } from '../../server/config/live.js'
 import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../server/config/load.js'

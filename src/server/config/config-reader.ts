@@ -1,6 +1,6 @@
 import { totalmem } from 'node:os'
 import { cgroupMemoryLimit } from '../process/memory-limit.js'
-import { nearest } from './did-you-mean.js'
+import { nearest } from '../../common/did-you-mean.js'
 import { parseField, show } from './fields.js'
 import type { Field, Schema, Value } from './fields.js'
 import type { Place, TomlEntry, TomlFile } from './toml.js'

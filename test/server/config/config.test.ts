@@ -1,7 +1,7 @@
 import t from 'tap'
 import { describeSchema, loadConfig } from '../../../src/server/config/load.js'
 import type { ConfigInput, ConfigMistake } from '../../../src/server/config/load.js'
-import { editDistance, nearest } from '../../../src/server/config/did-you-mean.js'
+import { editDistance, nearest } from '../../../src/common/did-you-mean.js'
 import { parseField } from '../../../src/server/config/fields.js'
 import type { FieldKind, Schema } from '../../../src/server/config/fields.js'
 import { pdSchema, pdSettings } from '../../../src/server/config/pd-schema.js'
