@@ -95,6 +95,7 @@ const staging: Staging = {
     calls.push(['open', args])
     return ok(upload) as ReturnType<Staging['open']>
   },
+  countOf: () => 0,
   expiryAfter: seconds => seconds,
 }
 const external: ExternalStorages = {

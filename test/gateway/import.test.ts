@@ -79,12 +79,11 @@ class Importer {
     context: Sent<Context>,
     commitTs: bigint,
     rows: readonly (readonly [string, string?])[],
+    uuid = randomBytes(16),
   ): Promise<pb.WriteResponse> {
     const stream = this.sst.stream('Write')
     const codec = codecOf<pb.WriteRequest>('import_sstpb.WriteRequest')
-    stream.write(
-      codec.encode({ meta: { uuid: randomBytes(16), regionId: context.regionId, regionEpoch: context.regionEpoch } }),
-    )
+    stream.write(codec.encode({ meta: { uuid, regionId: context.regionId, regionEpoch: context.regionEpoch } }))
     const pairs = rows.map(([name, value]) => ({
       key: this.key(name),
       value: Buffer.from(value ?? ''),
@@ -329,6 +328,64 @@ const writeBackup = (name: string, { key }: Pick<Importer, 'key'>): Promise<unkn
     ]),
     writeSst(`${name}_default.sst`, [[versioned(key('g2'), 300), long]]),
   ])
+
+await t.test('files that share a uuid', async t => {
+  const uuid = randomBytes(16)
+  await writeBackup('shared', { key: name => v1.key(name) })
+  const into = (prefix: string, families: readonly string[]): Sent<pb.DownloadRequest>[] =>
+    families.map(cf => ({
+      name: `shared_${cf}.sst`,
+      requestType: 1,
+      rewriteRule: { oldKeyPrefix: v1.key('g'), newKeyPrefix: v1.key(prefix) },
+      sst: { uuid, range: { start: v1.key(prefix), end: v1.key(`${prefix}3`) } },
+    }))
+  for (const [prefix, families] of Object.entries({ ua: ['write', 'default'], ub: ['default', 'write'] })) {
+    t.equal(await v1.restore(prefix, into(prefix, families)), undefined)
+    t.same(
+      await v1.scan(prefix),
+      [
+        [`${prefix}1`, 'short'],
+        [`${prefix}2`, long],
+      ],
+      families.join(' and '),
+    )
+  }
+
+  const [context, commitTs] = [await v1.context('uc'), await client.pd.tso(1)]
+  const write = async (name: string, id = randomBytes(16)) =>
+    (await v1.write(context, commitTs, [[name, 'v']], id)).metas[0]!
+  const ingest = async (...ssts: Sent<pb.SSTMeta>[]) =>
+    (await v1.sst.call('MultiIngest', { context, ssts })).error?.message
+  const meta = await write('uc1')
+  const missing = { ...meta, cfName: 'default' }
+  t.match(await ingest(meta, missing), `no file ${Buffer.from(meta.uuid).toString('hex')} (default)`)
+  t.match(await ingest(missing), /write it again/)
+  t.match(await ingest({ ...meta, regionId: meta.regionId + 1n }), /write it again/)
+  const twin = randomBytes(16)
+  t.match(await ingest(await write('uc2', twin), await write('uc3', twin)), /two different files/)
+  t.same(await v1.scan('uc'), [])
+  t.equal(await ingest(meta, meta), undefined, 'one file, named twice')
+  t.equal(await ingest({ uuid: (await write('uc4')).uuid }), undefined, 'by its uuid alone')
+  t.same(await v1.scan('uc'), [
+    ['uc1', 'v'],
+    ['uc4', 'v'],
+  ])
+
+  const [other, id] = [await v1.context('a'), randomBytes(16)]
+  const { metas: ssts } = await v1.write(other, commitTs, [['ab', 'v']], id)
+  t.equal(await ingest(await write('uc5', id)), undefined, 'one uuid in two regions')
+  t.equal((await v1.sst.call('MultiIngest', { context: other, ssts })).error, undefined)
+  t.same([await v1.scan('ab'), await v1.scan('uc5')], [[['ab', 'v']], [['uc5', 'v']]])
+
+  const streamed = randomBytes(16)
+  const [stream, codec] = [v1.sst.stream('RawWrite'), codecOf<pb.RawWriteRequest>('import_sstpb.RawWriteRequest')]
+  const versions = await write('ud', streamed)
+  stream.write(codec.encode({ meta: { uuid: streamed, regionId: context.regionId, regionEpoch: context.regionEpoch } }))
+  stream.end(codec.encode({ batch: { pairs: [{ key: v1.key('ue'), value: Buffer.from('raw') }] } }))
+  const [raw] = await answersOf<pb.WriteResponse>(stream, 'import_sstpb.WriteResponse', Infinity)
+  t.equal(await ingest(versions, ...raw!.metas), undefined, 'Write and RawWrite')
+  t.same([await v1.scan('ud'), await v1.rawScan('ue')], [[['ud', 'v']], [['ue', 'raw']]])
+})
 
 for (const [layout, importer] of Object.entries(layouts)) {
   await t.test(`Download rewrites and converts TiKV's files in the ${layout} layout`, async t => {

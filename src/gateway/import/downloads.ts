@@ -17,6 +17,7 @@ import type { Sent } from '../../kvproto/proto-codec.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { hasSibling } from './backup-files.js'
+import { fileIdOf } from './file-ids.js'
 import { awaited, exhausted, stagingFailure, stagingOf } from './staging.js'
 import type { ImportPorts, Upload } from './staging.js'
 
@@ -87,7 +88,10 @@ export class Downloads {
       await this.#formatOf(request, storage, signal),
       await this.#regionEnd(context, caller),
     )
-    const opened = stagingOf(this.ports).open(sst.uuid, { regionId: context.regionId, version: context.epoch.version })
+    const opened = stagingOf(this.ports).open(fileIdOf(sst, sst.cfName), {
+      regionId: context.regionId,
+      version: context.epoch.version,
+    })
     if (!opened.ok) throw new Refused(opened.error)
     const upload = opened.value
     const discard = (): void => {

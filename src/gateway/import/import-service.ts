@@ -18,6 +18,8 @@ import { Applies } from './apply.js'
 import { unsupportedIn } from './backup-files.js'
 import { Downloads } from './downloads.js'
 import { duplicates } from './duplicates.js'
+import { filesOf, withFileNames } from './file-ids.js'
+import type { IngestedFile } from './file-ids.js'
 import { StagedStream } from './staged-stream.js'
 import { stagingFailure, stagingOf } from './staging.js'
 import type { ImportPorts } from './staging.js'
@@ -33,9 +35,9 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
   // karst has no import mode, and compacts by itself.
   const nothing = (): Promise<object> => Promise.resolve({})
   const onEventLoop =
-    ({ call }: RequestStream<unknown>) =>
+    ({ call }: RequestStream<unknown>, cfName: string) =>
     (meta: pb.SSTMeta): StagedStream =>
-      new StagedStream(calls, meta, () => service.caller(call))
+      new StagedStream(calls, meta, cfName, () => service.caller(call))
   server.add<pb.ImportSSTService>(
     'import_sstpb.ImportSST',
     {
@@ -64,7 +66,7 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
     {
       Write: stream =>
         ports.isInMemory
-          ? service.write(stream, 'write', onEventLoop(stream), (staged, batch) =>
+          ? service.write(stream, 'write', onEventLoop(stream, 'write'), (staged, batch) =>
               staged.addVersions(decodeBatch(batch)),
             )
           : service.write(
@@ -74,7 +76,7 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
               (staged, batch) => staged.add(batch),
             ),
       RawWrite: stream =>
-        service.write(stream, 'default', onEventLoop(stream), (staged, { pairs, ttl }) =>
+        service.write(stream, 'default', onEventLoop(stream, 'default'), (staged, { pairs, ttl }) =>
           staged.addRaw(pairs, service.expiryOf(ttl)),
         ),
       DuplicateDetect: (request, stream) => service.detect(request, stream),
@@ -142,9 +144,11 @@ class ImportService {
     if (metas.length === 0) return {}
     const untilMs = this.env.clock.monotonicMs() + busyMsMax
     for (;;) {
+      let files: readonly IngestedFile[] = []
       try {
         for (const meta of metas) this.#checkFormat(meta)
-        const fileIds = metas.map(({ uuid }) => uuid)
+        files = filesOf(metas, clientContext, this.ports.staging())
+        const fileIds = files.map(({ id }) => id)
         await this.calls.send(
           'IngestFiles',
           { context: this.calls.contextOf(clientContext), fileIds },
@@ -153,8 +157,10 @@ class ImportService {
         return {}
       } catch (error) {
         const isBusy = error instanceof Refused && error.refusal.kind === 'ServerIsBusy'
-        if (!isBusy || call?.isEnded === true || this.env.clock.monotonicMs() >= untilMs)
-          return { error: this.errorOut(error) }
+        if (!isBusy || call?.isEnded === true || this.env.clock.monotonicMs() >= untilMs) {
+          const out = this.errorOut(error)
+          return { error: out.message === undefined ? out : { ...out, message: withFileNames(out.message, files) } }
+        }
         await this.calls.pause(100)
       }
     }

@@ -14,6 +14,7 @@ import { importCodecOf } from '../keys/import-keys.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { refuse } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
+import { fileIdOf } from './file-ids.js'
 
 /** The rows per request: few enough that one request does not hold up the store's event loop. */
 const rowsMax = 4_096
@@ -27,6 +28,7 @@ export class StagedStream {
   readonly #calls: StoreCalls
   readonly #caller: () => Caller
   readonly #context: RequestContext
+  readonly #fileId: Uint8Array
   #sequence = 0
   #rows: Row[] = []
   #isDelete: number[] = []
@@ -42,8 +44,10 @@ export class StagedStream {
   constructor(
     calls: StoreCalls,
     readonly meta: pb.SSTMeta,
+    cfName: string,
     caller: () => Caller,
   ) {
+    this.#fileId = fileIdOf(meta, cfName)
     this.#calls = calls
     this.#caller = caller
     this.#context = calls.contextOf({ regionId: meta.regionId, regionEpoch: meta.regionEpoch } as kvrpcpb.Context)
@@ -99,7 +103,7 @@ export class StagedStream {
   async #send(isLast: boolean): Promise<void> {
     const request = {
       context: this.#context,
-      fileId: this.meta.uuid,
+      fileId: this.#fileId,
       sequence: this.#sequence++,
       commitTs: this.#commitTs,
       rows: PackedRows.of(this.#rows),

@@ -27,6 +27,7 @@ export interface Staging {
     fileId: Uint8Array,
     target: { readonly regionId: RegionId; readonly version: number },
   ): Result<Upload, ServerError>
+  countOf(fileId: Uint8Array): number
   expiryAfter(ttlSeconds: number): number
 }
 

@@ -7,6 +7,7 @@ import { codecOf } from '../../kvproto/proto-codec.js'
 import { importCodecOf } from '../keys/import-keys.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
+import { fileIdOf } from './file-ids.js'
 import { awaited } from './staging.js'
 import type { Staging, Upload } from './staging.js'
 
@@ -44,7 +45,7 @@ export class VersionStream {
       regionId,
       epoch: { version },
     } = calls.contextOf({ regionId: meta.regionId, regionEpoch: meta.regionEpoch } as kvrpcpb.Context)
-    const opened = staging.open(meta.uuid, { regionId, version })
+    const opened = staging.open(fileIdOf(meta, 'write'), { regionId, version })
     if (!opened.ok) throw new Refused(opened.error)
     this.#calls = calls
     this.#upload = opened.value

@@ -71,6 +71,8 @@ export interface PreparedIngest {
 /** A store's interface for staging and ingesting SST files (docs/design/ingest.md). */
 export interface StoreIngests {
   open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError>
+  /** The number of different staged files with this id. An ingest takes the latest. */
+  countOf(fileId: Uint8Array): number
   /** The expiry time of a raw row that gets this TTL now, in seconds since 1970. */
   expiryAfter(ttlSeconds: number): number
   /** On the leader: copies the files to a majority of the region's replicas. */

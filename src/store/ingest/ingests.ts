@@ -85,6 +85,10 @@ export class Ingests implements StoreIngests {
     return this.#uploads.open(fileId, target)
   }
 
+  countOf(fileId: Uint8Array): number {
+    return this.#files.countOf(fileId)
+  }
+
   expiryAfter(ttlSeconds: number): number {
     const { ttlClock } = this.#ports.shared
     return Math.floor(ttlClock.nowMs() / 1_000) + ttlClock.paddingSeconds() + ttlSeconds

@@ -106,6 +106,9 @@ export class StagedFiles {
   withId(id: Uint8Array): HeldFile | undefined {
     return this.#byId.get(toHex(id))?.at(-1)
   }
+  countOf(id: Uint8Array): number {
+    return this.#byId.get(toHex(id))?.length ?? 0
+  }
   /** The other files that have the same id. */
   #namesakes(held: HeldFile): HeldFile[] {
     return this.#byId.get(toHex(held.id))?.filter(other => other !== held) ?? []

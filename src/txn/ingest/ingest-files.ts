@@ -43,6 +43,9 @@ const deleting = {
   error: { kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 },
 } as const
 
+/** An ingest of versions may also have a file of raw rows, whose keys have no timestamp. */
+const keyOfRow = (row: Uint8Array): Uint8Array => (isTxnValueKey(row.length) ? engineKeyOfVersion(row) : row)
+
 export function ingestFiles(ports: IngestFilesPorts): RpcHandler<'IngestFiles'> {
   /** The ingests of versions that wait for the one in progress in their region. Each holds a staged file, which bounds them. */
   const queues = new Map<RegionId, (() => void)[]>()
@@ -105,8 +108,8 @@ class VersionIngest {
     this.#done = done
     this.#onEnded = onEnded
     const { start, last = start } = prepared.range
-    const lastKey = engineKeyOfVersion(last)
-    this.#span = { start: engineKeyOfVersion(start), end: afterVersions(lastKey), last: lastKey, single: false }
+    const lastKey = keyOfRow(last)
+    this.#span = { start: keyOfRow(start), end: afterVersions(lastKey), last: lastKey, single: false }
     this.#oldestTs = prepared.files
       .map(({ oldestTs }) => oldestTs)
       .filter(ts => ts !== tsZero)
