@@ -10,7 +10,7 @@ import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ClusterSecret } from '../transport/auth/handshake.js'
 import { reportFailure } from './failures.js'
-import { CommandError, exitCodes } from './output.js'
+import { CommandError, exitCodes, printNote } from './output.js'
 import { startTimeLimit, timeLeftMs, timeoutError } from './time-limit.js'
 
 const probeMsMax = 1_000
@@ -25,6 +25,7 @@ export interface ConnectOptions {
   /** If true, `timeoutMs` limits the whole command as well as each request. */
   readonly isTotal?: boolean
   readonly keyspace?: number
+  readonly allowV1Keys?: boolean
   readonly secret?: ClusterSecret
 }
 
@@ -33,13 +34,15 @@ export async function withConnection<T>(
   options: ConnectOptions,
   run: (connection: Connection) => Promise<T>,
 ): Promise<T> {
-  const { keyspace, timeoutMs, secret } = options
+  const { keyspace, allowV1Keys = false, timeoutMs, secret } = options
   const connection = openConnection({
     name: 'cli',
     log: quietLog(),
     pdAddresses: options.pd,
     timeoutMs,
     tls: commandTls(),
+    allowV1Keys,
+    onWarning: (_code, text) => printNote(`warning: ${text}`),
     ...(keyspace !== undefined && { keyspace }),
     ...(secret && { secret }),
   })

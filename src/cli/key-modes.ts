@@ -1,6 +1,7 @@
 /** `--mode` and `--keyspace`: which of the cluster's keys a command means. See docs/design/key-views.md. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { v1Keyspace } from '../client/v1-keyspace.js'
 import { concatBytes, emptyBytes, toHex } from '../common/encoding/bytes.js'
 import { KeyCodec, prefixEnd } from '../common/keys/key-codec.js'
 import { decodeBytes, encodeBytes } from '../common/encoding/memcomparable.js'
@@ -23,8 +24,6 @@ export interface KeyOptions {
   readonly hex?: true
 }
 
-/** The keyspace that holds the keys of API V1. */
-export const v1Keyspace = keyspaceMax - 1
 const txnMode = 0x78
 
 /** @param modes  the first is the default */

@@ -4,12 +4,13 @@ import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
-import { toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
-import type { ReadFrom } from './arguments.js'
+import { checkOptions, toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
+import type { KeyRangeInput, ReadFrom } from './arguments.js'
 import type { OpenTunnel } from './detour.js'
-import { destroyRange } from './destroy-range.js'
-import type { EngineRange } from './destroy-range.js'
+import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.js'
+import type { DestroyOptions, EngineRange } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
+import { Gate } from './gate.js'
 import { pdUntil } from './pd-until.js'
 import { RawClient } from './raw-client.js'
 import type { ReadOptions } from './raw-client.js'
@@ -23,10 +24,15 @@ import type { Transaction, TxnOptions } from './txn/transaction.js'
 import type { Watch, WatchOptions } from './txn/watch.js'
 import { TxnClient } from './txn/txn-client.js'
 import type { TransactOptions, TxnFate } from './txn/txn-client.js'
+import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
+import { optionNames, Warnings } from './warnings.js'
+import type { FieldsOf, WarningSink } from './warnings.js'
 
 export interface ClientOptions {
   /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
   readonly keyspace?: number
+  /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
+  readonly allowV1Keys?: boolean
   /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
@@ -34,6 +40,16 @@ export interface ClientOptions {
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
 }
+
+export const clientFields: FieldsOf<ClientOptions> = {
+  keyspace: true,
+  allowV1Keys: true,
+  timeoutMs: true,
+  readFrom: true,
+  labels: true,
+}
+const rangeNames = optionNames<EngineRange>('the range of destroyRange', { start: true, end: true })
+const destroyNames = optionNames<DestroyOptions>('destroyKeys', { only: true, timeoutMs: true })
 
 /** The dependencies of a client. The simulator and tests supply their own. */
 export interface ClientParts {
@@ -49,6 +65,10 @@ export interface ClientParts {
   readonly aborts?: AbortWatch
   /** Called once, as the last step of `close`, to release resources that were opened for this client. */
   readonly onClose?: () => void
+  /** Receives each warning about the program's mistakes once. Default: they are dropped. */
+  readonly onWarning?: WarningSink | undefined
+  /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
+  readonly hasV1Ttl?: () => Promise<boolean>
 }
 
 export const defaultTimeoutMs = 10_000
@@ -64,6 +84,9 @@ export class KarstClient {
   readonly #txn: TxnClient
   readonly #router: Router
   readonly #timeoutMs: number
+  readonly #keyspace: number
+  readonly #warnings: Warnings
+  readonly #gate: Gate | undefined
   readonly #onClose: (() => void) | undefined
   #isClosed = false
 
@@ -78,17 +101,31 @@ export class KarstClient {
     // Commits and rollbacks use the connections for a while after `close`. The program's own calls must not.
     const isClosed = (): boolean => this.#isClosed
     this.#pd = pd
-    this.pd = pdUntil(pd, isClosed)
+    this.#keyspace = keyspace
+    const warnings = (this.#warnings = new Warnings(parts.onWarning))
+    this.pd = pdUntil(pd, isClosed, warnings)
     this.#onClose = parts.onClose
     const aborts = parts.aborts ?? new AbortWatch()
-    const { pool, router } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels })
+    const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels })
+    const defaults = { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels, warnings }
+    const { hasV1Ttl } = parts
+    if (keyspace === v1Keyspace && options.allowV1Keys !== true && hasV1Ttl !== undefined) {
+      const reader = new TxnClient({ env, router: direct, pd, aborts }, defaults)
+      const raw = new RawClient(direct, keyspace, wholeMs)
+      this.#gate = new Gate(env, aborts, () =>
+        checkV1Keyspace({ raw, snapshot: reader.snapshot(), hasV1Ttl }, warnings),
+      )
+    }
+    const router = this.#gate === undefined ? direct : direct.behind(this.#gate)
     this.#pool = pool
     this.#router = router.until(isClosed)
-    this.raw = new RawClient(this.#router, keyspace, wholeMs)
-    this.#txn = new TxnClient(
-      { env, router, pd, aborts, prefersStoreTimestamps },
-      { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels },
-    )
+    this.raw = new RawClient(this.#router, keyspace, wholeMs, warnings)
+    this.#txn = new TxnClient({ env, router, pd, aborts, prefersStoreTimestamps }, defaults)
+  }
+
+  /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
+  static destroyUnchecked(client: KarstClient, range: EngineRange, timeoutMs: number): Promise<void> {
+    return destroyRange(client.#router, client.pd, range, timeoutMs)
   }
 
   /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
@@ -104,7 +141,8 @@ export class KarstClient {
   /**
    * Runs `body` in a transaction and commits it. After a retryable error `body` runs again from the start, so it must be safe to
    * repeat. An exception from `body` rolls back. A commit with an unknown outcome (CommitUndeterminedError) is never retried.
-   * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself.
+   * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself. The commit waits for calls
+   * that `body` did not await, and fails if one of them fails.
    */
   transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T> {
     return this.#txn.transact(body, options)
@@ -135,13 +173,31 @@ export class KarstClient {
   }
 
   /**
-   * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
-   * bypasses transactions, and concurrent writes to the range may partly survive.
+   * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
+   * transactions, and concurrent writes to the range may partly survive. The range needs a prefix or at least one non-empty bound.
    *
    * Rejects with PartialWriteError if only some regions were emptied.
    */
+  async destroyKeys(range: KeyRangeInput, options: DestroyOptions = {}): Promise<void> {
+    checkOptions(options)
+    // Ignoring a misspelt `only` would delete more than the program asked for.
+    const unknown = Object.keys(options).find(name => !destroyNames.names.has(name))
+    if (unknown !== undefined)
+      throw new InvalidArgumentError(`destroyKeys has no option ${unknown}: use only or timeoutMs`)
+    const { only, timeoutMs = this.#timeoutMs } = options
+    await destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs: toTimeoutMs(timeoutMs) })
+  }
+
+  /**
+   * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
+   * bypasses transactions, and concurrent writes to the range may partly survive.
+   *
+   * A bound is empty, a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
+   * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.
+   */
   destroyRange(range: EngineRange, timeoutMs = this.#timeoutMs): Promise<void> {
-    return destroyRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs))
+    this.#warnings.checkOptions(rangeNames, range)
+    return destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs))
   }
 
   /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
@@ -155,9 +211,14 @@ export class KarstClient {
     }
   }
 
-  /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
-  warmUp(): Promise<void> {
-    return this.#isClosed ? Promise.reject(new ClosedError()) : this.#pool.refresh()
+  /**
+   * Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient, and with
+   * InvalidArgumentError if the keyspace is refused.
+   */
+  async warmUp(): Promise<void> {
+    if (this.#isClosed) throw new ClosedError()
+    await this.#pool.refresh()
+    await this.#gate?.open()
   }
 
   /**

@@ -2,17 +2,27 @@ import { ignore } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import { limits } from '../common/flow/limits.js'
 import type { PdClient } from '../pd/api.js'
-import { wirePrefixBytes } from '../rawkv/codec.js'
-import { checkOptions, toBytes } from './arguments.js'
-import { LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
+import { engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
+import { checkOptions, toBytes, toWireRange } from './arguments.js'
+import type { KeyRangeInput } from './arguments.js'
+import { checkEngineBounds } from './engine-bounds.js'
+import { InvalidArgumentError, LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
 import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './router.js'
+import { toTxnRange } from './txn/keys.js'
 
 /** A range of engine keys, the encoding that region boundaries use. An empty `end` means no upper bound. */
 export interface EngineRange {
   readonly start: Uint8Array
   readonly end: Uint8Array
+}
+
+export interface DestroyOptions {
+  /** Delete only this kind of keys. Default: both. */
+  readonly only?: 'raw' | 'txn'
+  /** The time limit for all regions together. Default: the client's timeout. */
+  readonly timeoutMs?: number
 }
 
 interface Progress {
@@ -34,19 +44,70 @@ function toBound(bound: Uint8Array, what: string): Uint8Array {
   return bytes
 }
 
+function toRange(given: EngineRange): EngineRange {
+  checkOptions(given)
+  return { start: toBound(given.start, 'a start'), end: toBound(given.end, 'an end') }
+}
+
 /**
- * Rejects with PartialWriteError if only some regions were emptied. Nothing is sent after it has rejected.
+ * Takes any bounds, so it is for karst's own code. Rejects with PartialWriteError if only some regions were emptied. Nothing is sent
+ * after it has rejected.
  * @param timeoutMs  for the whole call
  */
 export async function destroyRange(router: Router, pd: PdClient, given: EngineRange, timeoutMs: number): Promise<void> {
-  checkOptions(given)
-  const range = { start: toBound(given.start, 'a start'), end: toBound(given.end, 'an end') }
-  const progress: Progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 }
-  const cuts =
-    (await router.orTimeout(boundariesIn(pd, range), timeoutMs / 2).catch((error: unknown) => {
-      ignore(error, 'without boundaries the regions are emptied one after the other')
-    })) ?? []
-  const parts = [range.start, ...cuts].map((start, at) => ({ start, end: cuts[at] ?? range.end })).values()
+  await destroy(router, pd, [toRange(given)], { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
+}
+
+/** Like `destroyRange`, for a program's bounds. Rejects with InvalidArgumentError unless they are engine keys. */
+export async function destroyCheckedRange(
+  router: Router,
+  pd: PdClient,
+  given: EngineRange,
+  timeoutMs: number,
+): Promise<void> {
+  if ((given as { readonly prefix?: unknown } | null | undefined)?.prefix !== undefined)
+    throw new InvalidArgumentError(
+      "destroyRange takes no prefix. To delete keys of this client's keyspace, use destroyKeys({ prefix })",
+    )
+  const range = toRange(given)
+  checkEngineBounds(range)
+  await destroyRange(router, pd, range, timeoutMs)
+}
+
+/** Like `destroyRange`, for a range of a program's keys in one keyspace. */
+export async function destroyKeys(
+  router: Router,
+  pd: PdClient,
+  keyspace: number,
+  range: KeyRangeInput,
+  { only, timeoutMs }: { readonly only: unknown; readonly timeoutMs: number },
+): Promise<void> {
+  if (only !== undefined && only !== 'raw' && only !== 'txn') throw new InvalidArgumentError('only must be raw or txn')
+  const wire = [
+    ...(only === 'txn' ? [] : [toWireRange(keyspace, range)]),
+    ...(only === 'raw' ? [] : [toTxnRange(keyspace, range)]),
+  ]
+  if (range.prefix === undefined && !range.start?.length && !range.end?.length)
+    throw new InvalidArgumentError("destroyKeys needs a bound; use prefix: '' to delete all keys of the keyspace")
+  const ranges = wire.map(({ start, end }) => ({ start: engineKeyOf(start), end: engineKeyOf(end) }))
+  await destroy(router, pd, ranges, { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
+}
+
+async function destroy(
+  router: Router,
+  pd: PdClient,
+  ranges: readonly EngineRange[],
+  progress: Progress,
+): Promise<void> {
+  const partsOf = async (range: EngineRange): Promise<EngineRange[]> => {
+    const cuts =
+      (await router.orTimeout(boundariesIn(pd, range), progress.timeoutMs / 2).catch((error: unknown) => {
+        ignore(error, 'without boundaries the regions are emptied one after the other')
+      })) ?? []
+    return [range.start, ...cuts].map((start, at) => ({ start, end: cuts[at] ?? range.end }))
+  }
+  const all = (await Promise.all(ranges.map(partsOf))).flat()
+  const parts = all.values()
   const failures: KarstError[] = []
   const next = async (): Promise<void> => {
     for (const part of parts) {
@@ -54,7 +115,7 @@ export async function destroyRange(router: Router, pd: PdClient, given: EngineRa
       if (failure !== undefined) failures.push(failure)
     }
   }
-  await Promise.all(Array.from({ length: Math.min(regionsAtOnceMax, cuts.length + 1) }, next))
+  await Promise.all(Array.from({ length: Math.min(regionsAtOnceMax, all.length) }, next))
   const failure = failures.find(error => error.isUndetermined) ?? failures[0]
   if (failure === undefined) return
   if (failure.isUndetermined || progress.regions === 0) throw failure

@@ -24,6 +24,8 @@ import type { Explained, ExplainOption } from './explain.js'
 import { RawScan, outcomeError, ownValue, upper } from './raw-scan.js'
 import type { Build, CallKind, CallSettings, Outcome } from './region-call.js'
 import type { Router } from './router.js'
+import { optionNames, Warnings } from './warnings.js'
+import type { FieldsOf } from './warnings.js'
 
 export interface ReadOptions {
   /** The time limit for the whole operation, including region lookups and retries. Default: the client's timeout. */
@@ -67,6 +69,29 @@ export type PutPair =
   | readonly [key: RawKeyInput, value: Bytes]
   | { readonly key: RawKeyInput; readonly value: Bytes; readonly ttlSeconds?: number }
 
+export const readFields: FieldsOf<ReadOptions> = { timeoutMs: true, signal: true }
+const writeFields: FieldsOf<WriteOptions> = { ...readFields, retryUndetermined: true }
+const names = {
+  get: optionNames<ReadOptions & ExplainOption>('raw.get', { ...readFields, explain: true }),
+  put: optionNames<PutOptions & ExplainOption>('raw.put', { ...writeFields, ttlSeconds: true, explain: true }),
+  delete: optionNames<WriteOptions>('raw.delete', writeFields),
+  getTtl: optionNames<ReadOptions>('raw.getTtl', readFields),
+  compareAndSwap: optionNames<CasOptions>('raw.compareAndSwap', { ...readFields, ttlSeconds: true }),
+  putIfAbsent: optionNames<CasOptions>('raw.putIfAbsent', { ...readFields, ttlSeconds: true }),
+  compareAndDelete: optionNames<ReadOptions>('raw.compareAndDelete', readFields),
+  batchGet: optionNames<ReadOptions>('raw.batchGet', readFields),
+  batchPut: optionNames<PutOptions>('raw.batchPut', { ...writeFields, ttlSeconds: true }),
+  pair: optionNames<Exclude<PutPair, readonly unknown[]>>('a pair of raw.batchPut', {
+    key: true,
+    value: true,
+    ttlSeconds: true,
+  }),
+  tuple: optionNames<object>('a [key, value] pair of raw.batchPut', {}),
+  batchDelete: optionNames<WriteOptions>('raw.batchDelete', writeFields),
+  scan: optionNames<ScanOptions>('a raw scan', { ...readFields, limit: true, keysOnly: true, pageRows: true }),
+  deleteRange: optionNames<WriteOptions>('raw.deleteRange', writeFields),
+} as const
+
 const defaultPageRows = 1024
 /** Holds the copies of values in flight. Allocating a buffer for each would cost more than encoding the request. */
 const putSlab = new ByteSlab()
@@ -89,8 +114,10 @@ export class RawClient {
   readonly #keyspace: number
   readonly #timeoutMs: number
   readonly #plain: { readonly [kind in CallKind]: CallSettings }
+  readonly #warnings: Warnings
 
-  constructor(router: Router, keyspace: number, timeoutMs: number) {
+  constructor(router: Router, keyspace: number, timeoutMs: number, warnings = new Warnings()) {
+    this.#warnings = warnings
     this.#router = router
     this.#keyspace = keyspace
     this.#timeoutMs = timeoutMs
@@ -100,13 +127,14 @@ export class RawClient {
 
   /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
   static overSharedSpace(raw: RawClient): RawClient {
-    return new RawClient(raw.#router, sharedKeyspace, raw.#timeoutMs)
+    return new RawClient(raw.#router, sharedKeyspace, raw.#timeoutMs, raw.#warnings)
   }
 
   /** @returns undefined if the key does not exist or has expired */
   get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
+    this.#warnings.checkOptions(names.get, options)
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
       const isExplained = wantsExplanation(options)
@@ -127,6 +155,7 @@ export class RawClient {
   put(key: RawKeyInput, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>
   put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<void>
   put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<unknown> {
+    this.#warnings.checkOptions(names.put, options)
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
       const bytes = toBytes(value, 'a value', putSlab)
@@ -147,6 +176,7 @@ export class RawClient {
   }
 
   delete(key: RawKeyInput, options?: WriteOptions): Promise<void> {
+    this.#warnings.checkOptions(names.delete, options)
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
       this.#request(
@@ -161,6 +191,7 @@ export class RawClient {
 
   /** @returns the seconds left, 0 if the key does not expire, or undefined if it does not exist */
   getTtl(key: RawKeyInput, options?: ReadOptions): Promise<number | undefined> {
+    this.#warnings.checkOptions(names.getTtl, options)
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
       this.#request(
@@ -178,21 +209,25 @@ export class RawClient {
    * after an unknown outcome.
    */
   compareAndSwap(key: RawKeyInput, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap> {
+    this.#warnings.checkOptions(names.compareAndSwap, options)
     return this.#cas(key, expected, value, options)
   }
 
   /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
   putIfAbsent(key: RawKeyInput, value: Bytes, options?: CasOptions): Promise<Swap> {
+    this.#warnings.checkOptions(names.putIfAbsent, options)
     return this.#cas(key, undefined, value, options)
   }
 
   /** Deletes the key if its value equals `expected`. */
   compareAndDelete(key: RawKeyInput, expected: Bytes, options?: ReadOptions): Promise<Swap> {
+    this.#warnings.checkOptions(names.compareAndDelete, options)
     return this.#cas(key, expected, undefined, options)
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+    this.#warnings.checkOptions(names.batchGet, options)
     checkList(keys, 'keys')
     return await getBatch(this.#router, toWireKeys(this.#keyspace, keys), this.#settings('read', options))
   }
@@ -202,6 +237,7 @@ export class RawClient {
    * value wins.
    */
   async batchPut(pairs: readonly PutPair[], options?: PutOptions): Promise<void> {
+    this.#warnings.checkOptions(names.batchPut, options)
     checkList(pairs, 'pairs')
     checkOptions(options)
     const rows = lastOfEach(pairs.map(pair => this.#pair(pair, options?.ttlSeconds)))
@@ -220,6 +256,7 @@ export class RawClient {
 
   /** Deletes many keys. Like `batchPut`, it is not atomic across requests. */
   async batchDelete(keys: readonly RawKeyInput[], options?: WriteOptions): Promise<void> {
+    this.#warnings.checkOptions(names.batchDelete, options)
     checkList(keys, 'keys')
     const wireKeys = keys.map(key => toWireKey(this.#keyspace, key))
     await new Batch(
@@ -250,6 +287,7 @@ export class RawClient {
    * non-empty bound; `{ prefix: '' }` deletes all raw keys of the keyspace.
    */
   async deleteRange(range: KeyRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void> {
+    this.#warnings.checkOptions(names.deleteRange, options)
     const { start: first, end } = toWireRange(this.#keyspace, range)
     let start = first
     const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
@@ -305,6 +343,7 @@ export class RawClient {
   }
 
   #scan(range: KeyRangeInput<RawKeyInput>, options: ScanOptions, isReverse: boolean): RawScan {
+    this.#warnings.checkOptions(names.scan, options)
     checkOptions(options)
     return new RawScan(
       this.#router,
@@ -315,6 +354,7 @@ export class RawClient {
         pageRows: options.pageRows ?? defaultPageRows,
       }),
       this.#settings('read', options),
+      this.#warnings,
     )
   }
 
@@ -332,6 +372,8 @@ export class RawClient {
     if (typeof pair !== 'object' || (pair as object | null) === null) {
       throw new InvalidArgumentError('a pair must be [key, value] or { key, value }')
     }
+    if (isTuple(pair)) this.#warnings.checkOptions(names.tuple, (pair as readonly unknown[])[2])
+    else this.#warnings.checkOptions(names.pair, pair)
     const {
       key,
       value,

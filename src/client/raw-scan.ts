@@ -12,6 +12,8 @@ import type { CallSettings } from './region-call.js'
 import type { Route } from './region-cache.js'
 import type { Place } from './route-finder.js'
 import type { Router } from './router.js'
+import { optionNames } from './warnings.js'
+import type { Warnings } from './warnings.js'
 
 export interface ScanShape {
   /** The scan's bounds, as wire keys. Neither is open. */
@@ -22,6 +24,9 @@ export interface ScanShape {
   readonly isReverse: boolean
   readonly pageRows: number
 }
+
+/** Unlike those of a query, these methods take no options. */
+export const scanResultNames = optionNames<object>('toArray or pages of a scan', {})
 
 /**
  * The rows of a range, fetched page by page on demand. At most one page is in memory and nothing is prefetched, so you can leave the
@@ -35,8 +40,10 @@ export class RawScan implements AsyncIterable<Row> {
   readonly #router: Router
   readonly #shape: ScanShape
   readonly #settings: CallSettings
+  readonly #warnings: Warnings
 
-  constructor(router: Router, shape: ScanShape, settings: CallSettings) {
+  constructor(router: Router, shape: ScanShape, settings: CallSettings, warnings: Warnings) {
+    this.#warnings = warnings
     const { pageRows, rowsMax } = shape
     if (!Number.isInteger(pageRows) || pageRows < 1 || pageRows > limits.scanRowsMax) {
       throw new InvalidArgumentError(`pageRows must be a whole number from 1 to ${limits.scanRowsMax}`)
@@ -50,7 +57,9 @@ export class RawScan implements AsyncIterable<Row> {
   }
 
   /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-  toArray(): Promise<Row[]> {
+  toArray(): Promise<Row[]>
+  toArray(options?: unknown): Promise<Row[]> {
+    this.#warnings.checkOptions(scanResultNames, options)
     return allRows(new Pages(this.#router, this.#shape, this.#settings))
   }
 
@@ -59,7 +68,9 @@ export class RawScan implements AsyncIterable<Row> {
   }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-  async *pages(): AsyncGenerator<Row[], void, undefined> {
+  pages(): AsyncGenerator<Row[], void, undefined>
+  async *pages(options?: unknown): AsyncGenerator<Row[], void, undefined> {
+    this.#warnings.checkOptions(scanResultNames, options)
     yield* new Pages(this.#router, this.#shape, this.#settings)
   }
 }

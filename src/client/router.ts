@@ -6,6 +6,7 @@ import type { RpcChannel } from '../transport/api.js'
 import type { RpcName } from '../wire/messages.js'
 import { Counts } from './counts.js'
 import type { OpenTunnel } from './detour.js'
+import type { Gate } from './gate.js'
 import { LocalStores } from './local-stores.js'
 import { AbortedError, ClosedError, KarstError, PdUnreachableError, TimeoutError } from './errors.js'
 import { RegionCall } from './region-call.js'
@@ -59,15 +60,22 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
 export class Router {
   readonly #parts: CallParts
   readonly #isClosed: (() => boolean) | undefined
+  readonly #gate: Gate | undefined
 
-  constructor(parts: CallParts, isClosed?: () => boolean) {
+  constructor(parts: CallParts, isClosed?: () => boolean, gate?: Gate) {
+    this.#gate = gate
     this.#parts = parts
     this.#isClosed = isClosed
   }
 
   /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
   until(isClosed: () => boolean): Router {
-    return new Router(this.#parts, isClosed)
+    return new Router(this.#parts, isClosed, this.#gate)
+  }
+
+  /** A router with the same routes and connections, whose requests wait for the gate, and fail with its error. */
+  behind(gate: Gate): Router {
+    return new Router(this.#parts, this.#isClosed, gate)
   }
 
   get retries(): RetryPauses {
@@ -95,6 +103,11 @@ export class Router {
     done: (outcome: Outcome<N>) => void,
   ): void {
     if (this.#isClosed?.() === true) done({ kind: 'failed', error: new ClosedError() })
+    else if (this.#gate?.isOpen === false)
+      this.#gate.pass(settings).then(
+        left => this.request(name, place, build, left, done),
+        (error: unknown) => done({ kind: 'failed', error: error as KarstError }),
+      )
     else new RegionCall(this.#parts, name, place, build, settings, done).start()
   }
 

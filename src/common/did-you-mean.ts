@@ -33,3 +33,15 @@ export function nearest(text: string, known: readonly string[]): string | undefi
   }
   return best
 }
+
+/** Like `nearest`, for camel-case names. It ignores case, and also finds a name with a word more or less: `ttlSeconds` for `ttl`. */
+export function nearestName(text: string, known: readonly string[]): string | undefined {
+  const given = text.toLowerCase()
+  const names = known.map(name => name.toLowerCase())
+  const [related] = names
+    .filter(name => Math.min(name.length, given.length) >= 3 && (name.includes(given) || given.includes(name)))
+    .sort((left, right) => editDistance(given, left) - editDistance(given, right))
+  const typo = nearest(given, names)
+  const best = typo !== undefined && editDistance(given, typo) <= 1 ? typo : (related ?? typo)
+  return best === undefined ? undefined : known[names.indexOf(best)]
+}

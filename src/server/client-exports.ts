@@ -3,6 +3,7 @@ export { clientMetrics, connect } from './connection.js'
 export type { ConnectOptions } from './connection.js'
 export type { TlsOptions } from '../transport/tls/credentials.js'
 export type { KarstClient } from '../client/client.js'
+export type { DestroyOptions } from '../client/destroy-range.js'
 export type {
   CasOptions,
   PutOptions,

@@ -1,7 +1,9 @@
 import { join } from 'node:path'
 import { ignore } from '../common/assert.js'
 import type { ReadFrom } from '../client/arguments.js'
+import { clientFields } from '../client/client.js'
 import type { KarstClient } from '../client/client.js'
+import { optionNames } from '../client/warnings.js'
 import type { Labels } from '../common/cluster/labels.js'
 import type { Knobs } from '../common/knobs.js'
 import type { Playground } from '../dashboard/api.js'
@@ -15,6 +17,7 @@ import { clientTls, openConnection } from './connection.js'
 import type { Connection } from './connection.js'
 import { noLog, redacting } from './process/logging.js'
 import type { LogSink } from './process/logging.js'
+import { processWarnings } from './process/process-warnings.js'
 import { loopbackPorts } from './network/loopback-ports.js'
 import { PdProcess } from './pd/pd-member.js'
 import type { ClusterSecret } from '../transport/auth/handshake.js'
@@ -70,6 +73,8 @@ export interface ClusterStore {
 
 export interface ClientSettings {
   readonly keyspace?: number
+  /** As in `connect`. Without it, the requests of a client for keyspace 16777214 fail if that holds keys of API V1. */
+  readonly allowV1Keys?: boolean
   readonly timeoutMs?: number
   readonly readFrom?: ReadFrom
   readonly labels?: Labels
@@ -104,6 +109,27 @@ export interface Cluster {
   close(): Promise<void>
 }
 
+type Part<Name extends keyof ClusterOptions> = NonNullable<ClusterOptions[Name]>
+const names = {
+  cluster: optionNames<ClusterOptions>('startCluster', {
+    stores: true,
+    pd: true,
+    dataDir: true,
+    log: true,
+    storeConfig: true,
+    pdConfig: true,
+    tls: true,
+    ports: true,
+    timeoutMs: true,
+    onFatal: true,
+    playground: true,
+  }),
+  tls: optionNames<Part<'tls'>>('tls of startCluster', { caPath: true, certPath: true, keyPath: true }),
+  ports: optionNames<Part<'ports'>>('ports of startCluster', { pd: true, stores: true, status: true }),
+  playground: optionNames<Part<'playground'>>('playground of startCluster', { control: true, faults: true }),
+  client: optionNames<ClientSettings>('cluster.client', { ...clientFields, tls: true }),
+} as const
+
 const startMsMax = 60_000
 const portAttemptsMax = 5
 /** The longest delay that a timer accepts. Longer ones would overflow. */
@@ -119,6 +145,8 @@ type KnobsOfNode = (node: string) => Knobs
  * @param knobsOf  for karst's own tests; the package's `startCluster` does not have this parameter
  */
 export async function startCluster(options: ClusterOptions = {}, knobsOf?: KnobsOfNode): Promise<Cluster> {
+  processWarnings.checkOptions(names.cluster, options)
+  for (const part of ['tls', 'ports', 'playground'] as const) processWarnings.checkOptions(names[part], options[part])
   const cluster = new LocalCluster(options, knobsOf)
   try {
     await cluster.start()
@@ -297,7 +325,8 @@ class LocalCluster implements Cluster {
   }
 
   connection(settings: ClientSettings = {}): Connection {
-    const tls = clientTls(settings.tls ?? this.#options.tls)
+    processWarnings.checkOptions(names.client, settings)
+    const tls = clientTls(settings.tls ?? processWarnings.knownOptions(names.tls, this.#options.tls))
     const connection = openConnection({
       name: 'client',
       log: this.#log,

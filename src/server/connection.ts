@@ -1,9 +1,13 @@
 import type { ReadFrom } from '../client/arguments.js'
-import { KarstClient } from '../client/client.js'
+import { clientFields, KarstClient } from '../client/client.js'
+import type { EngineRange } from '../client/destroy-range.js'
 import { InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
 import type { OpenTunnel } from '../client/detour.js'
 import { createPdClient } from '../client/pd-client.js'
+import { optionNames } from '../client/warnings.js'
+import type { WarningSink } from '../client/warnings.js'
 import type { Labels } from '../common/cluster/labels.js'
+import { viewOf } from '../gateway/keys/key-view.js'
 import { PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
@@ -18,6 +22,7 @@ import { openClientEnv } from './process/client-env.js'
 import { isAddress, withoutScheme } from './config/fields.js'
 import { exposition } from './metrics/exposition.js'
 import type { LogSink } from './process/logging.js'
+import { processWarnings } from './process/process-warnings.js'
 
 export interface ConnectionOptions {
   /** The name in log lines. */
@@ -28,6 +33,9 @@ export interface ConnectionOptions {
   /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
   readonly keyspace?: number
+  readonly allowV1Keys?: boolean
+  /** Receives the warnings about the program's mistakes. Default: they are process warnings. */
+  readonly onWarning?: WarningSink
   readonly readFrom?: ReadFrom
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
   readonly labels?: Labels
@@ -47,13 +55,16 @@ export interface Connection {
   readonly pd: PdClient
   /** Returns the channel to an address. There is one per address, and it is closed with the connection. */
   channel(address: string): RpcChannel
+  /** Like `client.destroyRange`, but accepts any bounds. */
+  destroyUnchecked(range: EngineRange, timeoutMs: number): Promise<void>
   /** Closes the connection. Idempotent. */
   close(): void
 }
 
 /** @throws InvalidArgumentError */
 export function openConnection(options: ConnectionOptions): Connection {
-  const { keyspace, timeoutMs, readFrom, labels, pdAddresses, secret, forwardedFor } = options
+  const { keyspace, allowV1Keys, timeoutMs, readFrom, labels, pdAddresses, secret, forwardedFor } = options
+  const { onWarning = processWarnings.warn } = options
   const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls, redirect: options.redirect })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
@@ -94,17 +105,20 @@ export function openConnection(options: ConnectionOptions): Connection {
       if (channel === undefined) channels.set(address, (channel = open(address)))
       return channel
     },
+    destroyUnchecked: (range, limitMs) => KarstClient.destroyUnchecked(client, range, limitMs),
     close: () => {
       client.close()
     },
   }
 
   function makeClient(): KarstClient {
+    const hasV1Ttl = async (): Promise<boolean> => viewOf('standard', await pd.getStores()) === '1ttl'
     try {
       return new KarstClient(
-        { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close },
+        { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close, onWarning, hasV1Ttl },
         {
           ...(keyspace !== undefined && { keyspace }),
+          ...(allowV1Keys !== undefined && { allowV1Keys }),
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(readFrom !== undefined && { readFrom }),
           ...(labels !== undefined && { labels }),
@@ -125,6 +139,8 @@ export interface ConnectOptions {
   readonly timeoutMs?: number
   /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
   readonly keyspace?: number
+  /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
+  readonly allowV1Keys?: boolean
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
   readonly readFrom?: ReadFrom
   /** The client's location as store labels, most general first: `{ zone: 'dc1', rack: 'r7' }`. Required for `readFrom: 'nearest'`. */
@@ -134,9 +150,19 @@ export interface ConnectOptions {
 }
 
 const defaultTimeoutMs = 10_000
+const connectNames = optionNames<ConnectOptions>('connect', { ...clientFields, pd: true, tls: true })
+const tlsNames = optionNames<TlsOptions>('tls', {
+  caPath: true,
+  certPath: true,
+  keyPath: true,
+  ca: true,
+  cert: true,
+  key: true,
+})
 
 /** @throws InvalidArgumentError */
 export function clientTls(options: TlsOptions | undefined): TlsCredentials | undefined {
+  processWarnings.checkOptions(tlsNames, options)
   const onReloadFailed = (reason: string): void => {
     process.emitWarning(`${reason}. The earlier files stay in use`, 'KarstWarning')
   }
@@ -157,9 +183,10 @@ const warnOfForgotten: LogSink = (_, __, event, fields) => {
 /**
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
  * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
- * malformed or the TLS files cannot be used.
+ * malformed, the TLS files cannot be used, or the keyspace holds the keys of API V1 clients.
  */
 export async function connect(options: ConnectOptions): Promise<KarstClient> {
+  processWarnings.checkOptions(connectNames, options)
   const given = typeof options.pd === 'string' ? options.pd.split(',') : options.pd
   const pdAddresses = given.map(address => withoutScheme(address.trim())).filter(address => address !== '')
   const bad = pdAddresses.find(address => !isAddress(address))
@@ -168,7 +195,7 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
       `pd: ${bad === undefined ? 'no address' : `"${bad}"`}; host:port of a PD member is expected`,
     )
   }
-  const { keyspace, readFrom, labels, timeoutMs = defaultTimeoutMs } = options
+  const { keyspace, allowV1Keys, readFrom, labels, timeoutMs = defaultTimeoutMs } = options
   const connection = openConnection({
     name: 'client',
     log: warnOfForgotten,
@@ -176,6 +203,7 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
     timeoutMs,
     tls: clientTls(options.tls),
     ...(keyspace !== undefined && { keyspace }),
+    ...(allowV1Keys !== undefined && { allowV1Keys }),
     ...(readFrom !== undefined && { readFrom }),
     ...(labels !== undefined && { labels }),
   })

@@ -107,7 +107,7 @@ t.test('raw, transactional and API V1 keys', async t => {
     t.match(await run('kv', 'batch-put', 'm/1', mode, 'm0', 'beyond', '--mode', mode), { code: 0 })
   t.same(
     await cluster
-      .client({ keyspace: 0xff_fffe })
+      .client({ keyspace: 0xff_fffe, allowV1Keys: true })
       .snapshot()
       .get(encodeBytes(Buffer.from('m/1'))),
     Buffer.from('v1-txn'),

@@ -175,7 +175,7 @@ export class SimCluster {
     return this.#world
   }
 
-  connection(env = this.machine()): Omit<Connection, 'close'> {
+  connection(env = this.machine()): Omit<Connection, 'close' | 'destroyUnchecked'> {
     const client = connectFrom(env, this.#world.pdAddresses, { pdTimeoutMs: 10_000 })
     const channels = new Map<string, RpcChannel>()
     const channel = (address: string): RpcChannel => {

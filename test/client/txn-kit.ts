@@ -87,7 +87,7 @@ class MeddlingChannel implements RpcChannel {
 
 /** A simulated cluster whose regions can be moved about, and clients whose network can be meddled with. */
 export class TxnWorld {
-  readonly #control: Omit<Connection, 'close'>
+  readonly #control: Omit<Connection, 'close' | 'destroyUnchecked'>
 
   constructor(readonly cluster: SimCluster) {
     this.#control = cluster.connection()

@@ -53,7 +53,7 @@ type Reached = Pick<SimCluster, 'stores' | 'connection' | 'pause'>
 /** Sends single commands to whoever leads a key, as often as it takes; decides nothing. */
 export class TestClient {
   readonly #cluster: Reached
-  readonly #connection: Omit<Connection, 'close'>
+  readonly #connection: Omit<Connection, 'close' | 'destroyUnchecked'>
 
   constructor(cluster: Reached) {
     this.#cluster = cluster

@@ -2,13 +2,14 @@
 import type { KeyRangeInput } from '../../client/arguments.js'
 import type { KarstClient } from '../../client/client.js'
 import { RawClient } from '../../client/raw-client.js'
+import { v1Keyspace } from '../../client/v1-keyspace.js'
 import { equalBytes, prefixEnd } from '../../common/encoding/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Waterfall } from '../../common/metrics/request-trace.js'
 import type { Row } from '../../engine/api.js'
 import { keyArgument } from '../bytes-text.js'
 import { withClient } from '../connection.js'
-import { hasV1Ttl, v1Keyspace } from '../key-modes.js'
+import { hasV1Ttl } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
 import { usageError } from '../output.js'
 
@@ -62,8 +63,9 @@ export function rangeOf(options: RangeOptions): Range {
 
 export async function onCluster<T>(options: KvOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
   const { pd, timeout: timeoutMs, isTotal, mode } = options
+  const isV1 = mode.startsWith('v1-')
   return await withClient(
-    { pd, timeoutMs, isTotal, keyspace: mode.startsWith('v1-') ? v1Keyspace : options.keyspace },
+    { pd, timeoutMs, isTotal, keyspace: isV1 ? v1Keyspace : options.keyspace, allowV1Keys: isV1 },
     run,
   )
 }

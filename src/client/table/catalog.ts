@@ -2,9 +2,11 @@
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { Transaction } from '../txn/transaction.js'
+import { optionNames } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 import { catalogKey, firstTableId, lastTableIdKey } from './keys.js'
 import { tableLimits } from './schema.js'
-import type { Column, Index, Schema, TableDefinition } from './schema.js'
+import type { Column, Index, IndexDefinition, Schema, TableDefinition } from './schema.js'
 import { bytesOf, describe, isColumnType, isRecord } from './values.js'
 
 /** A table's definition, stored as JSON. A column's or an index's id is its position plus one. */
@@ -15,6 +17,14 @@ interface Stored {
   readonly indexes: readonly (readonly [name: string, columns: readonly string[], isUnique: boolean])[]
 }
 export type Declared = Omit<Stored, 'id'> & { readonly name: string }
+
+const tableNames = optionNames<TableDefinition>('a table definition', {
+  name: true,
+  columns: true,
+  primaryKey: true,
+  indexes: true,
+})
+const indexNames = optionNames<IndexDefinition>('an index definition', { columns: true, unique: true })
 
 function checkName(name: unknown, what: string): string {
   if (typeof name === 'string' && name !== '' && name !== '__proto__' && name.length <= tableLimits.nameLengthMax)
@@ -30,7 +40,8 @@ function checkCount<T>(items: T[], limit: 'columnsMax' | 'indexesMax' | 'keyColu
 }
 
 /** @returns a validated copy @throws InvalidArgumentError, LimitExceededError */
-export function checkDefinition(definition: TableDefinition): Declared {
+export function checkDefinition(definition: TableDefinition, warnings?: Warnings): Declared {
+  warnings?.checkOptions(tableNames, definition)
   if (!isRecord(definition) || !isRecord(definition.columns) || !isRecord(definition.indexes ?? {})) {
     throw new InvalidArgumentError(
       'a table definition is an object with a name, columns, a primaryKey and optionally indexes',
@@ -62,6 +73,7 @@ export function checkDefinition(definition: TableDefinition): Declared {
   if (nullable !== undefined)
     throw new InvalidArgumentError(`column ${nullable} is in the primary key, so it cannot be nullable`)
   const indexes = checkCount(Object.entries(definition.indexes ?? {}), 'indexesMax').map(([index, given]) => {
+    warnings?.checkOptions(indexNames, given)
     if (checkName(index, 'an index') === 'primary')
       throw new InvalidArgumentError('the index name primary is reserved for the primary key')
     return [index, keyOf(isRecord(given) && given.columns, `index ${index}`), Boolean(given.unique)] as const

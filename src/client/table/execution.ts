@@ -2,9 +2,11 @@
 import { checkOptions, checkSignal } from '../arguments.js'
 import { AbortedError, InvalidArgumentError } from '../errors.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
+import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
 import { prefixEnd } from './keys.js'
 import { comparatorOf, GroupMerger, resultTypeOf, Sorter } from './merging.js'
+import { recordingReads } from './query-reads.js'
 import { rowsOf } from './result-chunks.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
 import type { Aggregation, Statement } from './statement.js'
@@ -23,6 +25,14 @@ export interface QueryOptions {
   /** With false, the stores neither read nor fill their column cache. */
   readonly cache?: boolean
 }
+
+const queryNames = optionNames<QueryOptions>('a query', {
+  timeoutMs: true,
+  signal: true,
+  concurrency: true,
+  bufferRows: true,
+  cache: true,
+})
 
 const concurrencyMax = 64
 /** The upper limit of the `bufferRows` option: about the most entries that a Map can hold. */
@@ -47,7 +57,8 @@ export async function* execute(
   const [access, left, { layout }] = [open(), new AbortController(), statement]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
   const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
-  const { keyspace } = access
+  const { keyspace, warnings, plainReads } = access
+  warnings.checkOptions(queryNames, options)
   const own = access.ownWrites(
     wireKeyOf(keyspace, layout.rows.prefix),
     wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)),
@@ -65,7 +76,9 @@ export async function* execute(
     const { aggregation } = statement
     const pages =
       aggregation === undefined ? plainRows(sources, bufferRows) : aggregatedRows(sources, aggregation, bufferRows)
-    for await (const page of access.pages(typedPages(statement, pages))) {
+    const read =
+      plainReads === undefined || aggregation !== undefined ? pages : recordingReads(pages, sources, plainReads)
+    for await (const page of access.pages(typedPages(statement, read))) {
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page
     }

@@ -1,5 +1,6 @@
 /** The typed expressions that `where`, `select` and `aggregate` build. */
 import { InvalidArgumentError } from '../errors.js'
+import type { BuiltConditions } from './built-conditions.js'
 import { prefixEnd } from './keys.js'
 import { asDouble, callTerm, checkType, constantTerm, kindName, literal, typedCall, unified } from './term.js'
 import type { Term } from './term.js'
@@ -39,7 +40,14 @@ export class Expr<T> {
   /** Carries the value type for the compiler; it has no value at run time. */
   declare readonly valueType?: T
 
-  constructor(readonly term: Term) {}
+  readonly #built: BuiltConditions
+
+  constructor(
+    readonly term: Term,
+    built: BuiltConditions,
+  ) {
+    this.#built = built
+  }
 
   eq(other: Operand<T>): Condition {
     return this.#compare('EQ', 'eq', [other])
@@ -66,24 +74,24 @@ export class Expr<T> {
 
   in(values: readonly NonNullable<T>[]): Condition {
     if (!Array.isArray(values)) throw new InvalidArgumentError(`in needs an array, not ${describe(values)}`)
-    return values.length === 0 ? new Expr(constantTerm('boolean', 0)) : this.#compare('In', 'in', values)
+    return values.length === 0 ? this.#derived(constantTerm('boolean', 0)) : this.#compare('In', 'in', values)
   }
 
   isNull(): Expr<boolean> {
-    return new Expr(callTerm('IsNull', 'boolean', [this.term], `${kindName(this.term.type)}IsNull`))
+    return this.#derived(callTerm('IsNull', 'boolean', [this.term], `${kindName(this.term.type)}IsNull`))
   }
   isNotNull(): Expr<boolean> {
     return this.isNull().not()
   }
 
   and(this: Condition, other: Condition): Condition {
-    return logical('LogicalAnd', 'and', this, other)
+    return this.#derived(logical('LogicalAnd', 'and', this, other))
   }
   or(this: Condition, other: Condition): Condition {
-    return logical('LogicalOr', 'or', this, other)
+    return this.#derived(logical('LogicalOr', 'or', this, other))
   }
   not(this: Condition): Expr<T> {
-    return logical('UnaryNotInt', 'not', this)
+    return this.#derived(logical('UnaryNotInt', 'not', this))
   }
 
   /** Unlike `like`, it can use an index. */
@@ -91,7 +99,7 @@ export class Expr<T> {
     const { term } = this
     const start = toCell(checkType(term, ['text', 'bytes'], 'startsWith').type, prefix, 'the prefix') as string
     const bound = (operator: string, cell: string): Condition =>
-      new Expr(typedCall(operator, 'boolean', [term, constantTerm(term.type, cell)]))
+      this.#derived(typedCall(operator, 'boolean', [term, constantTerm(term.type, cell)]))
     return prefixEnd(start) === '' ? bound('GE', start) : bound('GE', start).and(bound('LT', prefixEnd(start)))
   }
 
@@ -102,23 +110,23 @@ export class Expr<T> {
       literal(pattern, 'text', 'like'),
       constantTerm('integer', backslash),
     ]
-    return new Expr(callTerm('LikeSig', 'boolean', args))
+    return this.#derived(callTerm('LikeSig', 'boolean', args))
   }
 
   plus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
-    return computed('Plus', 'plus', this, other)
+    return this.#derived(computed('Plus', 'plus', this, other))
   }
   minus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
-    return computed('Minus', 'minus', this, other)
+    return this.#derived(computed('Minus', 'minus', this, other))
   }
   times<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
-    return computed('Multiply', 'times', this, other)
+    return this.#derived(computed('Multiply', 'times', this, other))
   }
 
   /** Divides as doubles. A division by zero is null. */
   dividedBy(this: Numeric, other: Operand<T>): Expr<number | null> {
     const args = operandsOf(checkType(this.term, numeric, 'dividedBy'), [other], 'dividedBy')
-    return new Expr(typedCall('Divide', 'double', args.map(asDouble)))
+    return this.#derived(typedCall('Divide', 'double', args.map(asDouble)))
   }
 
   /** The number of rows in which the value is not null. */
@@ -139,8 +147,13 @@ export class Expr<T> {
     return new Aggregate('max', this.term)
   }
 
+  #derived<Result>(term: Term): Expr<Result> {
+    this.#built.add(term)
+    return new Expr(term, this.#built)
+  }
+
   #compare(operator: string, operation: string, others: readonly unknown[]): Condition {
-    return new Expr(typedCall(operator, 'boolean', operandsOf(this.term, others, operation)))
+    return this.#derived(typedCall(operator, 'boolean', operandsOf(this.term, others, operation)))
   }
 }
 
@@ -159,16 +172,14 @@ const operandsOf = (first: Term, others: readonly unknown[], operation: string):
     operation,
   )
 
-const logical = <T>(operator: string, operation: string, ...args: unknown[]): Expr<T> =>
-  new Expr(
-    callTerm(
-      operator,
-      'boolean',
-      args.map(arg => checkType(termOf(arg, operation), ['boolean'], operation)),
-    ),
+const logical = (operator: string, operation: string, ...args: unknown[]): Term =>
+  callTerm(
+    operator,
+    'boolean',
+    args.map(arg => checkType(termOf(arg, operation), ['boolean'], operation)),
   )
 
-function computed<T>(operator: string, operation: string, { term }: Numeric, other: unknown): Expr<T> {
+function computed(operator: string, operation: string, { term }: Numeric, other: unknown): Term {
   const args = operandsOf(checkType(term, numeric, operation), [other], operation)
-  return new Expr(typedCall(operator, args[0]!.type, args))
+  return typedCall(operator, args[0]!.type, args)
 }

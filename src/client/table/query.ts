@@ -2,6 +2,7 @@
 import { InvalidArgumentError } from '../errors.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { choosePath } from './access-path.js'
+import type { BuiltConditions } from './built-conditions.js'
 import { execute } from './execution.js'
 import type { QueryOptions } from './execution.js'
 import { Aggregate, count, Expr, termOf } from './expressions.js'
@@ -99,9 +100,9 @@ export interface Groups<Row, Keys> {
 }
 
 export class Query<Row> extends QueryRows<Row> {
-  static of<Row>(layout: Layout, access: () => ReadAccess): Query<Row> {
+  static of<Row>(layout: Layout, built: BuiltConditions, access: () => ReadAccess): Query<Row> {
     const fields = new Map(layout.columns.map(column => [column.name, columnTerm(column)]))
-    return new Query({ layout, fields, conditions: [], orderBy: [], limit: Infinity }, access)
+    return new Query({ layout, built, fields, conditions: [], orderBy: [], limit: Infinity }, access)
   }
 
   /** Keeps the rows for which the condition is true: `where(row => row.price.gt(5))`. Further calls add to it. */
@@ -182,9 +183,9 @@ export class Query<Row> extends QueryRows<Row> {
   #built(build: unknown, operation: string): unknown {
     if (typeof build !== 'function')
       throw new InvalidArgumentError(`${operation} needs a function of the row, not ${describe(build)}`)
-    return (build as (row: object) => unknown)(
-      Object.fromEntries([...this.statement.fields].map(([name, term]) => [name, new Expr(term)])),
-    )
+    const { built, fields } = this.statement
+    const row = [...fields].map(([name, term]) => [name, new Expr(term, built)] as const)
+    return built.run(operation, build as (row: object) => unknown, row, termsIn)
   }
 
   #named(names: readonly unknown[]): Map<string, Term> {
@@ -197,6 +198,12 @@ export class Query<Row> extends QueryRows<Row> {
     )
   }
 }
+
+/** The expressions in the result of a callback. */
+const termsIn = (result: unknown): Term[] =>
+  (result instanceof Expr || !isRecord(result) ? [result] : Object.values(result)).flatMap(one =>
+    one instanceof Expr ? [one.term] : one instanceof Aggregate ? [one.argument] : [],
+  )
 
 const unknownField = (name: unknown, known: readonly string[]): Error =>
   new InvalidArgumentError(`the query has no column ${describe(name)}; choose from ${known.join(', ')}`)

@@ -84,13 +84,15 @@ export class RowWrites {
       this.#writes.map(({ key }) => key),
       options,
     )
+    const { waitMs: _, ...readOptions } = options ?? {}
     const taken = (
       await txn.batchGet(
         claims.map(({ key }) => key),
-        options,
+        readOptions,
       )
     ).findIndex(value => value !== undefined)
     if (taken >= 0) throw this.#duplicate(claims[taken]!)
+    for (const { key } of claims) access.plainReads?.onLockedRead(toTxnKey(access.keyspace, key))
     bytes += access.bufferedBytes()
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
     for (const { key, value } of this.#writes) {

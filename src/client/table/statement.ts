@@ -1,3 +1,4 @@
+import type { BuiltConditions } from './built-conditions.js'
 import type { Aggregate } from './expressions.js'
 import type { Layout } from './keys.js'
 import type { Term } from './term.js'
@@ -17,6 +18,8 @@ export interface Aggregation {
 /** A query as data. Its terms refer to the table's columns. */
 export interface Statement {
   readonly layout: Layout
+  /** Runs the callbacks that extend the statement. */
+  readonly built: BuiltConditions
   readonly fields: ReadonlyMap<string, Term>
   /** The filter conditions, all of which a row must satisfy. */
   readonly conditions: readonly Term[]

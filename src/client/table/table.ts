@@ -1,10 +1,17 @@
 import type { KarstClient } from '../client.js'
 import { InvalidArgumentError } from '../errors.js'
+import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
+import { toTxnKey } from '../txn/keys.js'
 import { Snapshot } from '../txn/snapshot.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import type { LockOptions } from '../txn/transaction.js'
+import { lockFields, transactFields } from '../txn/txn-options.js'
+import type { TransactOptions } from '../txn/txn-options.js'
+import { optionNames } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
+import { BuiltConditions } from './built-conditions.js'
 import { checkDefinition, register } from './catalog.js'
 import { layoutOf } from './keys.js'
 import type { Layout } from './keys.js'
@@ -16,6 +23,16 @@ import { StoredRow } from './stored-row.js'
 import { bytesOf, describe, isRecord, toCell, toValue } from './values.js'
 import type { Cell } from './values.js'
 
+const names = {
+  open: optionNames<TransactOptions>('openTable', transactFields),
+  insert: optionNames<LockOptions>('table.insert', lockFields),
+  get: optionNames<ReadOptions>('table.get', readFields),
+  getForUpdate: optionNames<LockOptions>('table.getForUpdate', lockFields),
+  update: optionNames<LockOptions>('table.update', lockFields),
+  delete: optionNames<LockOptions>('table.delete', lockFields),
+  query: optionNames<object>('table.query', {}),
+} as const
+
 /**
  * Opens a table in the client's keyspace, and creates it if it does not exist. If it exists, the definition may differ from the stored
  * one only in nullable columns.
@@ -25,8 +42,10 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   definition: TableDefinition<Columns, Key>,
   options: ReadOptions = {},
 ): Promise<Table<RowOf<Columns>, Key>> {
-  const declared = checkDefinition(definition as unknown as TableDefinition)
-  return new Table(client, layoutOf(await client.transact(txn => register(txn, declared), options)))
+  const { warnings } = Snapshot.accessOf(client.snapshot())
+  const declared = checkDefinition(definition as unknown as TableDefinition, warnings)
+  const known = warnings.knownOptions(names.open, options)
+  return new Table(client, layoutOf(await client.transact(txn => register(txn, declared), known)))
 }
 
 /** The last write of each transaction. The next one waits for it, so that it checks uniqueness against it. */
@@ -38,12 +57,17 @@ export class Table<Row, Key extends keyof Row> {
   readonly #layout: Layout
   readonly #columns: ReadonlyMap<string, Column>
   readonly #keyspace: number
+  readonly #warnings: Warnings
+  readonly #built: BuiltConditions
 
   constructor(client: KarstClient, layout: Layout) {
     this.#client = client
     this.#layout = layout
     this.#columns = new Map(layout.columns.map(column => [column.name, column]))
-    this.#keyspace = Snapshot.accessOf(client.snapshot()).keyspace
+    const { keyspace, warnings } = Snapshot.accessOf(client.snapshot())
+    this.#keyspace = keyspace
+    this.#warnings = warnings
+    this.#built = new BuiltConditions(warnings)
   }
 
   get name(): string {
@@ -51,7 +75,11 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. */
-  async insert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
+  insert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
+    return tracked(txn, () => this.#insert(txn, rows, this.#warnings.knownOptions(names.insert, options)))
+  }
+
+  async #insert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
     const access = this.#writable(txn)
     const writes = new RowWrites(this.#layout)
     for (const given of (Array.isArray(rows) ? rows : [rows]) as unknown[]) {
@@ -66,26 +94,37 @@ export class Table<Row, Key extends keyof Row> {
   /** @returns undefined if no row has this primary key */
   async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: ReadOptions): Promise<Row | undefined> {
     this.#accessOf(source)
-    const stored = await source.get(this.#keyOf(key), options)
+    const stored = await source.get(this.#keyOf(key), this.#warnings.knownOptions(names.get, options))
     return stored && this.#rowOf(StoredRow.decode(stored))
   }
 
   /** Like `get`, and protects the row from other writers as `Transaction.getForUpdate` does. */
-  async getForUpdate(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<Row | undefined> {
-    this.#writable(txn)
-    const stored = await txn.getForUpdate(this.#keyOf(key), options)
-    return stored && this.#rowOf(StoredRow.decode(stored))
+  getForUpdate(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<Row | undefined> {
+    return tracked(txn, async () => {
+      this.#writable(txn)
+      const stored = await txn.getForUpdate(this.#keyOf(key), this.#warnings.knownOptions(names.getForUpdate, options))
+      return stored && this.#rowOf(StoredRow.decode(stored))
+    })
   }
 
   /**
    * Sets the given columns of a row. The primary key cannot change.
    * @returns the new row, or undefined if no row has this primary key
    */
-  async update(
+  update(
     txn: Transaction,
     key: Pick<Row, Key>,
     changes: Partial<Omit<Row, Key>>,
     options?: LockOptions,
+  ): Promise<Row | undefined> {
+    return tracked(txn, () => this.#update(txn, key, changes, this.#warnings.knownOptions(names.update, options)))
+  }
+
+  async #update(
+    txn: Transaction,
+    key: unknown,
+    changes: unknown,
+    options: LockOptions | undefined,
   ): Promise<Row | undefined> {
     const values = this.#known(changes, 'the changes')
     const cells = this.#layout.columns
@@ -107,17 +146,22 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   /** @returns false if no row has this primary key */
-  async delete(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<boolean> {
-    return (await this.#change(txn, key, options, stored => ({ before: StoredRow.decode(stored) }))) !== undefined
+  delete(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<boolean> {
+    return tracked(txn, async () => {
+      const known = this.#warnings.knownOptions(names.delete, options)
+      return (await this.#change(txn, key, known, stored => ({ before: StoredRow.decode(stored) }))) !== undefined
+    })
   }
 
   /**
    * Starts a query. In a transaction it sees the snapshot, plus the writes that the transaction made before the query began to run.
    * @param source  default: a new snapshot for each run
    */
-  query(source?: Transaction | Snapshot): Query<Row> {
+  query(source?: Transaction | Snapshot): Query<Row>
+  query(source?: Transaction | Snapshot, options?: unknown): Query<Row> {
+    this.#warnings.checkOptions(names.query, options)
     const access = source === undefined ? undefined : this.#accessOf(source)
-    return Query.of(this.#layout, () => access ?? Snapshot.accessOf(this.#client.snapshot()))
+    return Query.of(this.#layout, this.#built, () => access ?? Snapshot.accessOf(this.#client.snapshot()))
   }
 
   #change(
@@ -128,6 +172,8 @@ export class Table<Row, Key extends keyof Row> {
   ): Promise<RowChange | undefined> {
     const [access, rowKey] = [this.#writable(txn), this.#keyOf(key)]
     return inTurn(txn, async () => {
+      // This read is not the program's, whose changes may come from an earlier one without a lock.
+      access.plainReads?.onWrite(toTxnKey(this.#keyspace, rowKey))
       const stored = await txn.getForUpdate(rowKey, options)
       const change = stored && changeOf(stored)
       if (change !== undefined) await new RowWrites(this.#layout).add(change).apply(txn, access, options)
@@ -182,6 +228,10 @@ export class Table<Row, Key extends keyof Row> {
 /** Reads a column's value, ignoring inherited properties, because a column may have a name such as `constructor`. */
 const ownValue = (values: Readonly<Record<string, unknown>>, name: string): unknown =>
   Object.hasOwn(values, name) ? values[name] : undefined
+
+/** Makes the commit wait for a call. The call itself rejects a first argument that is not a transaction. */
+const tracked = <T>(txn: unknown, call: () => Promise<T>): Promise<T> =>
+  txn instanceof Transaction ? Transaction.track(txn, call) : call()
 
 function inTurn<T>(txn: Transaction, write: () => Promise<T>): Promise<T> {
   const result = (lastWrites.get(txn) ?? Promise.resolve()).then(write, write)

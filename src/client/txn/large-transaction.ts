@@ -20,11 +20,13 @@ import { ttlFrom } from './keeper.js'
 import type { LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
+import { PendingWork } from './pending-work.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
+import { txnNames } from './txn-options.js'
 import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
@@ -58,6 +60,7 @@ export class LargeTransaction {
   readonly #ttlMs: number
   readonly #flushBytes: number
   readonly #activity: Activity
+  readonly #work: PendingWork
   #startTs: Ts | undefined
   #reads: SnapshotReads | undefined
   #buffer = new WriteBuffer()
@@ -80,6 +83,7 @@ export class LargeTransaction {
     this.#services = services
     this.#options = options
     this.#activity = new Activity(services.calls)
+    this.#work = new PendingWork(services.calls, services.isClosed)
     this.#startedAtMs = services.calls.nowMs
     this.#ttlMs = options.lockTtlMs ?? ttlMsDefault
     this.#flushBytes = options.flushBytes ?? flushBytesDefault
@@ -92,35 +96,50 @@ export class LargeTransaction {
   get #left(): TxnEnd | undefined {
     return this.#end === 'being committed' ? undefined : this.#end
   }
+  /** Calls that were not awaited may begin further operations while the commit waits for them. */
+  get #acceptsWork(): boolean {
+    return this.#end === undefined || (this.#end === 'being committed' && this.#work.isDraining)
+  }
 
   // ---- writes ----
 
   /** @throws the error that ended the transaction, which may come from an earlier write */
-  async put(key: TxnKeyInput, value: Bytes): Promise<void> {
-    await this.#write(key, toBytes(value, 'a value'), (wire, bytes) => {
+  put(key: TxnKeyInput, value: Bytes): Promise<void>
+  put(key: TxnKeyInput, value: Bytes, options?: unknown): Promise<void> {
+    this.#services.warnings.checkOptions(txnNames.put, options)
+    return this.#write(key, value, (wire, bytes) => {
       this.#buffer.put(wire, bytes)
     })
   }
 
-  delete(key: TxnKeyInput): Promise<void> {
+  delete(key: TxnKeyInput): Promise<void>
+  delete(key: TxnKeyInput, options?: unknown): Promise<void> {
+    this.#services.warnings.checkOptions(txnNames.delete, options)
     return this.#write(key, emptyBytes, wire => {
       this.#buffer.delete(wire)
     })
   }
 
-  async #write(
-    key: TxnKeyInput,
-    value: Uint8Array,
-    write: (key: Uint8Array, value: Uint8Array) => void,
-  ): Promise<void> {
-    this.#check()
-    if (this.#services.isClosed()) throw new ClosedError()
-    const wire = toTxnKey(this.#services.keyspace, key)
-    checkLockedPut(wire, value.length, this.#primary ?? wire, 'flushed')
-    write(wire, value)
-    this.#primary ??= wire
+  #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
+    try {
+      const bytes = toBytes(value, 'a value')
+      this.#check()
+      if (this.#services.isClosed()) throw new ClosedError()
+      const wire = toTxnKey(this.#services.keyspace, key)
+      checkLockedPut(wire, bytes.length, this.#primary ?? wire, 'flushed')
+      write(wire, bytes)
+      this.#primary ??= wire
+    } catch (error) {
+      return this.#track(() => Promise.reject(error as Error), false)
+    }
     this.#activity.touch()
-    while (this.#buffer.bytes >= this.#flushBytes && this.#end === undefined) {
+    if (this.#buffer.bytes >= this.#flushBytes) return this.#track(() => this.#makeSpace(), false)
+    this.#work.touch()
+    return Promise.resolve()
+  }
+
+  async #makeSpace(): Promise<void> {
+    while (this.#buffer.bytes >= this.#flushBytes && this.#acceptsWork) {
       if (this.#flight === undefined) this.#flush()
       else await this.#flight
     }
@@ -130,6 +149,7 @@ export class LargeTransaction {
   // ---- reads: the snapshot of its beginning, with its own writes on top ----
 
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined> {
+    this.#services.warnings.checkOptions(txnNames.largeGet, options)
     return this.#use(async () => {
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
@@ -140,6 +160,7 @@ export class LargeTransaction {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+    this.#services.warnings.checkOptions(txnNames.batchGet, options)
     return this.#use(async () => {
       checkList(keys, 'keys')
       const wire = keys.map(key => toTxnKey(this.#services.keyspace, key))
@@ -164,7 +185,7 @@ export class LargeTransaction {
   }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    const settings = toScanSettings(options)
+    const settings = toScanSettings(options, this.#services.warnings)
     const scan = { ...settings, ...toTxnRange(this.#services.keyspace, range), isReverse }
     // Flushed writes are read through their locks, so no page can be read after the transaction has ended.
     const deadline = (): Deadline => {
@@ -177,13 +198,16 @@ export class LargeTransaction {
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
         const first = deadline()
         return this.#activity.pages(
-          overlaid((await this.#at(first)).pages(requested, pageDeadlines(first, deadline)), runs, scan),
+          this.#work.pages(
+            overlaid((await this.#at(first)).pages(requested, pageDeadlines(first, deadline)), runs, scan),
+          ),
         )
       })
     return new TxnScan(
       async function* rows() {
         yield* await open()
       },
+      this.#services.warnings,
       scan.limit,
       this.#activity.touch,
     )
@@ -337,8 +361,9 @@ export class LargeTransaction {
    * @returns the commit timestamp, or 0 if nothing was written
    */
   async commit(options?: ReadOptions): Promise<bigint> {
+    this.#services.warnings.checkOptions(txnNames.commit, options)
     if (this.#services.isClosed() && this.isOpen) this.#interrupt('rolled back', new ClosedError())
-    this.#check()
+    if (this.#end !== undefined) throw this.#failure ?? new TxnEndedError(this.#end)
     const deadline = this.#deadline(options)
     const isBounded = (options?.timeoutMs ?? this.#options.timeoutMs) !== undefined
     this.#end = 'being committed'
@@ -347,14 +372,12 @@ export class LargeTransaction {
 
   async #commit(deadline: Deadline, isBounded: boolean): Promise<Ts> {
     const { calls, background, resolver } = this.#services
+    const flushing = isBounded ? deadline : { ...deadline, atMs: Infinity }
     try {
+      if (this.#work.needsDrain) await this.#work.drain(flushing)
       while (this.#left === undefined && (this.#flight !== undefined || !this.#buffer.isEmpty)) {
         if (this.#flight === undefined) this.#flush()
-        await calls.within(
-          this.#flight!,
-          isBounded ? deadline : { ...deadline, atMs: Infinity },
-          'writes are still being flushed',
-        )
+        await calls.within(this.#flight!, flushing, 'writes are still being flushed')
       }
       if (this.#left !== undefined) this.#check()
       const last = isBounded ? deadline : calls.deadline(deadline.timeoutMs, deadline.signal)
@@ -393,8 +416,11 @@ export class LargeTransaction {
   }
 
   /** Discards the writes and releases the locks. Idempotent, and never rejects: a lock that cannot be released expires. */
-  async rollback(): Promise<void> {
-    if (this.#end !== undefined) return
+  rollback(): Promise<void>
+  async rollback(options?: unknown): Promise<void> {
+    this.#services.warnings.checkOptions(txnNames.rollback, options)
+    // The work that a commit waits for can still roll back.
+    if (this.#end !== undefined && !(this.#acceptsWork && this.#work.isContinuing)) return
     const released = this.#leave('rolled back')
     const { calls, isClosed } = this.#services
     const { timeoutMs } = this.#options
@@ -445,14 +471,20 @@ export class LargeTransaction {
 
   /** @throws the error that ended the transaction */
   #check(): void {
-    if (this.#end !== undefined) throw this.#failure ?? new TxnEndedError(this.#end)
+    if (!this.#acceptsWork) throw this.#failure ?? new TxnEndedError(this.#end!)
+  }
+
+  /** A call on a transaction that has ended is not tracked: no commit would report its failure. */
+  #track<T>(call: () => Promise<T>, isRead: boolean): Promise<T> {
+    return this.#acceptsWork ? this.#work.run(call, isRead) : call()
   }
 
   #use<T>(run: () => Promise<T>): Promise<T> {
-    return this.#activity.during(() => {
+    const checked = (): Promise<T> => {
       this.#check()
       return run()
-    })
+    }
+    return this.#track(() => this.#activity.during(checked), true)
   }
 
   /** Concurrent callers each request a timestamp within their own deadline. The first to arrive is kept. */

@@ -3,7 +3,9 @@ import { limits } from '../../common/flow/limits.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { checkOptions } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
-import { allRows, RowIterator } from '../raw-scan.js'
+import { allRows, RowIterator, scanResultNames } from '../raw-scan.js'
+import { optionNames } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 
 export const pageRowsDefault = 1_024
 
@@ -19,11 +21,20 @@ export interface TxnScanOptions {
   readonly signal?: AbortSignal
 }
 
+const scanNames = optionNames<TxnScanOptions>('a scan', {
+  limit: true,
+  keysOnly: true,
+  pageRows: true,
+  timeoutMs: true,
+  signal: true,
+})
+
 export type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>
 
 /** A validated copy with defaults: a scan reads its options long after the call. */
-export function toScanSettings(options: TxnScanOptions): ScanSettings {
+export function toScanSettings(options: TxnScanOptions, warnings: Warnings): ScanSettings {
   checkOptions(options)
+  warnings.checkOptions(scanNames, options)
   const { limit = Infinity, keysOnly = false, pageRows = pageRowsDefault } = options
   if (!Number.isInteger(pageRows) || pageRows < 1 || pageRows > limits.scanRowsMax) {
     throw new InvalidArgumentError(`pageRows must be a whole number from 1 to ${limits.scanRowsMax}`)
@@ -38,17 +49,26 @@ export function toScanSettings(options: TxnScanOptions): ScanSettings {
 export class TxnScan implements AsyncIterable<Row> {
   readonly #open: () => AsyncGenerator<Row[], void, undefined>
   readonly #limit: number
+  readonly #warnings: Warnings
   readonly #onRow: (() => void) | undefined
 
   /** @param onRow  called for each row that an iterator returns */
-  constructor(open: () => AsyncGenerator<Row[], void, undefined>, limit = Infinity, onRow?: () => void) {
+  constructor(
+    open: () => AsyncGenerator<Row[], void, undefined>,
+    warnings: Warnings,
+    limit = Infinity,
+    onRow?: () => void,
+  ) {
+    this.#warnings = warnings
     this.#onRow = onRow
     this.#open = open
     this.#limit = limit
   }
 
   /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-  toArray(): Promise<Row[]> {
+  toArray(): Promise<Row[]>
+  toArray(options?: unknown): Promise<Row[]> {
+    this.#warnings.checkOptions(scanResultNames, options)
     return allRows(this.pages())
   }
 
@@ -57,7 +77,9 @@ export class TxnScan implements AsyncIterable<Row> {
   }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-  async *pages(): AsyncGenerator<Row[], void, undefined> {
+  pages(): AsyncGenerator<Row[], void, undefined>
+  async *pages(options?: unknown): AsyncGenerator<Row[], void, undefined> {
+    this.#warnings.checkOptions(scanResultNames, options)
     let left = this.#limit
     if (left === 0) return
     for await (const rows of this.#open()) {

@@ -16,9 +16,11 @@ import type { ReadOptions } from '../raw-client.js'
 import type { CallSettings, ReadSource } from '../region-call.js'
 import type { Route } from '../region-cache.js'
 import type { Place } from '../route-finder.js'
+import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import type { LockResolver, Passes } from './lock-resolver.js'
 import type { OwnWrite } from './own-writes.js'
+import type { PlainReads } from './plain-reads.js'
 import { staleMsMin } from './stale-time.js'
 
 export interface PageRange {
@@ -39,6 +41,9 @@ export interface SnapshotSource {
 /** What tables need from a transaction or a snapshot. */
 export interface ReadAccess {
   readonly keyspace: number
+  readonly warnings: Warnings
+  /** Undefined except in a pessimistic transaction. */
+  readonly plainReads: PlainReads | undefined
   reads(options: ReadOptions): Promise<SnapshotReads>
   deadline(options: ReadOptions): Deadline
   /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */

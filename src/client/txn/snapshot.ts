@@ -7,6 +7,7 @@ import { ClosedError } from '../errors.js'
 import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
+import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { FirstRead } from './first-read.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -16,12 +17,14 @@ import type { TxnScanOptions } from './scan.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
 import type { StaleTime } from './stale-time.js'
+import { txnNames } from './txn-options.js'
 
 /** What the transactions of one client share. */
 export interface TxnContext {
   readonly calls: TxnCalls
   readonly resolver: LockResolver
   readonly staleTime: StaleTime
+  readonly warnings: Warnings
   readonly keyspace: number
   readonly timeoutMs: number
   readonly readFrom?: ReadFrom | undefined
@@ -91,6 +94,8 @@ export class Snapshot {
     const deadline = (options: ReadOptions): Deadline => deadlineOf(snapshot.#context, options)
     return {
       keyspace: snapshot.#context.keyspace,
+      warnings: snapshot.#context.warnings,
+      plainReads: undefined,
       deadline,
       reads: options => snapshot.#at(deadline(options)),
       ownWrites: () => [],
@@ -108,6 +113,7 @@ export class Snapshot {
   get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   async get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
+    this.#context.warnings.checkOptions(txnNames.get, options)
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
     const isExplained = wantsExplanation(options)
@@ -117,6 +123,7 @@ export class Snapshot {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   async batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+    this.#context.warnings.checkOptions(txnNames.batchGet, options)
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))
     const deadline = deadlineOf(this.#context, options)
@@ -134,7 +141,7 @@ export class Snapshot {
   }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    const settings = toScanSettings(options)
+    const settings = toScanSettings(options, this.#context.warnings)
     const { limit, keysOnly, pageRows } = settings
     const requested = pageRange(
       toTxnRange(this.#context.keyspace, range),
@@ -145,9 +152,13 @@ export class Snapshot {
     const deadline = (): Deadline => deadlineOf(this.#context, settings)
     const open = async (first: Deadline): Promise<AsyncIterable<Row[]>> =>
       (await this.#reader(first)).pages(requested, pageDeadlines(first, deadline))
-    return new TxnScan(async function* pages() {
-      yield* await open(deadline())
-    }, limit)
+    return new TxnScan(
+      async function* pages() {
+        yield* await open(deadline())
+      },
+      this.#context.warnings,
+      limit,
+    )
   }
 
   /** Only one read lets a store obtain the timestamp: concurrent ones would have to be repeated at the one that is adopted. */

@@ -31,6 +31,10 @@ export async function transact<T>(services: TxnServices, body: Body<T>, options:
     const txn = new Transaction(services, options, attempt)
     try {
       const value = await runBody(services, async () => await body(txn), attempt, bodyDeadline(whole, options))
+      // The transaction stays open for the calls that the body did not await, which may also end it.
+      await Transaction.finishWork(txn)?.catch((error: unknown) => {
+        if (attempt.mayBeCommitted !== true) throw error
+      })
       if (txn.isOpen) await txn.commit()
       else if (attempt.interruption !== undefined) throw attempt.interruption
       // The body called commit() without awaiting it.

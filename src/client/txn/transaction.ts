@@ -31,8 +31,10 @@ import { committing } from './keeper.js'
 import type { Keeper, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf, writesIn } from './own-writes.js'
+import { PendingWork } from './pending-work.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
+import { PlainReads } from './plain-reads.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions } from './scan.js'
 import { withFirstRow } from './scan-starts.js'
@@ -40,6 +42,7 @@ import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads } from './snapshot-reads.js'
+import { txnNames } from './txn-options.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
 import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
@@ -65,7 +68,7 @@ const contendedValuesMax = 16
 
 /**
  * A transaction with snapshot isolation. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
- * The first read takes the snapshot. Only reads may run concurrently.
+ * The first read takes the snapshot. Only reads may run concurrently. The commit waits for calls that were not awaited.
  *
  * Snapshot isolation allows write skew: two transactions each read what the other writes, and both commit. To prevent it, call
  * `getForUpdate` or `lock` on the keys that must not change.
@@ -78,6 +81,8 @@ export class Transaction {
   readonly #buffer = new WriteBuffer()
   readonly #isPessimistic: boolean
   readonly #activity: Activity
+  readonly #work: PendingWork
+  readonly #plainReads: PlainReads | undefined
   readonly #attempt: Attempt
   /** The number of this attempt in `transact`, from 1. */
   readonly attempt: number
@@ -93,10 +98,10 @@ export class Transaction {
   #choosing: Promise<void> | undefined
   /** Keys whose lock request is pending or has failed. They are released too, because a delayed copy may still lock them. */
   readonly #requested = new Set<readonly Uint8Array[]>()
-  /** The calls to `lock` that are running. These promises never reject. */
-  readonly #locking = new Set<Promise<void>>()
   /** Set when a heartbeat finds that the transaction has lost its locks. The next operation throws it. */
   #unreported: TxnLostError | undefined
+  /** The commit is waiting for calls that were not awaited. These may begin further operations. */
+  #isCommitWaiting = false
   /** The Committer has taken over: only the stores can end the transaction now. */
   #isPrewriting = false
 
@@ -108,6 +113,9 @@ export class Transaction {
     this.#options = options
     this.#isPessimistic = options.pessimistic ?? false
     this.#activity = new Activity(services.calls)
+    this.#work = new PendingWork(services.calls, services.isClosed)
+    if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
+      this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
     this.#startedAtMs = services.calls.nowMs
     this.#latestMs = attempt.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
   }
@@ -115,12 +123,25 @@ export class Transaction {
   static accessOf(txn: Transaction): ReadAccess {
     return {
       keyspace: txn.#services.keyspace,
-      reads: options => txn.#use(options, deadline => txn.#at(deadline)),
+      warnings: txn.#services.warnings,
+      plainReads: txn.#plainReads,
+      reads: options => txn.#read(options, deadline => txn.#at(deadline)),
       deadline: options => txn.#deadline(options),
-      pages: pages => txn.#activity.pages(pages),
+      pages: pages => txn.#pages(pages),
       bufferedBytes: () => txn.#buffer.bytes,
       ownWrites: (start, end) => [...writesIn(txn.#buffer.runs(), { start, end, isReverse: false })],
     }
+  }
+
+  /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
+  static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T> {
+    return txn.#track(call)
+  }
+
+  /** @internal Waits for the calls that were not awaited, as `commit` does. @returns undefined if there is nothing to wait for */
+  static finishWork(txn: Transaction): Promise<void> | undefined {
+    if (!txn.isOpen || !txn.#work.needsDrain || txn.#services.isClosed()) return undefined
+    return txn.#work.drain(txn.#deadline(undefined))
   }
 
   /** The start timestamp. undefined before the first read, lock or commit. */
@@ -134,6 +155,9 @@ export class Transaction {
   get #left(): TxnEnd | undefined {
     return this.#end === 'being committed' ? undefined : this.#end
   }
+  get #acceptsWork(): boolean {
+    return this.#end === undefined || (this.#end === 'being committed' && this.#isCommitWaiting)
+  }
 
   // ---- reads ----
 
@@ -144,9 +168,12 @@ export class Transaction {
   get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
-    return this.#use(options, async deadline => {
+    this.#services.warnings.checkOptions(txnNames.get, options)
+    return this.#read(options, async deadline => {
       const isExplained = wantsExplanation(options)
-      const found = await this.#get(this.#key(key), deadline, isExplained)
+      const wire = this.#key(key)
+      this.#plainReads?.onRead(wire)
+      const found = await this.#get(wire, deadline, isExplained)
       return isExplained ? found : found.value
     })
   }
@@ -159,9 +186,11 @@ export class Transaction {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
-    return this.#use(options, async deadline => {
+    this.#services.warnings.checkOptions(txnNames.batchGet, options)
+    return this.#read(options, async deadline => {
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
+      for (const key of wire) this.#plainReads?.onRead(key)
       const own = wire.map(key => this.#buffer.get(key))
       const requested = wire.filter((_, at) => !own[at]?.isKnown)
       const values = requested.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(requested, deadline)
@@ -180,10 +209,10 @@ export class Transaction {
   }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
-    const settings = toScanSettings(options)
+    const settings = toScanSettings(options, this.#services.warnings)
     const whole = extend(settings, extend(toTxnRange(this.#services.keyspace, range), { isReverse }))
     const open = (): Promise<AsyncIterable<Row[]>> =>
-      this.#use(settings, async first => {
+      this.#read(settings, async first => {
         const runs = this.#buffer.runs()
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
@@ -191,14 +220,16 @@ export class Transaction {
           requested,
           pageDeadlines(first, () => this.#deadline(settings)),
         )
-        if (runs.length === 0) return this.#activity.pages(pages)
+        if (runs.length === 0) return this.#pages(pages)
         const merged = overlaid(pages, runs, scan)
-        return this.#activity.pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
+        return this.#pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
       })
+    const [plainReads, { keyspace, warnings }] = [this.#plainReads, this.#services]
     return new TxnScan(
       async function* rows() {
-        yield* await open()
+        yield* plainReads?.recording(await open(), keyspace, settings.limit) ?? (await open())
       },
+      warnings,
       settings.limit,
       this.#activity.touch,
     )
@@ -207,8 +238,11 @@ export class Transaction {
   // ---- writes: in memory until commit ----
 
   /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
-  put(key: TxnKeyInput, value: Bytes): void {
+  put(key: TxnKeyInput, value: Bytes): void
+  put(key: TxnKeyInput, value: Bytes, options?: unknown): void {
+    this.#services.warnings.checkOptions(txnNames.put, options)
     this.#write(key, value, (wire, bytes) => {
+      this.#plainReads?.onWrite(wire)
       this.#buffer.put(wire, bytes)
     })
   }
@@ -216,24 +250,34 @@ export class Transaction {
    * Like `put`, for a key that must not exist yet.
    * @throws KeyExistsError if the key is already known to exist; otherwise `commit` rejects with it
    */
-  insert(key: TxnKeyInput, value: Bytes): void {
+  insert(key: TxnKeyInput, value: Bytes): void
+  insert(key: TxnKeyInput, value: Bytes, options?: unknown): void {
+    this.#services.warnings.checkOptions(txnNames.insert, options)
     this.#write(key, value, (wire, bytes) => {
       this.#buffer.insert(wire, bytes)
     })
   }
   /** Buffers a delete until `commit`. */
-  delete(key: TxnKeyInput): void {
+  delete(key: TxnKeyInput): void
+  delete(key: TxnKeyInput, options?: unknown): void {
+    this.#services.warnings.checkOptions(txnNames.delete, options)
     this.#write(key, emptyBytes, wire => {
+      this.#plainReads?.onWrite(wire)
       this.#buffer.delete(wire)
     })
   }
 
   #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): void {
     this.#check()
-    const wire = this.#key(key)
-    const bytes = toBytes(value, 'a value', this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined)
-    checkPut(wire, bytes.length)
-    write(wire, bytes)
+    try {
+      const wire = this.#key(key)
+      const bytes = toBytes(value, 'a value', this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined)
+      checkPut(wire, bytes.length)
+      write(wire, bytes)
+    } catch (error) {
+      this.#work.threw(error)
+      throw error
+    }
     this.#activity.touch()
   }
 
@@ -243,19 +287,22 @@ export class Transaction {
    * Reads a key and protects it from other writers. A pessimistic transaction locks the key until it ends, and gets the latest value.
    * An optimistic one gets the snapshot's value, and its commit fails if the key has changed.
    */
-  async getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
-    return await this.#use(this.#withTimeToWait(options), async deadline => {
+  getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
+    this.#services.warnings.checkOptions(txnNames.getForUpdate, options)
+    return this.#locking(options, async deadline => {
       const wire = this.#key(key)
       // An optimistic lock needs only the snapshot's timestamp, so start the read that obtains it.
       const read = !this.#isPessimistic && this.#letsStoreStart ? this.#get(wire, deadline) : undefined
       await this.#lock([wire], deadline, options?.waitMs, read)
+      this.#plainReads?.onLockedRead(wire)
       return (await (read ?? this.#get(wire, deadline))).value
     })
   }
 
   /** Protects many keys as `getForUpdate` does. If it fails, it has locked none of them, except perhaps the transaction's first key. */
-  async lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void> {
-    await this.#use(this.#withTimeToWait(options), deadline => {
+  lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void> {
+    this.#services.warnings.checkOptions(txnNames.lock, options)
+    return this.#locking(options, deadline => {
       checkList(keys, 'keys')
       return this.#lock(
         keys.map(key => this.#key(key)),
@@ -283,18 +330,11 @@ export class Transaction {
     firstRead?: Promise<unknown>,
   ): Promise<void> {
     const distinct = [...new Map(keys.map(key => [textKey(key), key])).values()]
-    const locking = this.#isPessimistic
+    return this.#isPessimistic
       ? this.#take(distinct, { deadline, waitMs, withValues: true })
       : (firstRead?.then(() => this.#moment(deadline)) ?? this.#at(deadline)).then(() => {
           for (const key of distinct) this.#buffer.guard(key)
         })
-    const ended = locking
-      .catch(() => undefined)
-      .then(() => {
-        this.#locking.delete(ended)
-      })
-    this.#locking.add(ended)
-    return locking
   }
 
   #take(keys: readonly Uint8Array[], wait: LockWait): Promise<void> {
@@ -393,12 +433,17 @@ export class Transaction {
    * Commits all writes atomically. After a RetryableTxnError, run the transaction again. After CommitUndeterminedError, call `fateOf`.
    * After any other error, nothing was written.
    *
+   * It first waits for the transaction's calls that are still running, and for those that they lead to. If one of them fails, or an
+   * earlier one has failed without being awaited, it rejects with that error.
+   *
    * The transaction ends in every case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
    *
    * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either
    */
   async commit(options?: ReadOptions): Promise<bigint> {
-    this.#check()
+    this.#services.warnings.checkOptions(txnNames.commit, options)
+    if (this.#isCalledByAwaitedWork) return (await this.#attempt.pendingCommit) as bigint
+    if (this.#end !== undefined) throw this.#endError()
     if (this.#services.isClosed()) return this.#commitAfterClose()
     const deadline = this.#deadline(options)
     this.#end = 'being committed'
@@ -413,15 +458,14 @@ export class Transaction {
   }
 
   #commitAfterClose(): Ts {
-    this.#end = this.#buffer.isEmpty ? 'committed' : 'rolled back'
+    this.#end = this.#buffer.isEmpty && !this.#work.isUnfinished ? 'committed' : 'rolled back'
     if (this.#end === 'rolled back') throw new ClosedError()
     return this.#startTs ?? tsZero
   }
 
   async #commitAndLeave(deadline: Deadline): Promise<Ts> {
     try {
-      // Wait for pending lock calls, because a lock that the caller did not await still counts.
-      if (this.#locking.size > 0) await this.#within(Promise.all(this.#locking), deadline)
+      if (this.#work.needsDrain) await this.#waitForWork(deadline)
       this.#checkInterrupted()
       const written = this.#buffer.all().filter(entry => entry.op !== undefined)
       if (written.every(({ op }) => op === 'Lock')) {
@@ -446,6 +490,23 @@ export class Transaction {
       void this.#leave(isUndetermined ? 'undetermined' : 'rolled back')
       throw error
     }
+  }
+
+  async #waitForWork(deadline: Deadline): Promise<void> {
+    this.#isCommitWaiting = true
+    try {
+      await this.#work.drain(deadline)
+    } catch (error) {
+      throw this.#attempt.interruption ?? error
+    } finally {
+      this.#isCommitWaiting = false
+    }
+    if (this.#left !== undefined) throw this.#attempt.interruption ?? new TxnEndedError(this.#left)
+  }
+
+  /** Tells a call of the work that the commit waits for from one that directly follows `commit`, as in a `finally` block. */
+  get #isCalledByAwaitedWork(): boolean {
+    return this.#end === 'being committed' && this.#isCommitWaiting && this.#work.isContinuing
   }
 
   #checkInterrupted(): void {
@@ -495,9 +556,11 @@ export class Transaction {
   }
 
   /** Releases the locks and discards the writes. Idempotent, and never rejects: a lock that cannot be released expires. */
-  async rollback(): Promise<void> {
+  rollback(): Promise<void>
+  async rollback(options?: unknown): Promise<void> {
+    this.#services.warnings.checkOptions(txnNames.rollback, options)
     if (this.#left !== undefined) this.#attempt.interruption = this.#unreported = undefined
-    if (this.#end !== undefined) return
+    if (this.#end !== undefined && !this.#isCalledByAwaitedWork) return
     const released = this.#leave('rolled back')
     const { calls, isClosed } = this.#services
     const { timeoutMs = this.#services.timeoutMs } = this.#options
@@ -542,17 +605,38 @@ export class Transaction {
   }
 
   #check(): void {
-    if (this.#end === undefined) return
-    const error = this.#unreported ?? new TxnEndedError(this.#end)
-    this.#unreported = undefined
-    throw error
+    if (!this.#acceptsWork) throw this.#endError()
   }
 
-  #use<T>(options: ReadOptions | undefined, run: (deadline: Deadline) => Promise<T>): Promise<T> {
-    return this.#activity.during(() => {
+  #endError(): KarstError {
+    const error = this.#unreported ?? new TxnEndedError(this.#end!)
+    this.#unreported = undefined
+    return error
+  }
+
+  /** A call on a transaction that has ended is not tracked: no commit would report its failure. */
+  #track<T>(call: () => Promise<T>, isRead = false): Promise<T> {
+    return this.#acceptsWork ? this.#work.run(call, isRead) : call()
+  }
+
+  #use<T>(run: () => Promise<T>, isRead: boolean): Promise<T> {
+    const checked = (): Promise<T> => {
       this.#check()
-      return run(this.#deadline(options))
-    })
+      return run()
+    }
+    return this.#track(() => this.#activity.during(checked), isRead)
+  }
+
+  #read<T>(options: ReadOptions | undefined, run: (deadline: Deadline) => Promise<T>): Promise<T> {
+    return this.#use(() => run(this.#deadline(options)), true)
+  }
+
+  #locking<T>(options: LockOptions | undefined, run: (deadline: Deadline) => Promise<T>): Promise<T> {
+    return this.#use(() => run(this.#deadline(this.#withTimeToWait(options))), false)
+  }
+
+  #pages<T>(pages: AsyncIterator<T, void>): AsyncIterable<T> {
+    return this.#activity.pages(this.#work.pages(pages))
   }
 
   async #start(deadline: Deadline): Promise<Ts> {

@@ -5,6 +5,7 @@ import { tsMax } from '../../common/keys/ts-codec.js'
 import { checkOptions, toReadFrom } from '../arguments.js'
 import { InvalidArgumentError, TooOldError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
+import { optionNames } from '../warnings.js'
 import { Background } from './background.js'
 import { TxnCalls } from './calls.js'
 import type { TxnParts } from './calls.js'
@@ -20,7 +21,7 @@ import { StaleTime } from './stale-time.js'
 import { transact } from './transact.js'
 import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
-import { checkLifetime, toTxnOptions } from './txn-options.js'
+import { checkLifetime, toTxnOptions, txnNames } from './txn-options.js'
 import type { TransactOptions, TxnOptions } from './txn-options.js'
 import { WatchBarrier } from './watch-barrier.js'
 import { Watch, WatchFeeds } from './watch.js'
@@ -29,6 +30,25 @@ import type { WatchOptions } from './watch.js'
 export type { TransactOptions } from './txn-options.js'
 
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
+
+const largeNames = optionNames<LargeTxnOptions>('beginLarge', {
+  timeoutMs: true,
+  signal: true,
+  lockTtlMs: true,
+  idleMs: true,
+  flushBytes: true,
+})
+const snapshotNames = optionNames<SnapshotOptions>('snapshot', { readFrom: true, agoMs: true })
+const watchNames = optionNames<WatchOptions>('watch', {
+  prefix: true,
+  start: true,
+  end: true,
+  key: true,
+  from: true,
+  withState: true,
+  withOldValues: true,
+  signal: true,
+})
 
 /** How long `close` waits for running commits and rollbacks. */
 const closeTimeoutMs = 1_000
@@ -40,7 +60,10 @@ export class TxnClient {
   readonly #feeds: WatchFeeds
   #isClosed = false
 
-  constructor(parts: TxnParts, defaults: Pick<TxnContext, 'keyspace' | 'timeoutMs' | 'readFrom' | 'labels'>) {
+  constructor(
+    parts: TxnParts,
+    defaults: Pick<TxnContext, 'keyspace' | 'timeoutMs' | 'readFrom' | 'labels' | 'warnings'>,
+  ) {
     const calls = new TxnCalls(parts)
     const background = new Background()
     this.#env = parts.env
@@ -59,10 +82,12 @@ export class TxnClient {
   }
 
   begin(options: TxnOptions = {}): Transaction {
+    this.#services.warnings.checkOptions(txnNames.begin, options)
     return new Transaction(this.#services, toTxnOptions(options, this.#services.labels))
   }
 
   beginLarge(options: LargeTxnOptions = {}): LargeTransaction {
+    this.#services.warnings.checkOptions(largeNames, options)
     checkLifetime(options)
     const { flushBytes } = options
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
@@ -72,10 +97,12 @@ export class TxnClient {
   }
 
   async transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions = {}): Promise<T> {
+    this.#services.warnings.checkOptions(txnNames.transact, options)
     return await transact(this.#services, body, toTxnOptions(options, this.#services.labels))
   }
 
   snapshot(ts?: bigint, options: SnapshotOptions = {}): Snapshot {
+    this.#services.warnings.checkOptions(snapshotNames, options)
     checkOptions(options)
     const { readFrom, agoMs = 0 } = options
     toReadFrom(readFrom, this.#services.labels)
@@ -91,10 +118,12 @@ export class TxnClient {
   }
 
   watch(options: WatchOptions): Watch {
+    this.#services.warnings.checkOptions(watchNames, options)
     return new Watch(this.#feeds, options)
   }
 
   async fateOf({ startTs, primary }: TxnTicket, options?: ReadOptions): Promise<TxnFate> {
+    this.#services.warnings.checkOptions(txnNames.fateOf, options)
     const { resolver, keyspace, calls } = this.#services
     const deadline = deadlineOf(this.#services, options)
     const commitTs = await resolver.end(toTs(startTs), toTxnKey(keyspace, primary), deadline)

@@ -2,7 +2,11 @@ import type { Labels } from '../../common/cluster/labels.js'
 import { checkOptions, checkPriority, checkSignal, toReadFrom, toTimeoutMs } from '../arguments.js'
 import type { Priority, ReadFrom } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
+import type { ExplainOption } from '../explain.js'
+import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
+import { optionNames } from '../warnings.js'
+import type { FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
 
 export interface TxnOptions {
@@ -52,6 +56,40 @@ export interface TransactOptions extends TxnOptions {
   /** Called before each retry, with the error and the number of attempts so far. */
   readonly onRetry?: (error: RetryableTxnError, attempts: number) => void
 }
+
+const txnFields: FieldsOf<TxnOptions> = {
+  pessimistic: true,
+  isolation: true,
+  readFrom: true,
+  asyncCommit: true,
+  onePc: true,
+  causal: true,
+  priority: true,
+  timeoutMs: true,
+  withinMs: true,
+  signal: true,
+  lockTtlMs: true,
+  idleMs: true,
+}
+export const transactFields: FieldsOf<TransactOptions> = { ...txnFields, onRetry: true }
+export const lockFields: FieldsOf<LockOptions> = { ...readFields, waitMs: true }
+
+/** The options of the calls of transactions and snapshots. */
+export const txnNames = {
+  begin: optionNames<TxnOptions>('begin', txnFields),
+  transact: optionNames<TransactOptions>('transact', transactFields),
+  fateOf: optionNames<ReadOptions>('fateOf', readFields),
+  get: optionNames<ReadOptions & ExplainOption>('get', { ...readFields, explain: true }),
+  largeGet: optionNames<ReadOptions>('get of a large transaction', readFields),
+  batchGet: optionNames<ReadOptions>('batchGet', readFields),
+  put: optionNames<object>('txn.put', {}),
+  insert: optionNames<object>('txn.insert', {}),
+  delete: optionNames<object>('txn.delete', {}),
+  getForUpdate: optionNames<LockOptions>('txn.getForUpdate', lockFields),
+  lock: optionNames<LockOptions>('txn.lock', lockFields),
+  commit: optionNames<ReadOptions>('txn.commit', readFields),
+  rollback: optionNames<object>('txn.rollback', {}),
+} as const
 
 const lockTtlMsMin = 1_000
 

@@ -165,7 +165,7 @@ export class StoreGrpc {
           for (const range of hidden && isHiding()
             ? around(hidden, { start: from, end: to })
             : [{ start: from, end: to }]) {
-            await this.#connect().client.destroyRange(range, destroyTimeoutMs)
+            await this.#connect().destroyUnchecked(range, destroyTimeoutMs)
           }
         }
         const storeAddresses = async (): Promise<readonly string[]> =>

@@ -2,6 +2,7 @@ import { KarstClient } from '../../client/client.js'
 import type { ClientOptions } from '../../client/client.js'
 import type { OpenTunnel } from '../../client/detour.js'
 import { createPdClient } from '../../client/pd-client.js'
+import type { WarningSink } from '../../client/warnings.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
@@ -13,6 +14,7 @@ import type { Protocol } from './scene.js'
 interface Options extends ClientOptions {
   readonly pdTimeoutMs: number
   readonly prefersStoreTimestamps?: boolean
+  readonly onWarning?: WarningSink
   /** Default: karst's own. */
   readonly protocol?: Protocol | undefined
 }
@@ -30,16 +32,16 @@ export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
 
 /** Assembles the client library on a simulated machine, as `connect` does on a real one. */
 export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
-  const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, ...rest } = options
+  const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, onWarning, ...rest } = options
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   if (protocol !== undefined) {
     const channelFor = (address: string): RpcChannel => protocol.toPd(open(address))
     const pd = createPdClient({ env, addresses: pdAddresses, channelFor, deadlineMs: pdTimeoutMs })
-    return new KarstClient({ env, pd, openChannel: protocol.toStore, aborts }, rest)
+    return new KarstClient({ env, pd, openChannel: protocol.toStore, aborts, onWarning }, rest)
   }
   const openTunnel: OpenTunnel = (address, forwardTo) =>
     openChannel({ env, address, hello: () => ({ ...hello(), forwardTo }), aborts })
   const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, openTunnel, deadlineMs: pdTimeoutMs })
-  return new KarstClient({ env, pd, openChannel: open, openTunnel, aborts, prefersStoreTimestamps }, rest)
+  return new KarstClient({ env, pd, openChannel: open, openTunnel, aborts, prefersStoreTimestamps, onWarning }, rest)
 }

@@ -1,6 +1,7 @@
 import { defaultTimeoutMs } from '../../client/client.js'
 import type { ClientOptions, KarstClient } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
+import type { WarningSink } from '../../client/warnings.js'
 import type { Timer } from '../../common/env.js'
 import { connectFrom } from '../cluster/connect-from.js'
 import type { ClusterWorld } from '../cluster/world.js'
@@ -39,10 +40,11 @@ export class Guest {
     })
   }
 
-  connect(options: ClientOptions): KarstClient {
+  connect(options: ClientOptions, onWarning: WarningSink): KarstClient {
     return connectFrom(this.#env, this.world.pdAddresses, {
       pdTimeoutMs: options.timeoutMs ?? defaultTimeoutMs,
       ...options,
+      onWarning,
     })
   }
 

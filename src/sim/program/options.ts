@@ -1,5 +1,6 @@
 import type { ClientOptions } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
+import { nearestName } from '../../common/did-you-mean.js'
 
 /**
  * The faults that may occur while the actors run. Each seed chooses which of the allowed kinds occur, and how severe they are.
@@ -80,7 +81,11 @@ const known: Readonly<Record<keyof SimulateOptions, true>> = {
 export function toSettings(options: SimulateOptions, only: number | undefined): Settings {
   const unknown = Object.keys(options).find(name => !(name in known))
   if (unknown !== undefined) {
-    throw new InvalidArgumentError(`"${unknown}" is not an option of simulate; use ${Object.keys(known).join(', ')}`)
+    const meant = nearestName(unknown, Object.keys(known))
+    const hint = meant === undefined ? '' : `. Did you mean "${meant}"?`
+    throw new InvalidArgumentError(
+      `"${unknown}" is not an option of simulate; use ${Object.keys(known).join(', ')}${hint}`,
+    )
   }
   const { faults = true, globals = 'reported', client = {}, print } = options
   const seed = only ?? (options.seed === undefined ? undefined : whole('seed', options.seed, 0))

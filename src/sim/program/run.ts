@@ -1,6 +1,9 @@
 import type { KarstClient } from '../../client/client.js'
 import { checkTiling } from '../cluster/region-audit.js'
 import { describeState, form } from '../cluster/run.js'
+import { Warnings } from '../../client/warnings.js'
+import type { WarningCode } from '../../client/warnings.js'
+import { processWarnings } from '../../server/process/process-warnings.js'
 import { ClusterWorld } from '../cluster/world.js'
 import { drive } from '../drive.js'
 import { OracleFailure, StoppedInMidst } from '../failure.js'
@@ -46,6 +49,9 @@ export class ProgramRun<S> {
   readonly #world: ClusterWorld
   readonly #story: Story
   readonly #shield: Shield
+  /** The clients' warnings are emitted after the run, because a listener may use real time or I/O. */
+  readonly #warned: [WarningCode, string][] = []
+  readonly #warnings = new Warnings((code, text) => this.#warned.push([code, text]))
   #breach: Breach | undefined
   /** The names of the acts that are still running. */
   #open: ReadonlySet<string> = new Set()
@@ -72,6 +78,7 @@ export class ProgramRun<S> {
       this.#fail(error instanceof StoppedInMidst ? [...this.#open].join(', ') : 'karst', error)
     } finally {
       this.#shield.close()
+      for (const [code, text] of this.#warned) processWarnings.warn(code, text)
     }
     const { plan } = world
     return {
@@ -122,7 +129,7 @@ export class ProgramRun<S> {
 
   #seat(name: string): Seat {
     const guest = this.#guest(name)
-    return { guest, client: guest.connect(this.settings.client) }
+    return { guest, client: guest.connect(this.settings.client, this.#warnings.warn) }
   }
 
   /** Runs the acts concurrently until all have finished. @returns false if the seed has failed */

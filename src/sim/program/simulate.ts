@@ -7,7 +7,12 @@
  *     check: async ({ client }) => { assert.equal(text(await client.raw.get('counter')), '2') },
  *   })
  */
+import { clientFields } from '../../client/client.js'
+import type { ClientOptions } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
+import { v1Keyspace, v1KeyspaceWarning } from '../../client/v1-keyspace.js'
+import { optionNames } from '../../client/warnings.js'
+import { processWarnings } from '../../server/process/process-warnings.js'
 import { StoppedInMidst } from '../failure.js'
 import { hashText } from '../random.js'
 import type { Settings, SimulateOptions } from './options.js'
@@ -20,6 +25,9 @@ import { seedVariable, SimulationError } from './simulation-error.js'
 export type { FaultName, SimulateOptions } from './options.js'
 export type { Act, Dice, ProgramClock, Scenario, Stage } from './scenario.js'
 export { SimulationError } from './simulation-error.js'
+
+const clientNames = optionNames<ClientOptions>('client of simulate', clientFields)
+const scenarioNames = optionNames<Scenario>('a scenario', { setup: true, actors: true, check: true })
 
 /** The summary of a simulation in which no seed failed. */
 export interface SimulationReport {
@@ -48,6 +56,11 @@ export async function simulate<S = undefined>(
   scenario: Scenario<S> | Act,
 ): Promise<SimulationReport> {
   const settings = toSettings(options, seedFromOutside())
+  processWarnings.checkOptions(clientNames, settings.client)
+  processWarnings.checkOptions(scenarioNames, scenario)
+  // A simulated cluster starts empty and has no clients of API V1, so there is nothing to refuse.
+  if (settings.client.keyspace === v1Keyspace && settings.client.allowV1Keys !== true)
+    processWarnings.warn('KARST_V1_KEYSPACE', v1KeyspaceWarning)
   const whole = typeof scenario === 'function' ? { actors: [scenario] } : mustBeScenario(scenario)
   const faults: Record<string, number> = {}
   let simulatedMs = 0

@@ -159,7 +159,7 @@ const rawOp = weighted(
   [
     2,
     fc.record({
-      op: pick('deleteRange', 'destroyRange'),
+      op: pick('deleteRange', 'destroyRange', 'destroyKeys'),
       start: pick('a', 'b'),
       end: pick('y', 'zz'),
       options: putOptions,
@@ -288,6 +288,7 @@ export const programs: Arbitrary<Program> = fc.record({
   gcLifeTimeMs: pick(0, 1_500),
   client: optionsOf<ClientOptions>({
     keyspace: rarely(pick(7), 3),
+    allowV1Keys: fc.constant(undefined),
     timeoutMs: pick(400),
     readFrom,
     labels: fc.constant({ zone: 'z1' }),

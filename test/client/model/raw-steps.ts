@@ -40,6 +40,13 @@ function planOf(
     const writes = keys.filter(key => key >= op.start && key < op.end).map((key): [string, Value] => [key, undefined])
     if (op.op === 'deleteRange')
       return [writes, options => raw.deleteRange({ start: lend(op.start), end: lend(op.end) }, options)]
+    if (op.op === 'destroyKeys') {
+      const range = () => ({ start: lend(op.start), end: lend(op.end) })
+      return [
+        writes,
+        ({ timeoutMs }) => session.client.destroyKeys(range(), { only: 'raw', ...(timeoutMs && { timeoutMs }) }),
+      ]
+    }
     const [start, end] = [op.start, op.end].map(key => engineKeyOf(toWireKey(model.keyspace, key))) as [
       Uint8Array,
       Uint8Array,

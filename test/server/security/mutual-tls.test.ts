@@ -154,7 +154,7 @@ t.test('binary protocol: each role gets what it needs, and loopback adds nothing
     needs: 'read-write',
     remote: /127/,
   })
-  const range = { start: utf8('zz'), end: utf8('zzz') }
+  const range = { start: utf8('x\0\0\x08'), end: utf8('x\0\0\x09') }
   await t.rejects(writing.destroyRange(range), PermissionDeniedError)
   await t.rejects(writing.pd.raiseSafePoint(from), { name: 'PdRefusedError', ...pdDenied })
   await admins.destroyRange(range)

@@ -1,0 +1,86 @@
+/**
+ * Warnings about a program's mistakes.
+ *
+ * Some mistakes, such as a misspelt option, cannot be errors, because released programs contain them and must keep running. The client
+ * reports each of them once. It does not emit process warnings itself: it also runs in the simulator, which must see no real I/O, so
+ * whoever assembles it supplies the sink.
+ */
+import { nearestName } from '../common/did-you-mean.js'
+
+export type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE'
+export type WarningSink = (code: WarningCode, text: string) => void
+
+/** The fields that an options object may have. */
+export interface OptionNames {
+  /** What takes the options, for the warning: `raw.put`. */
+  readonly owner: string
+  readonly names: ReadonlySet<string>
+}
+
+/** Each field of `T`. The compiler rejects a value of this type that lacks a field, or has one too many. */
+export type FieldsOf<T> = Readonly<Record<keyof T, true>>
+
+export const optionNames = <T>(owner: string, fields: FieldsOf<T>): OptionNames => ({
+  owner,
+  names: new Set(Object.keys(fields)),
+})
+
+/** The most warnings with one code. It bounds the memory and the output of a program that passes data as options. */
+export const warningsMax = 256
+const nameCharsMax = 64
+
+export function unknownOptionText({ owner, names }: OptionNames, name: string): string {
+  const meant = nearestName(name, [...names])
+  const advice =
+    meant !== undefined
+      ? `did you mean "${meant}"?`
+      : names.size === 0
+        ? 'it takes no options'
+        : `it takes ${[...names].join(', ')}`
+  return `${owner} ignores the unknown option ${JSON.stringify(name)}: ${advice}`
+}
+
+export class Warnings {
+  readonly #sink: WarningSink
+  readonly #reported = new Map<WarningCode, Set<string>>()
+
+  constructor(sink: WarningSink = () => undefined) {
+    this.#sink = sink
+  }
+
+  has(code: WarningCode): boolean {
+    return this.#reported.has(code)
+  }
+
+  /** Reports a warning, unless the same text was reported before. */
+  readonly warn: WarningSink = (code, text) => {
+    if (this.#isNew(code, text)) this.#sink(code, text)
+  }
+
+  /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. */
+  // Hot path: valid options cost one set lookup per field, and no allocation.
+  checkOptions(known: OptionNames, options: unknown): void {
+    if (typeof options !== 'object' || ArrayBuffer.isView(options) || Array.isArray(options)) return
+    for (const field in options) {
+      if (known.names.has(field)) continue
+      const name = field.slice(0, nameCharsMax)
+      if (this.#isNew('KARST_UNKNOWN_OPTION', `${known.owner} ${name}`))
+        this.#sink('KARST_UNKNOWN_OPTION', unknownOptionText(known, name))
+    }
+  }
+
+  /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields, so that no other call reports them */
+  knownOptions<T extends object | undefined>(known: OptionNames, options: T): T {
+    if (typeof options !== 'object' || (options as object | null) === null) return options
+    this.checkOptions(known, options)
+    const given = options as Readonly<Record<string, unknown>>
+    return Object.fromEntries([...known.names].filter(name => name in given).map(name => [name, given[name]])) as T
+  }
+
+  #isNew(code: WarningCode, key: string): boolean {
+    const reported = this.#reported.get(code) ?? new Set<string>()
+    if (reported.has(key) || reported.size >= warningsMax) return false
+    this.#reported.set(code, reported.add(key))
+    return true
+  }
+}
