@@ -46,6 +46,7 @@ export function hiding(handlers: RpcHandlers, hidden: V1Keys, isHiding: () => bo
     }
     const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
     // Raw requests need no check in the view with a TTL: it has only raw keys, and no raw range leaves its keyspace.
+    // A `control` request, such as GetSafeTs, reads no rows of its range.
     if (hidden.api !== '1' || rowOf(name).work === 'control' || start === undefined || end === undefined) return handler
     return (request, respond, rpc) => {
       const range = { start: keyAt(request, start), end: keyAt(request, end) }
