@@ -42,64 +42,65 @@ async function backupAt(place: string, ...args: string[]): Promise<Result> {
   return result.error ?? result
 }
 
-await t.test('a backup and an incremental one are encrypted, and are restored with the key', async t => {
-  await source.client().raw.put(marker, 'value')
-  t.same((await backup('create', '--pd', source.pdAddresses[0]!, '--key-file', keyFile, '--hold', '1h')).warnings, [])
-  await source.client().transact(txn => Promise.resolve(txn.put(marker, 'later')))
-  const work = {
-    concurrency: 1,
-    bytesPerSecond: 0,
-    onProgress: () => {},
-    holdMs: 0,
-    karstVersion: 'test',
-    isDirect: false,
-  }
-  await onCluster(source, link => createBackup(link, storage, { ...work, isIncremental: true }))
-  t.same(
-    [...filesIn(location)].filter(([, bytes]) => !isEncryptedFile(bytes)),
-    [],
-  )
-  t.same(filesWith(location, marker), [])
-  const sha256 = (bytes: Buffer | string): string => createHash('sha256').update(bytes).digest('hex')
-  const dataFiles = [...filesIn(location).keys()].filter(name => name.endsWith('.gz'))
-  t.ok(dataFiles.length >= 2)
-  for (const name of dataFiles) t.notMatch(name, sha256((await storage.read(name))!), 'a name is no hash of the rows')
-  const { sha256: checksum, ...document } = JSON.parse(readFileSync(join(location, 'location.json'), 'utf8')) as Record<
-    string,
-    unknown
-  >
-  t.same([document['version'], checksum], [3, sha256(JSON.stringify(document))], 'older releases see a newer format')
-  t.same((await backup('restore', '--pd', target.pdAddresses[0]!, '--key-file', keyFile)).warnings, [])
-  t.equal(await checksumOf(target), await checksumOf(source))
-})
-
-await t.test('a command without the key, or with another, says so and writes nothing', async t => {
-  const before = filesIn(location)
-  t.match(await backup('list'), { code: 'WrongKey', message: /is encrypted: give .*--key-file/ })
-  t.match(await backup('create', '--pd', source.pdAddresses[0]!), { code: 'WrongKey' })
-  t.match(await backup('create', '--pd', source.pdAddresses[0]!, '--key-file', otherFile), {
-    message: /with another key/,
+await t.test('an encrypted location', async t => {
+  await t.test('a backup and an incremental one are encrypted, and are restored with the key', async t => {
+    await source.client().raw.put(marker, 'value')
+    t.same((await backup('create', '--pd', source.pdAddresses[0]!, '--key-file', keyFile, '--hold', '1h')).warnings, [])
+    await source.client().transact(txn => Promise.resolve(txn.put(marker, 'later')))
+    const work = {
+      concurrency: 1,
+      bytesPerSecond: 0,
+      onProgress: () => {},
+      holdMs: 0,
+      karstVersion: 'test',
+      isDirect: false,
+    }
+    await onCluster(source, link => createBackup(link, storage, { ...work, isIncremental: true }))
+    t.same(
+      [...filesIn(location)].filter(([, bytes]) => !isEncryptedFile(bytes)),
+      [],
+    )
+    t.same(filesWith(location, marker), [])
+    const sha256 = (bytes: Buffer | string): string => createHash('sha256').update(bytes).digest('hex')
+    const dataFiles = [...filesIn(location).keys()].filter(name => name.endsWith('.gz'))
+    t.ok(dataFiles.length >= 2)
+    for (const name of dataFiles) t.notMatch(name, sha256((await storage.read(name))!), 'a name is no hash of the rows')
+    const { sha256: checksum, ...document } = JSON.parse(
+      readFileSync(join(location, 'location.json'), 'utf8'),
+    ) as Record<string, unknown>
+    t.same([document['version'], checksum], [3, sha256(JSON.stringify(document))], 'older releases see a newer format')
+    t.same((await backup('restore', '--pd', target.pdAddresses[0]!, '--key-file', keyFile)).warnings, [])
+    t.equal(await checksumOf(target), await checksumOf(source))
   })
-  t.same(filesIn(location), before)
-})
 
-await t.test('a changed, cut, exchanged or unencrypted file is detected', async t => {
-  const [first, second] = [...filesIn(location).keys()].filter(name => name.endsWith('manifest.json')) as [
-    string,
-    string,
-  ]
-  const [path, intact, plain] = [
-    join(location, second),
-    readFileSync(join(location, second)),
-    await storage.read(second),
-  ]
-  const flipped = [0, 10, 20, 40, intact.length - 1].map(at => Buffer.from(intact).fill(intact[at]! ^ 1, at, at + 1))
-  for (const bytes of [...flipped, intact.subarray(0, 12), intact.subarray(0, 30), intact.subarray(0, -1), plain!]) {
-    writeFileSync(path, bytes)
-    await t.rejects(storage.read(second), { code: 'ChecksumMismatch' })
-  }
-  copyFileSync(join(location, first), path)
-  t.match(await backup('verify', '--key-file', keyFile), { code: 'ChecksumMismatch', message: /exchanged/ })
+  await t.test('a command without the key, or with another, says so and writes nothing', async t => {
+    const before = filesIn(location)
+    t.match(await backup('list'), { code: 'WrongKey', message: /is encrypted: give .*--key-file/ })
+    t.match(await backup('create', '--pd', source.pdAddresses[0]!), { code: 'WrongKey' })
+    t.match(await backup('create', '--pd', source.pdAddresses[0]!, '--key-file', otherFile), {
+      message: /with another key/,
+    })
+    t.same(filesIn(location), before)
+  })
+
+  await t.test('a changed, cut, exchanged or unencrypted file is detected', async t => {
+    const [first, second] = [...filesIn(location).keys()].filter(name => name.endsWith('manifest.json')) as [
+      string,
+      string,
+    ]
+    const [path, intact, plain] = [
+      join(location, second),
+      readFileSync(join(location, second)),
+      await storage.read(second),
+    ]
+    const flipped = [0, 10, 20, 40, intact.length - 1].map(at => Buffer.from(intact).fill(intact[at]! ^ 1, at, at + 1))
+    for (const bytes of [...flipped, intact.subarray(0, 12), intact.subarray(0, 30), intact.subarray(0, -1), plain!]) {
+      writeFileSync(path, bytes)
+      await t.rejects(storage.read(second), { code: 'ChecksumMismatch' })
+    }
+    copyFileSync(join(location, first), path)
+    t.match(await backup('verify', '--key-file', keyFile), { code: 'ChecksumMismatch', message: /exchanged/ })
+  })
 })
 
 await t.test('a continuous backup is encrypted, and is listed, verified, restored and pruned with the key', async t => {

@@ -166,254 +166,271 @@ const fullTs = await pd.tso(1)
 const second = await transact({ e: undefined, f: long, g: undefined })
 const inAnHour = Math.floor(Date.now() / 1_000) + 3_600
 
-await t.test('a full backup has the newest put of each key', async t => {
-  const { files, ranges } = await filesOf({ endVersion: fullTs })
-  const { startTs, commitTs } = first
-  const put = (key: string, value?: string): string[] => [
-    versionKey(key, commitTs),
-    toHex(bytes('P', varint(startTs), ...(value === undefined ? [] : ['v', Buffer.of(value.length), value]))),
-  ]
-  t.same(ranges, [['', '']])
-  t.same(await rowsOf(files, 'write'), [
-    put('a', ''),
-    put('b', short),
-    put('c'),
-    put('d'),
-    put('e', 'deleted'),
-    put('f', 'replaced'),
-  ])
-  t.same(await rowsOf(files, 'default'), [
-    [versionKey('c', startTs), toHex(bytes(medium))],
-    [versionKey('d', startTs), toHex(bytes(long))],
-  ])
-  t.has(files, [
-    {
-      cf: 'default',
-      endVersion: fullTs,
-      ...totalsOf([
-        ['c', medium],
-        ['d', long],
-      ]),
-    },
-    {
-      cf: 'write',
-      endVersion: fullTs,
-      ...totalsOf([
-        ['a', ''],
-        ['b', short],
-        ['e', 'deleted'],
-        ['f', 'replaced'],
-      ]),
-    },
-  ])
-  for (const { name, cf, sha256, size } of files) {
-    const file = readFileSync(join(location, name))
-    t.match(name, new RegExp(`^${store.storeId}/\\d+_\\d+_${createHash('sha256').digest('hex')}_\\d{13}_${cf}\\.sst$`))
-    t.same([toHex(sha256), size], [createHash('sha256').update(file).digest('hex'), BigInt(file.length)])
-    t.same(
-      [file.at(-53), toHex(file.subarray(-12))],
-      [1, '02000000f7cff485b741e288'],
-      'CRC32C, and version 2 of the block-based table',
-    )
-    t.ok(['ZSTD', 'tikv.', 'range_index'].every(word => file.includes(word)))
-  }
-})
-
-await t.test('an incremental backup has the changes, with deletes', async t => {
-  const { files } = await filesOf({ startVersion: fullTs, endVersion: await pd.tso(1), compressionType: 1 })
-  const record = (key: string, type: string): string[] => [
-    versionKey(key, second.commitTs),
-    toHex(bytes(type, varint(second.startTs))),
-  ]
-  t.same(await rowsOf(files, 'write'), [record('e', 'D'), record('f', 'P'), record('g', 'D')])
-  t.has(files, [
-    { startVersion: fullTs, ...totalsOf([['f', long]]) },
-    totalsOf([
-      ['e', ''],
-      ['g', ''],
-    ]),
-  ])
-})
-
-await t.test('responses cover the requested ranges, over regions and files', async t => {
-  const keys = Array.from({ length: 700 }, (_, at) => `k${1_000 + at}`)
-  await transact(Object.fromEntries(keys.map(key => [key, long])))
-  const cut = KeyCodec.v1.toEngine(bytes('k1600'))
-  await onCluster(cluster, link =>
-    link.call('SplitRegion', 'idempotentWrite', cut, context => ({ context, keys: [cut] })),
-  )
-  const subRanges = [
-    { startKey: bytes('b'), endKey: bytes('c') },
-    { startKey: bytes('k1010'), endKey: bytes('') },
-  ]
-  const { files, ranges } = await filesOf({ endVersion: await pd.tso(1), subRanges })
-  const [narrow, ...wide] = ranges
-  t.same([narrow, wide[0]![0], wide.at(-1)![1]], [['b', 'c'], 'k1010', ''])
-  t.same(
-    wide.slice(1).map(([start]) => start),
-    wide.slice(0, -1).map(([, end]) => end),
-  )
-  t.ok(wide.length > 20 && wide.some(([start]) => start === 'k1600'))
-  const namesOf = (rows: string[][]): string[] => rows.map(([key]) => text(Buffer.from(key!, 'hex').subarray(1, 6)))
-  t.same(namesOf(await rowsOf(files, 'default')), keys.slice(10))
-  for (const file of files.filter(({ cf }) => cf === 'default')) {
-    t.ok(
-      namesOf(await rowsOf([file], 'default')).every(
-        key => key >= text(file.startKey) && key < (text(file.endKey) || 'z'),
-      ),
-    )
-  }
-})
-
-await t.test('raw keys in each API version', async t => {
-  const v2Key = wireKey(7, bytes('timed'))
-  await putRaw(cluster, [
-    [bytes(sharedSpace, 'k1000'), 'one', 0],
-    [v2Key, 'two', inAnHour],
-    [wireKey(7, bytes('expired')), 'gone', 5],
-  ])
-  const v1 = await filesOf({ isRawKv: true })
-  t.same(
-    await rowsOf(v1.files, 'default'),
-    [[toHex(bytes('zk1000')), toHex(bytes('one'))]],
-    'without the long values of transactions',
-  )
-  t.has(v1.files, [{ cf: 'default', ...totalsOf([['k1000', 'one']]) }])
-  const converted = await filesOf({ isRawKv: true, dstApiVersion: APIVersion.V2, endKey: bytes('k1001') })
-  t.same(await rowsOf(converted.files, 'default'), [[versionKey('r\0\0\0k1000', 1n), toHex(bytes('one\0'))]])
-  t.has(converted.files, [
-    { startKey: bytes('r\0\0\0'), endKey: bytes('r\0\0\0k1001'), ...totalsOf([['r\0\0\0k1000', 'one']]) },
-  ])
-  const v2 = await filesOf(
-    { isRawKv: true, dstApiVersion: APIVersion.V2, startKey: bytes('r'), endKey: bytes('r\x01') },
-    store.grpcAddress,
-  )
-  t.same(await rowsOf(v2.files, 'default'), [
-    [versionKey(v2Key, 1n), toHex(bytes('two', big64(BigInt(inAnHour)), '\x01'))],
-  ])
-  t.has(v2.files, [totalsOf([[v2Key, 'two']])])
-
-  const timed = await startCluster({
-    stores: 1,
-    dataDir: join(root, 'ttl'),
-    storeConfig: { 'storage.enable-ttl': true },
-  })
-  t.teardown(() => timed.close())
-  await putRaw(timed, [
-    [wireKey(keyspaceMax - 1, bytes('a')), 'one', 0],
-    [wireKey(keyspaceMax - 1, bytes('b')), 'two', inAnHour],
-  ])
-  const { files } = await filesOf(
-    { isRawKv: true, dstApiVersion: APIVersion.V1TTL },
-    timed.stores[0]!.standardGrpcAddress,
-  )
-  t.same(await rowsOf(files, 'default'), [
-    ['7a61', toHex(bytes('one', big64(0n)))],
-    ['7a62', toHex(bytes('two', big64(BigInt(inAnHour))))],
-  ])
-  t.has(files, [
-    totalsOf([
-      ['a', 'one'],
-      ['b', 'two'],
-    ]),
-  ])
-})
-
-await t.test('the V2 view has whole keys, and none of the V1 view', async t => {
-  await cluster.client({ keyspace: 7 }).transact(txn => {
-    txn.put('key', 'value')
-  })
-  const { files, ranges } = await filesOf({ endVersion: await pd.tso(1) }, store.grpcAddress)
-  t.has(files, [totalsOf([['x\0\0\x07key', 'value']])])
-  t.same([files.length, ranges[0]![0], ranges.at(-1)![1]], [1, '', ''])
-  t.same(
-    ranges.slice(1).map(([start]) => start),
-    ranges.slice(0, -1).map(([, end]) => end),
-  )
-})
-
-await t.test('a backup is a read', async t => {
-  const range = { startKey: bytes('x'), endKey: bytes('y') }
-  const before = await pd.tso(1)
-  const { startTs } = await transact({ x1: 'locked', x2: undefined }, false)
-  const endVersion = await pd.tso(1)
-  const locks = (await backUp({ ...range, endVersion })).map(({ error }) => error?.kvError?.locked)
-  t.has(
-    locks,
-    ['x1', 'x2'].map(key => ({ key: bytes(key), primaryLock: bytes('x1'), lockVersion: startTs })),
-  )
-  t.same(await filesOf({ ...range, endVersion: before }), { files: [], ranges: [['x', 'y']] })
-  t.same(await filesOf({ ...range, endVersion, context: { resolvedLocks: [startTs] } }), {
-    files: [],
-    ranges: [['x', 'y']],
-  })
-  t.match((await backUp({ ...range, endVersion: endVersion + (3_600_000n << 18n) }))[0], {
-    error: { msg: /cannot read at timestamp/ },
-  })
-})
-
-await t.test('with a cipher, each file has its own IV, and its SHA-256 covers the ciphertext', async t => {
-  const request = {
-    startKey: bytes('cipher'),
-    endKey: bytes('ciphes'),
-    endVersion: (await transact({ cipher: 'v'.repeat(300) })).commitTs,
-  }
-  const { files: plain } = await filesOf(request)
-  const ivs = new Set<string>()
-  for (const cipherType of [2, 3, 4]) {
-    const cipherKey = randomBytes(8 * cipherType)
-    const { files } = await filesOf({ ...request, cipherInfo: { cipherType, cipherKey } })
-    for (const { name, cipherIv, sha256, size } of files) {
-      const stored = readFileSync(join(location, name))
-      t.same([toHex(sha256), size], [createHash('sha256').update(stored).digest('hex'), BigInt(stored.length)])
-      writeFileSync(
-        join(location, name),
-        createDecipheriv(`aes-${64 * cipherType}-ctr`, cipherKey, cipherIv).update(stored),
-      )
-      ivs.add(toHex(cipherIv))
-    }
-    for (const cf of ['default', 'write']) t.same(await rowsOf(files, cf), await rowsOf(plain, cf))
-  }
-  t.equal(ivs.size, 6)
-})
-
-await t.test('refusals make BR give up, and write nothing', async t => {
-  const endVersion = await pd.tso(1)
-  const written = (): number =>
-    readdirSync(root, { recursive: true }).filter(name => /_(write|default)\.sst$/.test(String(name))).length
-  const before = written()
-  const cases: readonly (readonly [Sent<BackupRequest>, RegExp])[] = [
-    [{ cipherInfo: { cipherType: 2 } }, /needs a key of 16 bytes/],
-    [{ cipherInfo: { cipherType: 5 } }, /cipher type 5 is not supported/],
-    [{ storageBackend: { gcs: {} } }, /does not support GCS/],
-    [
+await t.test('exports of one store, from its first rows until GC has passed them', async t => {
+  await t.test('a full backup has the newest put of each key', async t => {
+    const { files, ranges } = await filesOf({ endVersion: fullTs })
+    const { startTs, commitTs } = first
+    const put = (key: string, value?: string): string[] => [
+      versionKey(key, commitTs),
+      toHex(bytes('P', varint(startTs), ...(value === undefined ? [] : ['v', Buffer.of(value.length), value]))),
+    ]
+    t.same(ranges, [['', '']])
+    t.same(await rowsOf(files, 'write'), [
+      put('a', ''),
+      put('b', short),
+      put('c'),
+      put('d'),
+      put('e', 'deleted'),
+      put('f', 'replaced'),
+    ])
+    t.same(await rowsOf(files, 'default'), [
+      [versionKey('c', startTs), toHex(bytes(medium))],
+      [versionKey('d', startTs), toHex(bytes(long))],
+    ])
+    t.has(files, [
       {
-        storageBackend: {
-          local: { path: join(root, 'data', readdirSync(join(root, 'data')).find(name => name.startsWith('store'))!) },
-        },
+        cf: 'default',
+        endVersion: fullTs,
+        ...totalsOf([
+          ['c', medium],
+          ['d', long],
+        ]),
       },
-      /PermissionDenied.*data or configuration of a karst node/,
-    ],
-    [{ storageBackend: { local: { path: join(root, 'absent') } } }, /Io\(NotFound\)/],
-    [{ mode: 1 }, /file-copy/],
-    [{ endVersion: 0n }, /get end_version from PD/],
-    [{ isRawKv: true, cf: 'write' }, /no raw access/],
-    [{ isRawKv: true, dstApiVersion: APIVersion.V1TTL }, /API version V1 or V2 only/],
-  ]
-  for (const [change, msg] of cases) {
-    const responses = await backUp({ endVersion, ...change })
-    t.match(
-      [responses.length > 11, responses[0], responses.at(-1)],
-      [true, { error: { msg: /server closed/ } }, { error: { msg } }],
-    )
-  }
-  t.match(await backUp({ endVersion, clusterId: 1n }), [{ error: { clusterIdError: { request: 1n } } }])
-  const forwarded = new Metadata()
-  forwarded.set('tikv-forwarded-host', store.standardGrpcAddress)
-  t.match((await backUp({ endVersion }, undefined, forwarded))[0], {
-    error: { msg: /a forwarded call cannot name a storage location/ },
+      {
+        cf: 'write',
+        endVersion: fullTs,
+        ...totalsOf([
+          ['a', ''],
+          ['b', short],
+          ['e', 'deleted'],
+          ['f', 'replaced'],
+        ]),
+      },
+    ])
+    for (const { name, cf, sha256, size } of files) {
+      const file = readFileSync(join(location, name))
+      t.match(
+        name,
+        new RegExp(`^${store.storeId}/\\d+_\\d+_${createHash('sha256').digest('hex')}_\\d{13}_${cf}\\.sst$`),
+      )
+      t.same([toHex(sha256), size], [createHash('sha256').update(file).digest('hex'), BigInt(file.length)])
+      t.same(
+        [file.at(-53), toHex(file.subarray(-12))],
+        [1, '02000000f7cff485b741e288'],
+        'CRC32C, and version 2 of the block-based table',
+      )
+      t.ok(['ZSTD', 'tikv.', 'range_index'].every(word => file.includes(word)))
+    }
   })
-  t.equal(written(), before)
+
+  await t.test('an incremental backup has the changes, with deletes', async t => {
+    const { files } = await filesOf({ startVersion: fullTs, endVersion: await pd.tso(1), compressionType: 1 })
+    const record = (key: string, type: string): string[] => [
+      versionKey(key, second.commitTs),
+      toHex(bytes(type, varint(second.startTs))),
+    ]
+    t.same(await rowsOf(files, 'write'), [record('e', 'D'), record('f', 'P'), record('g', 'D')])
+    t.has(files, [
+      { startVersion: fullTs, ...totalsOf([['f', long]]) },
+      totalsOf([
+        ['e', ''],
+        ['g', ''],
+      ]),
+    ])
+  })
+
+  await t.test('responses cover the requested ranges, over regions and files', async t => {
+    const keys = Array.from({ length: 700 }, (_, at) => `k${1_000 + at}`)
+    await transact(Object.fromEntries(keys.map(key => [key, long])))
+    const cut = KeyCodec.v1.toEngine(bytes('k1600'))
+    await onCluster(cluster, link =>
+      link.call('SplitRegion', 'idempotentWrite', cut, context => ({ context, keys: [cut] })),
+    )
+    const subRanges = [
+      { startKey: bytes('b'), endKey: bytes('c') },
+      { startKey: bytes('k1010'), endKey: bytes('') },
+    ]
+    const { files, ranges } = await filesOf({ endVersion: await pd.tso(1), subRanges })
+    const [narrow, ...wide] = ranges
+    t.same([narrow, wide[0]![0], wide.at(-1)![1]], [['b', 'c'], 'k1010', ''])
+    t.same(
+      wide.slice(1).map(([start]) => start),
+      wide.slice(0, -1).map(([, end]) => end),
+    )
+    t.ok(wide.length > 20 && wide.some(([start]) => start === 'k1600'))
+    const namesOf = (rows: string[][]): string[] => rows.map(([key]) => text(Buffer.from(key!, 'hex').subarray(1, 6)))
+    t.same(namesOf(await rowsOf(files, 'default')), keys.slice(10))
+    for (const file of files.filter(({ cf }) => cf === 'default')) {
+      t.ok(
+        namesOf(await rowsOf([file], 'default')).every(
+          key => key >= text(file.startKey) && key < (text(file.endKey) || 'z'),
+        ),
+      )
+    }
+  })
+
+  await t.test('raw keys in each API version', async t => {
+    const v2Key = wireKey(7, bytes('timed'))
+    await putRaw(cluster, [
+      [bytes(sharedSpace, 'k1000'), 'one', 0],
+      [v2Key, 'two', inAnHour],
+      [wireKey(7, bytes('expired')), 'gone', 5],
+    ])
+    const v1 = await filesOf({ isRawKv: true })
+    t.same(
+      await rowsOf(v1.files, 'default'),
+      [[toHex(bytes('zk1000')), toHex(bytes('one'))]],
+      'without the long values of transactions',
+    )
+    t.has(v1.files, [{ cf: 'default', ...totalsOf([['k1000', 'one']]) }])
+    const converted = await filesOf({ isRawKv: true, dstApiVersion: APIVersion.V2, endKey: bytes('k1001') })
+    t.same(await rowsOf(converted.files, 'default'), [[versionKey('r\0\0\0k1000', 1n), toHex(bytes('one\0'))]])
+    t.has(converted.files, [
+      { startKey: bytes('r\0\0\0'), endKey: bytes('r\0\0\0k1001'), ...totalsOf([['r\0\0\0k1000', 'one']]) },
+    ])
+    const v2 = await filesOf(
+      { isRawKv: true, dstApiVersion: APIVersion.V2, startKey: bytes('r'), endKey: bytes('r\x01') },
+      store.grpcAddress,
+    )
+    t.same(await rowsOf(v2.files, 'default'), [
+      [versionKey(v2Key, 1n), toHex(bytes('two', big64(BigInt(inAnHour)), '\x01'))],
+    ])
+    t.has(v2.files, [totalsOf([[v2Key, 'two']])])
+
+    const timed = await startCluster({
+      stores: 1,
+      dataDir: join(root, 'ttl'),
+      storeConfig: { 'storage.enable-ttl': true },
+    })
+    t.teardown(() => timed.close())
+    await putRaw(timed, [
+      [wireKey(keyspaceMax - 1, bytes('a')), 'one', 0],
+      [wireKey(keyspaceMax - 1, bytes('b')), 'two', inAnHour],
+    ])
+    const { files } = await filesOf(
+      { isRawKv: true, dstApiVersion: APIVersion.V1TTL },
+      timed.stores[0]!.standardGrpcAddress,
+    )
+    t.same(await rowsOf(files, 'default'), [
+      ['7a61', toHex(bytes('one', big64(0n)))],
+      ['7a62', toHex(bytes('two', big64(BigInt(inAnHour))))],
+    ])
+    t.has(files, [
+      totalsOf([
+        ['a', 'one'],
+        ['b', 'two'],
+      ]),
+    ])
+  })
+
+  await t.test('the V2 view has whole keys, and none of the V1 view', async t => {
+    await cluster.client({ keyspace: 7 }).transact(txn => {
+      txn.put('key', 'value')
+    })
+    const { files, ranges } = await filesOf({ endVersion: await pd.tso(1) }, store.grpcAddress)
+    t.has(files, [totalsOf([['x\0\0\x07key', 'value']])])
+    t.same([files.length, ranges[0]![0], ranges.at(-1)![1]], [1, '', ''])
+    t.same(
+      ranges.slice(1).map(([start]) => start),
+      ranges.slice(0, -1).map(([, end]) => end),
+    )
+  })
+
+  await t.test('a backup is a read', async t => {
+    const range = { startKey: bytes('x'), endKey: bytes('y') }
+    const before = await pd.tso(1)
+    const { startTs } = await transact({ x1: 'locked', x2: undefined }, false)
+    const endVersion = await pd.tso(1)
+    const locks = (await backUp({ ...range, endVersion })).map(({ error }) => error?.kvError?.locked)
+    t.has(
+      locks,
+      ['x1', 'x2'].map(key => ({ key: bytes(key), primaryLock: bytes('x1'), lockVersion: startTs })),
+    )
+    t.same(await filesOf({ ...range, endVersion: before }), { files: [], ranges: [['x', 'y']] })
+    t.same(await filesOf({ ...range, endVersion, context: { resolvedLocks: [startTs] } }), {
+      files: [],
+      ranges: [['x', 'y']],
+    })
+    t.match((await backUp({ ...range, endVersion: endVersion + (3_600_000n << 18n) }))[0], {
+      error: { msg: /cannot read at timestamp/ },
+    })
+  })
+
+  await t.test('with a cipher, each file has its own IV, and its SHA-256 covers the ciphertext', async t => {
+    const request = {
+      startKey: bytes('cipher'),
+      endKey: bytes('ciphes'),
+      endVersion: (await transact({ cipher: 'v'.repeat(300) })).commitTs,
+    }
+    const { files: plain } = await filesOf(request)
+    const ivs = new Set<string>()
+    for (const cipherType of [2, 3, 4]) {
+      const cipherKey = randomBytes(8 * cipherType)
+      const { files } = await filesOf({ ...request, cipherInfo: { cipherType, cipherKey } })
+      for (const { name, cipherIv, sha256, size } of files) {
+        const stored = readFileSync(join(location, name))
+        t.same([toHex(sha256), size], [createHash('sha256').update(stored).digest('hex'), BigInt(stored.length)])
+        writeFileSync(
+          join(location, name),
+          createDecipheriv(`aes-${64 * cipherType}-ctr`, cipherKey, cipherIv).update(stored),
+        )
+        ivs.add(toHex(cipherIv))
+      }
+      for (const cf of ['default', 'write']) t.same(await rowsOf(files, cf), await rowsOf(plain, cf))
+    }
+    t.equal(ivs.size, 6)
+  })
+
+  await t.test('refusals make BR give up, and write nothing', async t => {
+    const endVersion = await pd.tso(1)
+    const written = (): number =>
+      readdirSync(root, { recursive: true }).filter(name => /_(write|default)\.sst$/.test(String(name))).length
+    const before = written()
+    const cases: readonly (readonly [Sent<BackupRequest>, RegExp])[] = [
+      [{ cipherInfo: { cipherType: 2 } }, /needs a key of 16 bytes/],
+      [{ cipherInfo: { cipherType: 5 } }, /cipher type 5 is not supported/],
+      [{ storageBackend: { gcs: {} } }, /does not support GCS/],
+      [
+        {
+          storageBackend: {
+            local: {
+              path: join(root, 'data', readdirSync(join(root, 'data')).find(name => name.startsWith('store'))!),
+            },
+          },
+        },
+        /PermissionDenied.*data or configuration of a karst node/,
+      ],
+      [{ storageBackend: { local: { path: join(root, 'absent') } } }, /Io\(NotFound\)/],
+      [{ mode: 1 }, /file-copy/],
+      [{ endVersion: 0n }, /get end_version from PD/],
+      [{ isRawKv: true, cf: 'write' }, /no raw access/],
+      [{ isRawKv: true, dstApiVersion: APIVersion.V1TTL }, /API version V1 or V2 only/],
+    ]
+    for (const [change, msg] of cases) {
+      const responses = await backUp({ endVersion, ...change })
+      t.match(
+        [responses.length > 11, responses[0], responses.at(-1)],
+        [true, { error: { msg: /server closed/ } }, { error: { msg } }],
+      )
+    }
+    t.match(await backUp({ endVersion, clusterId: 1n }), [{ error: { clusterIdError: { request: 1n } } }])
+    const forwarded = new Metadata()
+    forwarded.set('tikv-forwarded-host', store.standardGrpcAddress)
+    t.match((await backUp({ endVersion }, undefined, forwarded))[0], {
+      error: { msg: /a forwarded call cannot name a storage location/ },
+    })
+    t.equal(written(), before)
+  })
+
+  await t.test('GC ends backups that need what it collects', async t => {
+    const range = { startKey: bytes('a'), endKey: bytes('h') }
+    await pd.raiseSafePoint(second.commitTs)
+    const failure = async (request: Sent<BackupRequest>): Promise<string | undefined> =>
+      (await backUp({ ...range, ...request }))[0]?.error?.msg
+    t.match(await waitFor('the safe point', patienceMs, () => failure({ endVersion: fullTs }), 100), /GC has passed/)
+    t.match(await failure({ startVersion: fullTs, endVersion: await pd.tso(1) }), /GC has passed/)
+    t.equal(await failure({ endVersion: await pd.tso(1) }), undefined)
+  })
 })
 
 await t.test("stores learn TiDB's hosts from PD", async t => {
@@ -423,16 +440,6 @@ await t.test("stores learn TiDB's hosts from PD", async t => {
   t.same(await hosts(), ['192.0.2.0/28'])
   source = { configure: () => Promise.reject(new Error('unreachable')) }
   t.same(await hosts(), ['192.0.2.0/28'])
-})
-
-await t.test('GC ends backups that need what it collects', async t => {
-  const range = { startKey: bytes('a'), endKey: bytes('h') }
-  await pd.raiseSafePoint(second.commitTs)
-  const failure = async (request: Sent<BackupRequest>): Promise<string | undefined> =>
-    (await backUp({ ...range, ...request }))[0]?.error?.msg
-  t.match(await waitFor('the safe point', patienceMs, () => failure({ endVersion: fullTs }), 100), /GC has passed/)
-  t.match(await failure({ startVersion: fullTs, endVersion: await pd.tso(1) }), /GC has passed/)
-  t.equal(await failure({ endVersion: await pd.tso(1) }), undefined)
 })
 
 await t.test("exports share the store's rate, and pause while its event loop is busy", async t => {

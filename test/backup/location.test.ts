@@ -34,8 +34,8 @@ const create = (cluster: Cluster, storage: BackupStorage, options: Partial<Creat
   onCluster(cluster, link =>
     createBackup(link, storage, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', ...options }),
   )
-const restore = (storage: BackupStorage, name?: string): Promise<Restored> =>
-  onCluster(fresh, link => restoreBackup(link, storage, { ...work, withMetadata: true, name }))
+const restore = (cluster: Cluster, storage: BackupStorage, name?: string): Promise<Restored> =>
+  onCluster(cluster, link => restoreBackup(link, storage, { ...work, withMetadata: true, name }))
 const holds = async (): Promise<string[]> =>
   (await client.pd.getGcStatus()).barriers
     .filter(({ owner }) => owner.endsWith('-hold'))
@@ -164,18 +164,22 @@ await t.test('an incremental backup reads large values a page at a time', async 
 })
 
 await t.test('a location with backups of two clusters is restored only by name', async t => {
-  const { name } = (await chainOf(at('large'), undefined)).at(-1)!.folder
-  const empty = await create(fresh, at('other'))
-  cpSync(join(root, 'other', empty.name), join(root, 'large', empty.name), { recursive: true })
-  await t.rejects(restore(at('large')), {
+  const target = await startCluster({ stores: 1 })
+  t.teardown(() => target.close())
+  await create(old, at('mixed'))
+  const { name } = await create(old, at('mixed'), { isIncremental: true })
+  const empty = await create(fresh, at('empty'))
+  cpSync(join(root, 'empty', empty.name), join(root, 'mixed', empty.name), { recursive: true })
+  await t.rejects(restore(target, at('mixed')), {
     code: 'LocationMismatch',
     message: new RegExp(`backups of 2 clusters.*${name} of cluster`),
   })
-  await restore(at('large'), name)
-  t.equal(await checksumOf(fresh), await checksumOf(old))
+  await restore(target, at('mixed'), name)
+  t.equal(await checksumOf(target), await checksumOf(old))
 })
 
 await t.test('a restore says when it passes over an incomplete backup', async t => {
-  await t.rejects(create(fresh, hooked('other', fail)), { code: 'DiskFull' })
-  t.match(await restore(at('other')), { warnings: [/the newer backup \S+ is incomplete/] })
+  await create(fresh, at('unfinished'))
+  await t.rejects(create(fresh, hooked('unfinished', fail)), { code: 'DiskFull' })
+  t.match(await restore(fresh, at('unfinished')), { warnings: [/the newer backup \S+ is incomplete/] })
 })

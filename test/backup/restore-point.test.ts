@@ -163,9 +163,15 @@ await t.test('a point outside the interval is refused before anything is written
 })
 
 await t.test('the target refuses reads before the point, and its own GC goes on', async t => {
-  await restore(at(early.ts))
-  t.match(await to.pd.getGcStatus(), { safePoint: early.ts, barriers: { length: 0 }, requestedAgeMs: undefined })
-  await reset()
+  // The shared target's safe point only grows.
+  const fresh = await startCluster({ stores: 1, dataDir: join(root, 'fresh') })
+  t.teardown(() => fresh.close())
+  await onCluster(fresh, link => restorePoint(link, storage, { ...work, withMetadata: true, to: at(early.ts) }))
+  t.match(await fresh.client().pd.getGcStatus(), {
+    safePoint: early.ts,
+    barriers: { length: 0 },
+    requestedAgeMs: undefined,
+  })
 })
 
 await t.test("every point equals the source's snapshot, also below the target's safe point", async t => {
@@ -413,4 +419,5 @@ await t.test('the commands', async t => {
     await reset()
   }
   t.match(await run('restore', ...pd), /--to latest/)
+  await reset()
 })

@@ -332,10 +332,11 @@ await t.test(
 )
 
 await t.test('raw rows that have expired are reported, and are no failure', async t => {
-  const { folder, manifest } = (await chainOf(at('chain'), undefined)).at(-1)!
+  cpSync(join(root, 'chain'), join(root, 'expired'), { recursive: true })
+  const { folder, manifest } = (await chainOf(at('expired'), undefined)).at(-1)!
   const file = await folder.writeData('raw', [{ key: utf8('r\0\0\x05old'), value: storedValue(utf8('v'), 1) }])
   await folder.writeDocument('manifest.json', { ...manifest, files: [...manifest.files, file] })
-  t.match(await restore(at('chain')), { keys: 11, warnings: ["1 of the backup's raw rows have expired"] })
+  t.match(await restore(at('expired')), { keys: 11, warnings: ["1 of the backup's raw rows have expired"] })
   await reset()
 })
 
@@ -345,4 +346,5 @@ await t.test('placement rules that stand in for the default rule do so in the ta
   await create(source, at('rules'))
   t.match(await restore(at('rules')), { warnings: [/app\/all.*replaced the target's default/] })
   t.equal(await to.pd.getPlacement(), await from.pd.getPlacement())
+  await reset()
 })

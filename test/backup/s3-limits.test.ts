@@ -98,9 +98,10 @@ await t.test('attempts that break at the same byte are no progress', async t => 
 })
 
 await t.test('a transfer that makes progress can be cancelled', async t => {
+  server.objects.set('d.sst', large)
   for (const request of [
     (cancel: AbortSignal) => storage.write('c.sst', large, cancel),
-    (cancel: AbortSignal) => storage.read('a.sst', large.length, cancel),
+    (cancel: AbortSignal) => storage.read('d.sst', large.length, cancel),
   ]) {
     const controller = new AbortController()
     server.pace = () => {

@@ -53,29 +53,34 @@ async function outlive(limitMs: number): Promise<{ readonly session: unknown; re
   return { session, watch: await watch }
 }
 
-t.test('kv watch and kv txn on standard input outlive --timeout', async t => {
-  let ends: Awaited<ReturnType<typeof outlive>> | undefined
-  for (const limitMs of limitsMs) {
-    ends = await outlive(limitMs)
-    if (ends.session === 0 && ends.watch.code === 0) break
-  }
-  t.match(ends, { session: 0, watch: { code: 0, out: /put\tlate\d+\t2/ } })
-})
+t.test('a healthy cluster, then one that empties a store, then one without a quorum', async t => {
+  await t.test('kv watch and kv txn on standard input outlive --timeout', async t => {
+    let ends: Awaited<ReturnType<typeof outlive>> | undefined
+    for (const limitMs of limitsMs) {
+      ends = await outlive(limitMs)
+      if (ends.session === 0 && ends.watch.code === 0) break
+    }
+    t.match(ends, { session: 0, watch: { code: 0, out: /put\tlate\d+\t2/ } })
+  })
 
-t.test('store remove --wait ends at --timeout', async t => {
-  await client.raw.put('large', randomBytes(4 << 20))
-  while ((await pd.getScheduling()).unknown !== '') await sleep(50)
-  const expected = /not done within --timeout \d+ ms: store \d+ is still being emptied/
-  t.match(await runUntil(`ctl store remove ${followers[0]} --wait`, expected), { code: 1, err: expected })
-})
+  await t.test('store remove --wait ends at --timeout', async t => {
+    await client.raw.put('large', randomBytes(4 << 20))
+    while ((await pd.getScheduling()).unknown !== '') await sleep(50)
+    const expected = /not done within --timeout \d+ ms: store \d+ is still being emptied/
+    t.match(await runUntil(`ctl store remove ${followers[0]} --wait`, expected), { code: 1, err: expected })
+  })
 
-t.test('without a quorum, a write exits with 3, and a check and a scatter end at their limits', async t => {
-  for (const id of followers) await cluster.killStore(cluster.stores.findIndex(store => store.storeId === id))
-  t.match(await runUntil('kv put k v --json', /Undetermined/), { code: 3, out: /"code":"Undetermined"/ })
-  t.match(await runUntil('ctl region check', /within --timeout/), { code: 1, err: /not done within --timeout \d+ ms/ })
-  t.match(await runUntil('ctl region scatter --all --wait 300ms', /regions are scattered/), {
-    code: 1,
-    out: /0 of 1 regions are scattered/,
+  await t.test('without a quorum, a write exits with 3, and a check and a scatter end at their limits', async t => {
+    for (const id of followers) await cluster.killStore(cluster.stores.findIndex(store => store.storeId === id))
+    t.match(await runUntil('kv put k v --json', /Undetermined/), { code: 3, out: /"code":"Undetermined"/ })
+    t.match(await runUntil('ctl region check', /within --timeout/), {
+      code: 1,
+      err: /not done within --timeout \d+ ms/,
+    })
+    t.match(await runUntil('ctl region scatter --all --wait 300ms', /regions are scattered/), {
+      code: 1,
+      out: /0 of 1 regions are scattered/,
+    })
   })
 })
 

@@ -38,6 +38,7 @@ t.test('commands that would wait or retry for longer end at the limit', async t 
   const { region, leader } = (await pd.getRegion(new Uint8Array(0)))!
   const dead = cluster.stores.find(store => store.storeId !== leader!.storeId)!
   await cluster.killStore(cluster.stores.indexOf(dead))
+  t.teardown(() => cluster.startStore(cluster.stores.indexOf(dead)))
   const words = `ctl region transfer-leader --region ${region.regionId} --to-store ${dead.storeId} --timeout 1s --pd ${cluster.pdAddresses.join()}`
   // On a busy machine the second may pass before PD has answered, which is another error.
   const transfer = await karstUntil(words.split(' '), ({ err }) => !err.includes('PD is unavailable'))

@@ -40,30 +40,33 @@ async function failureOf(numRuns: number, ownSeed: number): Promise<string | und
   return failed ? `${String(errorInstance)}${isShrunk ? `\n${JSON.stringify(counterexample)}` : ''}` : undefined
 }
 
-void t.test('random programs agree with the model', async t => {
-  t.equal(await failureOf(rounds(2, 200), seed), undefined)
-})
+void t.test('random programs', async t => {
+  await t.test('random programs agree with the model', async t => {
+    t.equal(await failureOf(rounds(2, 200), seed), undefined)
+  })
 
-void t.test('the programs use every public method, and see every common outcome', { skip: !isLong }, async t => {
-  const members = [KarstClient, RawClient, RawScan, Transaction, LargeTransaction, Snapshot, TxnScan, Watch].flatMap(
-    ({ name, prototype }) =>
-      Reflect.ownKeys(prototype)
-        .filter(member => member !== 'constructor')
-        .map(member => `${name}.${String(member)}`),
-  )
-  const outcomes = [
-    'committed and resolved',
-    'retried',
-    'Aborted',
-    'Closed',
-    'KeyExists',
-    'Timeout',
-    'TxnEnded',
-    'Undetermined',
-    'WriteConflict',
-  ]
-  const missing = (): string[] => [...members, ...outcomes].filter(name => !coverage.counts.has(name))
-  // Some seeds need more programs to reach the rarest method.
-  for (let extra = 1; extra <= 30 && missing().length > 0; extra++) t.equal(await failureOf(1, seed + extra), undefined)
-  t.same(missing(), [])
+  await t.test('the programs use every public method, and see every common outcome', { skip: !isLong }, async t => {
+    const members = [KarstClient, RawClient, RawScan, Transaction, LargeTransaction, Snapshot, TxnScan, Watch].flatMap(
+      ({ name, prototype }) =>
+        Reflect.ownKeys(prototype)
+          .filter(member => member !== 'constructor')
+          .map(member => `${name}.${String(member)}`),
+    )
+    const outcomes = [
+      'committed and resolved',
+      'retried',
+      'Aborted',
+      'Closed',
+      'KeyExists',
+      'Timeout',
+      'TxnEnded',
+      'Undetermined',
+      'WriteConflict',
+    ]
+    const missing = (): string[] => [...members, ...outcomes].filter(name => !coverage.counts.has(name))
+    // Some seeds need more programs to reach the rarest method.
+    for (let extra = 1; extra <= 30 && missing().length > 0; extra++)
+      t.equal(await failureOf(1, seed + extra), undefined)
+    t.same(missing(), [])
+  })
 })

@@ -82,12 +82,13 @@ void t.test(
 )
 
 void t.test('lists with holes and bounds that are too long are refused', async t => {
-  await t.rejects(client.raw.batchDelete(new Array<string>(2).fill('cc0', 0, 1)), { code: 'InvalidArgument' })
+  await client.raw.put('hole', 'x')
+  await t.rejects(client.raw.batchDelete(new Array<string>(2).fill('hole', 0, 1)), { code: 'InvalidArgument' })
   const error = await client
     .destroyRange({ start: emptyBytes, end: new Uint8Array(20_000).fill(0xff) })
     .catch((error: KarstError) => error)
   t.match(error, { code: 'LimitExceeded', actual: 20_000, message: /at the key that begins with/ })
-  t.ok(await client.raw.get('cc0'))
+  t.ok(await client.raw.get('hole'))
 })
 
 void t.test('a pessimistic transaction locks and deletes more values than fit into a frame', async t => {

@@ -23,6 +23,9 @@ const { pd, client, channel } = cluster.connection({ readFrom: 'follower' })
 const key = (name: string): Buffer => Buffer.from(`x\0\0\0${name}`)
 
 const headers = { connection: 'close' }
+await client.transact(txn => {
+  txn.put('row', '19')
+})
 async function readsByReplicas(): Promise<number[]> {
   return await Promise.all(
     cluster.stores.map(async ({ statusAddress }) => {
@@ -33,6 +36,7 @@ async function readsByReplicas(): Promise<number[]> {
 }
 
 t.test('all reads of a client go to followers, and see what was acknowledged', async t => {
+  const earlier = await readsByReplicas()
   for (let count = 0; count < 20; count++) {
     await client.transact(txn => {
       txn.put('row', `${count}`)
@@ -45,10 +49,10 @@ t.test('all reads of a client go to followers, and see what was acknowledged', a
     (await client.snapshot().batchGet(['row', 'none'])).map(value => value && fromUtf8(value)),
     ['19', undefined],
   )
-  const reads = await readsByReplicas()
+  const before = await readsByReplicas()
+  const reads = before.map((count, at) => count - earlier[at]!)
   t.ok(reads.reduce((sum, count) => sum + count, 0) >= 20, `${reads}`)
   t.equal(reads.filter(count => count > 0).length, 2, 'of both followers')
-  const before = reads
   await client.snapshot(undefined, { readFrom: 'leader' }).get('row')
   t.same(await readsByReplicas(), before)
   t.throws(
@@ -189,7 +193,9 @@ t.test('strict snapshot isolation, while the leader moves five times a second', 
 
 t.test('a dead follower costs a read only one retry', async t => {
   const { leader } = (await pd.getRegion(encodeBytes(key('row'))))!
-  await cluster.killStore(cluster.stores.findIndex(({ storeId }) => storeId !== leader!.storeId))
+  const dead = cluster.stores.findIndex(({ storeId }) => storeId !== leader!.storeId)
+  await cluster.killStore(dead)
+  t.teardown(() => cluster.startStore(dead))
   for (let count = 0; count < 10; count++) {
     t.ok(await waitFor('a value', 5_000, async () => await client.snapshot().get('row', { timeoutMs: 4_000 })))
   }

@@ -73,9 +73,10 @@ test('transact retries a deadlock victim whose body caught the error', async t =
 })
 
 test('transact waits for a commit that the body did not await, and never repeats a body that committed', async t => {
+  await put('taken', 'first')
   await t.rejects(
     client.transact(txn => {
-      txn.insert('by a/true', 'again')
+      txn.insert('taken', 'again')
       txn.commit().catch(() => undefined)
     }),
     { code: 'KeyExists' },

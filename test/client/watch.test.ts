@@ -26,40 +26,48 @@ const put = async (...pairs: readonly (readonly [string, string])[]): Promise<vo
   })
 }
 
-test('changes come as they are committed, whole transactions at a time', async t => {
-  const watch = client.watch({ prefix: 'user/' })
-  const found = take(watch, 5)
-  await pause(50)
-  await put(['user/1', 'ann'], ['user/2', 'bob'], ['other', 'x'])
-  await put(['user/1', 'eve'], ['user/3', 'v'.repeat(1_000)])
-  await client.transact(txn => {
-    txn.delete('user/2')
+t.test('one prefix is watched live, and then with its state', async t => {
+  await cluster.step(t, 'changes come as they are committed, whole transactions at a time', async t => {
+    const watch = client.watch({ prefix: 'user/' })
+    const found = take(watch, 5)
+    await pause(50)
+    await put(['user/1', 'ann'], ['user/2', 'bob'], ['other', 'x'])
+    await put(['user/1', 'eve'], ['user/3', 'v'.repeat(1_000)])
+    await client.transact(txn => {
+      txn.delete('user/2')
+    })
+    const changes = await found
+    t.same(changes.map(textOf), [
+      'user/1=ann',
+      'user/2=bob',
+      'user/1=eve',
+      `user/3=${'v'.repeat(1_000)}`,
+      'user/2 gone',
+    ])
+    t.equal(changes[0]!.commitTs, changes[1]!.commitTs)
+    t.ok(changes[1]!.commitTs < changes[2]!.commitTs)
+    t.same(
+      (await take(client.watch({ prefix: 'user/', from: changes[0]! }), 4)).map(textOf),
+      changes.slice(1).map(textOf),
+      'from behind a change',
+    )
+    t.same(
+      (await take(client.watch({ prefix: 'user/', from: changes[0]!.commitTs }), 3)).map(textOf),
+      changes.slice(2).map(textOf),
+      'and behind a commit',
+    )
+    t.same((await take(client.watch({ key: 'user/1', from: 1n }), 2)).map(textOf), ['user/1=ann', 'user/1=eve'])
   })
-  const changes = await found
-  t.same(changes.map(textOf), ['user/1=ann', 'user/2=bob', 'user/1=eve', `user/3=${'v'.repeat(1_000)}`, 'user/2 gone'])
-  t.equal(changes[0]!.commitTs, changes[1]!.commitTs)
-  t.ok(changes[1]!.commitTs < changes[2]!.commitTs)
-  t.same(
-    (await take(client.watch({ prefix: 'user/', from: changes[0]! }), 4)).map(textOf),
-    changes.slice(1).map(textOf),
-    'from behind a change',
-  )
-  t.same(
-    (await take(client.watch({ prefix: 'user/', from: changes[0]!.commitTs }), 3)).map(textOf),
-    changes.slice(2).map(textOf),
-    'and behind a commit',
-  )
-  t.same((await take(client.watch({ key: 'user/1', from: 1n }), 2)).map(textOf), ['user/1=ann', 'user/1=eve'])
-})
 
-test('first what is there, then what changes', async t => {
-  const found = take(client.watch({ prefix: 'user/', withState: true }), 3)
-  await pause(100)
-  await put(['user/9', 'new'])
-  t.same(
-    (await found).map(textOf).map(text => text.slice(0, 10)),
-    ['user/1=eve', 'user/3=vvv', 'user/9=new'],
-  )
+  await cluster.step(t, 'first what is there, then what changes', async t => {
+    const found = take(client.watch({ prefix: 'user/', withState: true }), 3)
+    await pause(100)
+    await put(['user/9', 'new'])
+    t.same(
+      (await found).map(textOf).map(text => text.slice(0, 10)),
+      ['user/1=eve', 'user/3=vvv', 'user/9=new'],
+    )
+  })
 })
 
 test('a commit reaches a watcher within milliseconds', async t => {

@@ -150,172 +150,183 @@ await waitFor('the feature', patienceMs, () =>
   v1.apply('tb', [one]).catch((error: Error) => !error.message.includes('upgraded') || undefined),
 )
 
-await t.test('without the pause, Apply and puts to `write` are refused, and puts to `default` stay raw', async t => {
-  t.equal(await ratio(), 1.1)
-  await t.rejects(v1.apply('tb', [one]), /FAILED_PRECONDITION: GC is not paused/)
-  t.match(
-    await v1.rawPut('write', [keyAt('mDB:0', 20), record('P', 19, 'v')]),
-    /only a point-in-time restore.*GC is not paused/,
-  )
-  t.equal(await v1.rawPut('default', [keyAt('mDB:0', 19), latin('raw')]), '')
-  t.same((await v1.kv.call('RawGet', { context: await v1.context('m'), key: keyAt('mDB:0', 19) })).value, latin('raw'))
-  t.same(await v1.rows('mDB:0'), {})
-})
-
-await t.test('a negative gc.ratio-threshold pauses GC in the whole cluster', async t => {
-  for (const bad of ['', 'off', true, [1]]) t.equal(await setRatio(bad), 400)
-  t.same(await problems(), [])
-  t.equal(await setRatio('-1.0'), 200)
-  const [barrier] = (await pd.getGcStatus()).barriers
-  t.equal(await setRatio(0, { gc: { ratio_threshold: -2 } }), 200)
-  t.same([await ratio(), await problems()], [-1, ['gc-paused']])
-  t.equal((await pd.raiseSafePoint(await pd.tso(1))).safePoint, barrier!.ts)
-  t.equal(await setRatio('1.1'), 200)
-  t.same([await ratio(), await problems()], [1.1, []])
-  await setRatio(-1)
-})
-
-for (const [name, br] of Object.entries({ V1: v1, V2: v2 })) {
-  await t.test(`${name}: Apply rewrites, selects and converts entries, in any order and repeatedly`, async t => {
-    const fence = `RF${'\0'.repeat(7)}\x60`
-    const newer = await partOf('write', [
-      [keyAt('ta-deleted', 40), record('D', 39)],
-      [keyAt('ta-long', 100), record('P', 5)],
-      [keyAt('ta-locked', 50), record('L', 49, undefined, `l${'\0'.repeat(8)}\x09`)],
-      [keyAt('ta-locked', 60), record('R', 60, 'p')],
-      [keyAt('ta-late', 101), record('P', 99, 'too late')],
-      [keyAt('ta-empty', 30), record('P', 29, '')],
-    ])
-    const older = await partOf(
-      'write',
-      [
-        [keyAt('ta-deleted', 30), record('P', 29, 'gone')],
-        [keyAt('ta-locked', 10), record('P', 9, 'kept', fence)],
-        [keyAt('ta-early', 9), record('P', 8, 'too early')],
-        [keyAt('ta-a', 30), record('P', 29, 'below the range')],
-        [keyAt('ta-z', 30), record('P', 29, 'at the end of the range')],
-      ],
-      { startKey: encodeBytes(latin('tb-b')), endKey: encodeBytes(latin('tb-z')) },
+await t.test('a restore, from before its GC pause until that is ended by hand', async t => {
+  await t.test('without the pause, Apply and puts to `write` are refused, and puts to `default` stay raw', async t => {
+    t.equal(await ratio(), 1.1)
+    await t.rejects(v1.apply('tb', [one]), /FAILED_PRECONDITION: GC is not paused/)
+    t.match(
+      await v1.rawPut('write', [keyAt('mDB:0', 20), record('P', 19, 'v')]),
+      /only a point-in-time restore.*GC is not paused/,
     )
-    const values = await partOf(
-      'default',
-      [
-        [keyAt('ta-long', 5), latin(long)],
-        [keyAt('ta-long', 5), latin('')],
-      ],
-      { startTs: 1n },
+    t.equal(await v1.rawPut('default', [keyAt('mDB:0', 19), latin('raw')]), '')
+    t.same(
+      (await v1.kv.call('RawGet', { context: await v1.context('m'), key: keyAt('mDB:0', 19) })).value,
+      latin('raw'),
     )
-    const removed = await partOf('default', [[keyAt('ta-locked', 60), latin('')]], { isDelete: true })
-    const collapsed = await partOf('write', [[keyAt('ta-locked', 10), latin('')]], { isDelete: true })
-    for (const metas of [[newer], [older, values], [newer, older], [removed, collapsed]])
-      t.equal((await br.apply('tb', metas)).error, undefined)
-    t.same(await br.rows('tb'), { 'tb-empty': '', 'tb-locked': 'kept', 'tb-long': long })
-    await br.sst.call('ClearFiles', {})
+    t.same(await v1.rows('mDB:0'), {})
   })
 
-  await t.test(`${name}: schema keys are validated and replayed, and a later put replaces an earlier one`, async t => {
-    const now = await pd.tso(1)
-    t.equal(await br.rawPut('default', [keyAt('mDB:1 a', 7), latin(long)]), '')
-    const first: Entry[] = [
-      [keyAt('mDB:1 a', now), record('P', 7)],
-      [keyAt('mDB:1 b', now), record('P', 7, 'b')],
-      [keyAt('mDB:1 c', now), record('P', 7, 'c')],
-    ]
-    t.equal(await br.rawPut('write', ...first), '')
-    t.equal(
-      await br.rawPut('write', [keyAt('mDB:1 b', now), record('D', 8)], [keyAt('mDB:1 c', now), record('R', 8)]),
-      '',
-    )
-    const good: Entry = [keyAt('mDB:1 d', now), record('P', 7, 'd', 'S\x01')]
-    for (const value of ['', 'X\x07', 'P', 'P\x00', 'P\x07v\x09short', 'P\x07v\x01too long', 'P\x07F123'])
-      t.match(
-        await br.rawPut('write', good, [keyAt('mDB:1 e', now), latin(value)]),
-        /cannot (restore|replay)/,
-        JSON.stringify(value),
+  await t.test('a negative gc.ratio-threshold pauses GC in the whole cluster', async t => {
+    for (const bad of ['', 'off', true, [1]]) t.equal(await setRatio(bad), 400)
+    t.same(await problems(), [])
+    t.equal(await setRatio('-1.0'), 200)
+    const [barrier] = (await pd.getGcStatus()).barriers
+    t.equal(await setRatio(0, { gc: { ratio_threshold: -2 } }), 200)
+    t.same([await ratio(), await problems()], [-1, ['gc-paused']])
+    t.equal((await pd.raiseSafePoint(await pd.tso(1))).safePoint, barrier!.ts)
+    t.equal(await setRatio('1.1'), 200)
+    t.same([await ratio(), await problems()], [1.1, []])
+    await setRatio(-1)
+  })
+
+  for (const [name, br] of Object.entries({ V1: v1, V2: v2 })) {
+    await t.test(`${name}: Apply rewrites, selects and converts entries, in any order and repeatedly`, async t => {
+      const fence = `RF${'\0'.repeat(7)}\x60`
+      const newer = await partOf('write', [
+        [keyAt('ta-deleted', 40), record('D', 39)],
+        [keyAt('ta-long', 100), record('P', 5)],
+        [keyAt('ta-locked', 50), record('L', 49, undefined, `l${'\0'.repeat(8)}\x09`)],
+        [keyAt('ta-locked', 60), record('R', 60, 'p')],
+        [keyAt('ta-late', 101), record('P', 99, 'too late')],
+        [keyAt('ta-empty', 30), record('P', 29, '')],
+      ])
+      const older = await partOf(
+        'write',
+        [
+          [keyAt('ta-deleted', 30), record('P', 29, 'gone')],
+          [keyAt('ta-locked', 10), record('P', 9, 'kept', fence)],
+          [keyAt('ta-early', 9), record('P', 8, 'too early')],
+          [keyAt('ta-a', 30), record('P', 29, 'below the range')],
+          [keyAt('ta-z', 30), record('P', 29, 'at the end of the range')],
+        ],
+        { startKey: encodeBytes(latin('tb-b')), endKey: encodeBytes(latin('tb-z')) },
       )
-    for (const key of [keyAt('t1', now), latin('mDB:1'), encodeBytes(latin('mDB:1'))])
-      t.not(await br.rawPut('write', good, [key, good[1]]), '')
-    t.not(await br.rawPut('lock', good), '')
-    t.same(await br.rows('mDB:1'), { 'mDB:1 a': long, 'mDB:1 c': 'c' })
+      const values = await partOf(
+        'default',
+        [
+          [keyAt('ta-long', 5), latin(long)],
+          [keyAt('ta-long', 5), latin('')],
+        ],
+        { startTs: 1n },
+      )
+      const removed = await partOf('default', [[keyAt('ta-locked', 60), latin('')]], { isDelete: true })
+      const collapsed = await partOf('write', [[keyAt('ta-locked', 10), latin('')]], { isDelete: true })
+      for (const metas of [[newer], [older, values], [newer, older], [removed, collapsed]])
+        t.equal((await br.apply('tb', metas)).error, undefined)
+      t.same(await br.rows('tb'), { 'tb-empty': '', 'tb-locked': 'kept', 'tb-long': long })
+      await br.sst.call('ClearFiles', {})
+    })
+
+    await t.test(
+      `${name}: schema keys are validated and replayed, and a later put replaces an earlier one`,
+      async t => {
+        const now = await pd.tso(1)
+        t.equal(await br.rawPut('default', [keyAt('mDB:1 a', 7), latin(long)]), '')
+        const first: Entry[] = [
+          [keyAt('mDB:1 a', now), record('P', 7)],
+          [keyAt('mDB:1 b', now), record('P', 7, 'b')],
+          [keyAt('mDB:1 c', now), record('P', 7, 'c')],
+        ]
+        t.equal(await br.rawPut('write', ...first), '')
+        t.equal(
+          await br.rawPut('write', [keyAt('mDB:1 b', now), record('D', 8)], [keyAt('mDB:1 c', now), record('R', 8)]),
+          '',
+        )
+        const good: Entry = [keyAt('mDB:1 d', now), record('P', 7, 'd', 'S\x01')]
+        for (const value of ['', 'X\x07', 'P', 'P\x00', 'P\x07v\x09short', 'P\x07v\x01too long', 'P\x07F123'])
+          t.match(
+            await br.rawPut('write', good, [keyAt('mDB:1 e', now), latin(value)]),
+            /cannot (restore|replay)/,
+            JSON.stringify(value),
+          )
+        for (const key of [keyAt('t1', now), latin('mDB:1'), encodeBytes(latin('mDB:1'))])
+          t.not(await br.rawPut('write', good, [key, good[1]]), '')
+        t.not(await br.rawPut('lock', good), '')
+        t.same(await br.rows('mDB:1'), { 'mDB:1 a': long, 'mDB:1 c': 'c' })
+      },
+    )
+  }
+
+  await t.test('during the pause, other raw requests keep their meaning', async t => {
+    const context = await v1.context('m')
+    for (const [cf, key] of [
+      ['', keyAt('mDB:2', 5)],
+      ['default', latin('mine')],
+    ] as const) {
+      t.equal(await v1.rawPut(cf, [key, latin('raw')]), '')
+      t.same((await v1.kv.call('RawGet', { context, key })).value, latin('raw'))
+    }
+    const key = keyAt('mDB:1 a', 7)
+    t.match((await v1.kv.call('RawGet', { context, key, cf: 'write' })).error, /no column family/)
+    t.match((await v1.kv.call('RawBatchDelete', { context, keys: [key], cf: 'write' })).error, /no column family/)
   })
-}
 
-await t.test('during the pause, other raw requests keep their meaning', async t => {
-  const context = await v1.context('m')
-  for (const [cf, key] of [
-    ['', keyAt('mDB:2', 5)],
-    ['default', latin('mine')],
-  ] as const) {
-    t.equal(await v1.rawPut(cf, [key, latin('raw')]), '')
-    t.same((await v1.kv.call('RawGet', { context, key })).value, latin('raw'))
-  }
-  const key = keyAt('mDB:1 a', 7)
-  t.match((await v1.kv.call('RawGet', { context, key, cf: 'write' })).error, /no column family/)
-  t.match((await v1.kv.call('RawBatchDelete', { context, keys: [key], cf: 'write' })).error, /no column family/)
-})
+  await t.test('a large part from S3 is read by its range, and written in several entries', async t => {
+    const names = Array.from({ length: 12_000 }, (_, at) => `ta${(at * 7_919) % 12_000}`)
+    const meta = await partOf(
+      'write',
+      names.map(name => [keyAt(name, 20), record('P', 19, name)]),
+    )
+    const backend = {
+      endpoint: s3.endpoint,
+      bucket,
+      region: 'eu-test-1',
+      accessKey: 'k',
+      secretAccessKey: 's',
+      forcePathStyle: true,
+    }
+    const single = {
+      metas: [],
+      rewriteRules: [],
+      meta,
+      rewriteRule: { oldKeyPrefix: latin('ta'), newKeyPrefix: latin('tc') },
+    }
+    t.equal((await v1.apply('tc', [], { ...single, storageBackend: { s3: backend } })).error, undefined)
+    t.equal(s3.seen.at(-1)!.request.headers.range, `bytes=6-${meta.rangeLength! + 5n}`)
+    t.equal(
+      Object.entries(await v1.rows('tc')).filter(([key, value]) => key.slice(2) === value.slice(2)).length,
+      12_000,
+    )
+  })
 
-await t.test('a large part from S3 is read by its range, and written in several entries', async t => {
-  const names = Array.from({ length: 12_000 }, (_, at) => `ta${(at * 7_919) % 12_000}`)
-  const meta = await partOf(
-    'write',
-    names.map(name => [keyAt(name, 20), record('P', 19, name)]),
-  )
-  const backend = {
-    endpoint: s3.endpoint,
-    bucket,
-    region: 'eu-test-1',
-    accessKey: 'k',
-    secretAccessKey: 's',
-    forcePathStyle: true,
-  }
-  const single = {
-    metas: [],
-    rewriteRules: [],
-    meta,
-    rewriteRule: { oldKeyPrefix: latin('ta'), newKeyPrefix: latin('tc') },
-  }
-  t.equal((await v1.apply('tc', [], { ...single, storageBackend: { s3: backend } })).error, undefined)
-  t.equal(s3.seen.at(-1)!.request.headers.range, `bytes=6-${meta.rangeLength! + 5n}`)
-  t.equal(Object.entries(await v1.rows('tc')).filter(([key, value]) => key.slice(2) === value.slice(2)).length, 12_000)
-})
+  await t.test('a failure that will not pass is a status, and a region error is in the response', async t => {
+    const cases: readonly (readonly [Sent<pb.KVMeta>, RegExp])[] = [
+      [{ sha256: new Uint8Array(32) }, /DATA_LOSS: cannot restore .*1.log at byte 6: the checksum/],
+      [{ rangeOffset: 7n }, /DATA_LOSS/],
+      [{ rangeOffset: 1_000n }, /DATA_LOSS/],
+      [{ length: 5n }, /DATA_LOSS/],
+      [{ name: 'v1/none.log' }, /NOT_FOUND/],
+      [{ name: '../cluster/v1/1.log' }, /INVALID_ARGUMENT: cannot use the file name/],
+      [{ length: 1n << 40n }, /the limit is/],
+      [{ cf: 'lock' }, /cannot be restored/],
+      [{ compressionType: 1 }, /UNIMPLEMENTED.*not zstd/],
+      [{ fileEncryptionInfo: {} }, /INVALID_ARGUMENT: cipher type 0 is not supported/],
+      [await partOf('write', [[keyAt('tz1', 20), record('P', 19, 'v')]]), /DATA_LOSS.*lacks the prefix/],
+      [
+        await partOf('write', [[versionKey(latin('ta1'), 20n as Ts), record('P', 19, 'v')]]),
+        /DATA_LOSS.*not an encoded key/,
+      ],
+      [await partOf('write', [[keyAt('ta1', 20), latin('?')]]), /DATA_LOSS.*unknown type/],
+    ]
+    for (const [change, message] of cases) await t.rejects(v1.apply('td', [{ ...one, ...change }]), message)
+    await t.rejects(v1.apply('td', [one], { rewriteRules: [] }), /1 metas and 0 rewrite rules/)
+    await t.rejects(
+      v1.apply('td', [one], { storageBackend: { local: { path: folder } } }),
+      /PERMISSION_DENIED.*allowed-locations/,
+    )
+    const context = { ...(await v1.context('td')), regionEpoch: { version: 999n, confVer: 1n } }
+    t.ok((await v1.apply('td', [one], { context })).error?.storeError?.epochNotMatch)
+    t.same(await v1.rows('td'), {})
+  })
 
-await t.test('a failure that will not pass is a status, and a region error is in the response', async t => {
-  const cases: readonly (readonly [Sent<pb.KVMeta>, RegExp])[] = [
-    [{ sha256: new Uint8Array(32) }, /DATA_LOSS: cannot restore .*1.log at byte 6: the checksum/],
-    [{ rangeOffset: 7n }, /DATA_LOSS/],
-    [{ rangeOffset: 1_000n }, /DATA_LOSS/],
-    [{ length: 5n }, /DATA_LOSS/],
-    [{ name: 'v1/none.log' }, /NOT_FOUND/],
-    [{ name: '../cluster/v1/1.log' }, /INVALID_ARGUMENT: cannot use the file name/],
-    [{ length: 1n << 40n }, /the limit is/],
-    [{ cf: 'lock' }, /cannot be restored/],
-    [{ compressionType: 1 }, /UNIMPLEMENTED.*not zstd/],
-    [{ fileEncryptionInfo: {} }, /INVALID_ARGUMENT: cipher type 0 is not supported/],
-    [await partOf('write', [[keyAt('tz1', 20), record('P', 19, 'v')]]), /DATA_LOSS.*lacks the prefix/],
-    [
-      await partOf('write', [[versionKey(latin('ta1'), 20n as Ts), record('P', 19, 'v')]]),
-      /DATA_LOSS.*not an encoded key/,
-    ],
-    [await partOf('write', [[keyAt('ta1', 20), latin('?')]]), /DATA_LOSS.*unknown type/],
-  ]
-  for (const [change, message] of cases) await t.rejects(v1.apply('td', [{ ...one, ...change }]), message)
-  await t.rejects(v1.apply('td', [one], { rewriteRules: [] }), /1 metas and 0 rewrite rules/)
-  await t.rejects(
-    v1.apply('td', [one], { storageBackend: { local: { path: folder } } }),
-    /PERMISSION_DENIED.*allowed-locations/,
-  )
-  const context = { ...(await v1.context('td')), regionEpoch: { version: 999n, confVer: 1n } }
-  t.ok((await v1.apply('td', [one], { context })).error?.storeError?.epochNotMatch)
-  t.same(await v1.rows('td'), {})
-})
-
-await t.test('BR cannot resume after its pause was ended by hand, but can restore into new tables', async t => {
-  const deleted = await partOf('write', [[keyAt('ta1', 30), record('D', 29)]])
-  t.equal((await v1.apply('te', [deleted])).error, undefined)
-  t.same([await setRatio(1.1), await setRatio(-1)], [200, 200])
-  await t.rejects(v1.apply('te', [one]), /FAILED_PRECONDITION: this restore cannot be resumed/)
-  t.equal((await v1.apply('tf', [one])).error, undefined)
-  t.same([await v1.rows('te'), await v1.rows('tf')], [{}, { tf1: 'v' }])
+  await t.test('BR cannot resume after its pause was ended by hand, but can restore into new tables', async t => {
+    const deleted = await partOf('write', [[keyAt('ta1', 30), record('D', 29)]])
+    t.equal((await v1.apply('te', [deleted])).error, undefined)
+    t.same([await setRatio(1.1), await setRatio(-1)], [200, 200])
+    await t.rejects(v1.apply('te', [one]), /FAILED_PRECONDITION: this restore cannot be resumed/)
+    t.equal((await v1.apply('tf', [one])).error, undefined)
+    t.same([await v1.rows('te'), await v1.rows('tf')], [{}, { tf1: 'v' }])
+  })
 })
 
 await t.test("one of TiDB's hosts may change gc.ratio-threshold, and nothing else", async t => {

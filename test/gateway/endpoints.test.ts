@@ -148,106 +148,108 @@ t.test('an invalid batch ends the stream with a message', async t => {
   await t.rejects(answersOf(stream, 'tikvpb.BatchCommandsResponse', 1), /INVALID_ARGUMENT/)
 })
 
-t.test('regions are split, and found on both sides', async t => {
-  const context = await contextOf(key('m'))
-  const split = await tikv.call('SplitRegion', { context, splitKeys: [key('m')] })
-  t.equal(split.regions.length, 2)
-  t.same(split.regions[1]?.startKey, encodeBytes(key('m')))
-  const stale = await tikv.call('KvScan', {
-    context,
-    startKey: key('a'),
-    endKey: key('z'),
-    limit: 5,
-    version: await timestamp(),
-  })
-  t.equal(stale.regionError?.epochNotMatch?.currentRegions.length, 2)
-  const found = async (): Promise<readonly (bigint | undefined)[]> => [
-    (await pd.call('GetRegion', { header, regionKey: encodeBytes(key('m')) })).region?.id,
-    (await pd.call('GetPrevRegion', { header, regionKey: encodeBytes(key('n')) })).region?.id,
-    ...(await pd.call('ScanRegions', { header })).regions.map(one => one.region?.id),
-    ...(
-      await pd.call('BatchScanRegions', {
-        header,
-        ranges: [{ startKey: encodeBytes(key('a')), endKey: encodeBytes(key('b')) }],
-        containAllKeyRange: true,
-      })
-    ).regions.map(one => one.region?.id),
-  ]
-  const [left, right] = split.regions.map(region => region.id)
-  let now = await found()
-  for (let tries = 0; now.length < 5 && tries < 2_400; tries++) {
-    await new Promise(resolve => {
-      setTimeout(resolve, 50)
+t.test('regions are split, and a range is destroyed across them', async t => {
+  await t.test('regions are split, and found on both sides', async t => {
+    const context = await contextOf(key('m'))
+    const split = await tikv.call('SplitRegion', { context, splitKeys: [key('m')] })
+    t.equal(split.regions.length, 2)
+    t.same(split.regions[1]?.startKey, encodeBytes(key('m')))
+    const stale = await tikv.call('KvScan', {
+      context,
+      startKey: key('a'),
+      endKey: key('z'),
+      limit: 5,
+      version: await timestamp(),
     })
-    now = await found()
-  }
-  t.same(now, [right, left, left, right, left])
-})
-
-t.test('PD splits regions at keys of several of them', async t => {
-  const splitKeys = [key('c'), key('e'), key('p')].map(encodeBytes)
-  const { finishedPercentage, regionsId } = await pd.call('SplitRegions', { header, splitKeys })
-  t.equal(finishedPercentage, 100n)
-  t.equal(new Set(regionsId).size, 3)
-  t.equal(
-    (await pd.call('SplitRegions', { header, splitKeys })).finishedPercentage,
-    100n,
-    'again, there is nothing left to do',
-  )
-  const scattered = await pd.call('SplitAndScatterRegions', { header, splitKeys })
-  t.match(scattered, { splitFinishedPercentage: 100n, scatterFinishedPercentage: 100n, regionsId: { length: 3 } })
-  for (const regionId of regionsId) {
-    let operator = await pd.call('GetOperator', { header, regionId })
-    for (let tries = 0; operator.status === OperatorStatus.RUNNING && tries < 1_200; tries++) {
-      await new Promise(resolve => setTimeout(resolve, 100))
-      operator = await pd.call('GetOperator', { header, regionId })
-    }
-    t.same([String(Buffer.from(operator.desc)), operator.status], ['scatter-region', OperatorStatus.SUCCESS])
-  }
-  const unknown = [99_999n, 2n ** 63n]
-  t.match(await pd.call('ScatterRegion', { header, regionsId: unknown }), {
-    finishedPercentage: 0n,
-    failedRegionsId: unknown,
-  })
-  t.match(await pd.call('GetOperator', { header, regionId: 99_999n }), {
-    header: { error: { message: /no recent operator/ } },
-  })
-})
-
-t.test('a range is destroyed in all regions, whatever it holds and whichever store gets the call', async t => {
-  const committed = async (...names: readonly string[]): Promise<void> => {
-    for (const name of names) {
-      const [context, startVersion] = [await contextOf(key(name)), await timestamp()]
-      const { errors } = await tikv.call('KvPrewrite', {
-        context,
-        mutations: [{ op: 0, key: key(name), value: Buffer.from('1') }],
-        primaryLock: key(name),
-        startVersion,
-        lockTtl: 3_000n,
-        txnSize: 1n,
+    t.equal(stale.regionError?.epochNotMatch?.currentRegions.length, 2)
+    const found = async (): Promise<readonly (bigint | undefined)[]> => [
+      (await pd.call('GetRegion', { header, regionKey: encodeBytes(key('m')) })).region?.id,
+      (await pd.call('GetPrevRegion', { header, regionKey: encodeBytes(key('n')) })).region?.id,
+      ...(await pd.call('ScanRegions', { header })).regions.map(one => one.region?.id),
+      ...(
+        await pd.call('BatchScanRegions', {
+          header,
+          ranges: [{ startKey: encodeBytes(key('a')), endKey: encodeBytes(key('b')) }],
+          containAllKeyRange: true,
+        })
+      ).regions.map(one => one.region?.id),
+    ]
+    const [left, right] = split.regions.map(region => region.id)
+    let now = await found()
+    for (let tries = 0; now.length < 5 && tries < 2_400; tries++) {
+      await new Promise(resolve => {
+        setTimeout(resolve, 50)
       })
-      t.same(errors, [])
-      t.notOk(
-        (await tikv.call('KvCommit', { context, keys: [key(name)], startVersion, commitVersion: await timestamp() }))
-          .error,
-      )
+      now = await found()
     }
-  }
-  const isThere = async (name: string): Promise<boolean> =>
-    !(await tikv.call('KvGet', { context: await contextOf(key(name)), key: key(name), version: await timestamp() }))
-      .notFound
-  await committed('c', 'd', 'f', 'q', 'z')
-  await tikv.call('RawPut', { context: await contextOf(raw('d')), key: raw('d'), value: Buffer.from('1') })
-  t.same(await tikv.call('UnsafeDestroyRange', { startKey: key('d'), endKey: key('r') }), {})
-  t.same(await Promise.all(['c', 'd', 'f', 'q', 'z'].map(isThere)), [true, false, false, false, true])
-  t.same(await tikv.call('UnsafeDestroyRange', { startKey: raw(''), endKey: raw('z') }), {})
-  t.ok((await tikv.call('RawGet', { context: await contextOf(raw('d')), key: raw('d') })).notFound)
-  t.match((await tikv.call('UnsafeDestroyRange', { startKey: key('d') })).error, /both bounds/)
-  const request = { context: await contextOf(key('z')), startKey: key('z'), endKey: key('zz') }
-  t.same(await tikv.call('KvDeleteRange', { ...request, notifyOnly: true }), {})
-  t.ok(await isThere('z'))
-  t.same(await tikv.call('KvDeleteRange', request), {})
-  t.notOk(await isThere('z'))
+    t.same(now, [right, left, left, right, left])
+  })
+
+  await t.test('PD splits regions at keys of several of them', async t => {
+    const splitKeys = [key('c'), key('e'), key('p')].map(encodeBytes)
+    const { finishedPercentage, regionsId } = await pd.call('SplitRegions', { header, splitKeys })
+    t.equal(finishedPercentage, 100n)
+    t.equal(new Set(regionsId).size, 3)
+    t.equal(
+      (await pd.call('SplitRegions', { header, splitKeys })).finishedPercentage,
+      100n,
+      'again, there is nothing left to do',
+    )
+    const scattered = await pd.call('SplitAndScatterRegions', { header, splitKeys })
+    t.match(scattered, { splitFinishedPercentage: 100n, scatterFinishedPercentage: 100n, regionsId: { length: 3 } })
+    for (const regionId of regionsId) {
+      let operator = await pd.call('GetOperator', { header, regionId })
+      for (let tries = 0; operator.status === OperatorStatus.RUNNING && tries < 1_200; tries++) {
+        await new Promise(resolve => setTimeout(resolve, 100))
+        operator = await pd.call('GetOperator', { header, regionId })
+      }
+      t.same([String(Buffer.from(operator.desc)), operator.status], ['scatter-region', OperatorStatus.SUCCESS])
+    }
+    const unknown = [99_999n, 2n ** 63n]
+    t.match(await pd.call('ScatterRegion', { header, regionsId: unknown }), {
+      finishedPercentage: 0n,
+      failedRegionsId: unknown,
+    })
+    t.match(await pd.call('GetOperator', { header, regionId: 99_999n }), {
+      header: { error: { message: /no recent operator/ } },
+    })
+  })
+
+  await t.test('a range is destroyed in all regions, whatever it holds and whichever store gets the call', async t => {
+    const committed = async (...names: readonly string[]): Promise<void> => {
+      for (const name of names) {
+        const [context, startVersion] = [await contextOf(key(name)), await timestamp()]
+        const { errors } = await tikv.call('KvPrewrite', {
+          context,
+          mutations: [{ op: 0, key: key(name), value: Buffer.from('1') }],
+          primaryLock: key(name),
+          startVersion,
+          lockTtl: 3_000n,
+          txnSize: 1n,
+        })
+        t.same(errors, [])
+        t.notOk(
+          (await tikv.call('KvCommit', { context, keys: [key(name)], startVersion, commitVersion: await timestamp() }))
+            .error,
+        )
+      }
+    }
+    const isThere = async (name: string): Promise<boolean> =>
+      !(await tikv.call('KvGet', { context: await contextOf(key(name)), key: key(name), version: await timestamp() }))
+        .notFound
+    await committed('c', 'd', 'f', 'q', 'z')
+    await tikv.call('RawPut', { context: await contextOf(raw('d')), key: raw('d'), value: Buffer.from('1') })
+    t.same(await tikv.call('UnsafeDestroyRange', { startKey: key('d'), endKey: key('r') }), {})
+    t.same(await Promise.all(['c', 'd', 'f', 'q', 'z'].map(isThere)), [true, false, false, false, true])
+    t.same(await tikv.call('UnsafeDestroyRange', { startKey: raw(''), endKey: raw('z') }), {})
+    t.ok((await tikv.call('RawGet', { context: await contextOf(raw('d')), key: raw('d') })).notFound)
+    t.match((await tikv.call('UnsafeDestroyRange', { startKey: key('d') })).error, /both bounds/)
+    const request = { context: await contextOf(key('z')), startKey: key('z'), endKey: key('zz') }
+    t.same(await tikv.call('KvDeleteRange', { ...request, notifyOnly: true }), {})
+    t.ok(await isThere('z'))
+    t.same(await tikv.call('KvDeleteRange', request), {})
+    t.notOk(await isThere('z'))
+  })
 })
 
 t.test('the external timestamp grows, up to the present', async t => {
@@ -261,58 +263,60 @@ t.test('the external timestamp grows, up to the present', async t => {
   t.equal((await pd.call('GetExternalTimestamp', { header })).timestamp, now)
 })
 
-t.test('PD stores metadata for clients', async t => {
-  const etcd = new GrpcClient<KVService>(endpoint, 'etcdserverpb.KV')
-  const members = new GrpcClient<ClusterService>(endpoint, 'etcdserverpb.Cluster')
-  const keyspaces = new GrpcClient<KeyspaceService>(endpoint, 'keyspacepb.Keyspace')
-  t.teardown(() => {
-    for (const client of [etcd, members, keyspaces]) client.close()
-  })
-  const safePoint = Buffer.from('/tidb/store/gcworker/saved_safe_point')
-  t.same((await etcd.call('Range', { key: safePoint })).kvs, [])
-  await etcd.call('Put', { key: safePoint, value: Buffer.from('42') })
-  const {
-    kvs: [kv],
-    header: head,
-  } = await etcd.call('Range', { key: safePoint })
-  t.same(kv?.value, Buffer.from('42'))
-  t.ok(head!.revision === kv!.modRevision && kv!.modRevision > 0n)
-  t.same((await etcd.call('Range', { key: safePoint, rangeEnd: Buffer.from('z') })).kvs, [kv])
-  t.same((await members.call('MemberList', {})).members[0]?.clientURLs, [`http://${endpoint}`])
-  t.match((await keyspaces.call('LoadKeyspace', { header, name: 'DEFAULT' })).keyspace, { id: 0, state: 0 })
-  t.equal((await keyspaces.call('LoadKeyspace', { header, name: 'other' })).header?.error?.type, 9)
-})
-
-t.test('safe points: the lowest one counts, and none goes back', async t => {
-  const need = async (service: string, point: bigint, TTL = 100n): Promise<string> => {
-    const { serviceId, minSafePoint } = await pd.call('UpdateServiceGCSafePoint', {
-      header,
-      serviceId: Buffer.from(service),
-      TTL,
-      safePoint: point,
+await t.test("the collector's saved safe point", async t => {
+  await t.test('PD stores metadata for clients', async t => {
+    const etcd = new GrpcClient<KVService>(endpoint, 'etcdserverpb.KV')
+    const members = new GrpcClient<ClusterService>(endpoint, 'etcdserverpb.Cluster')
+    const keyspaces = new GrpcClient<KeyspaceService>(endpoint, 'keyspacepb.Keyspace')
+    t.teardown(() => {
+      for (const client of [etcd, members, keyspaces]) client.close()
     })
-    return `${Buffer.from(serviceId).toString()} ${minSafePoint}`
-  }
-  t.equal(await need('backup', 10n), 'backup 10')
-  t.equal(await need('gc_worker', 20n, 0x7fff_ffff_ffff_ffffn), 'backup 10')
-  t.equal(await need('late', 5n), 'backup 10', 'below the lowest nobody gets a place')
-  t.equal(await need('backup', 0n, 0n), 'gc_worker 20')
-  t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 15n })).newSafePoint, 15n)
-  t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 12n })).newSafePoint, 15n)
-  t.equal((await pd.call('GetGCSafePoint', { header })).safePoint, 15n)
-  const etcd = new GrpcClient<KVService>(endpoint, 'etcdserverpb.KV')
-  t.teardown(() => {
-    etcd.close()
-  })
-  const saved = async (): Promise<string> => {
+    const safePoint = Buffer.from('/tidb/store/gcworker/saved_safe_point')
+    t.same((await etcd.call('Range', { key: safePoint })).kvs, [])
+    await etcd.call('Put', { key: safePoint, value: Buffer.from('42') })
     const {
       kvs: [kv],
-    } = await etcd.call('Range', { key: Buffer.from('/tidb/store/gcworker/saved_safe_point') })
-    return Buffer.from(kv!.value).toString()
-  }
-  t.equal(await saved(), '42', 'as the collector wrote it')
-  t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 60n })).newSafePoint, 60n)
-  t.equal(await saved(), '60', 'or as it is, when that is more')
+      header: head,
+    } = await etcd.call('Range', { key: safePoint })
+    t.same(kv?.value, Buffer.from('42'))
+    t.ok(head!.revision === kv!.modRevision && kv!.modRevision > 0n)
+    t.same((await etcd.call('Range', { key: safePoint, rangeEnd: Buffer.from('z') })).kvs, [kv])
+    t.same((await members.call('MemberList', {})).members[0]?.clientURLs, [`http://${endpoint}`])
+    t.match((await keyspaces.call('LoadKeyspace', { header, name: 'DEFAULT' })).keyspace, { id: 0, state: 0 })
+    t.equal((await keyspaces.call('LoadKeyspace', { header, name: 'other' })).header?.error?.type, 9)
+  })
+
+  await t.test('safe points: the lowest one counts, and none goes back', async t => {
+    const need = async (service: string, point: bigint, TTL = 100n): Promise<string> => {
+      const { serviceId, minSafePoint } = await pd.call('UpdateServiceGCSafePoint', {
+        header,
+        serviceId: Buffer.from(service),
+        TTL,
+        safePoint: point,
+      })
+      return `${Buffer.from(serviceId).toString()} ${minSafePoint}`
+    }
+    t.equal(await need('backup', 10n), 'backup 10')
+    t.equal(await need('gc_worker', 20n, 0x7fff_ffff_ffff_ffffn), 'backup 10')
+    t.equal(await need('late', 5n), 'backup 10', 'below the lowest nobody gets a place')
+    t.equal(await need('backup', 0n, 0n), 'gc_worker 20')
+    t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 15n })).newSafePoint, 15n)
+    t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 12n })).newSafePoint, 15n)
+    t.equal((await pd.call('GetGCSafePoint', { header })).safePoint, 15n)
+    const etcd = new GrpcClient<KVService>(endpoint, 'etcdserverpb.KV')
+    t.teardown(() => {
+      etcd.close()
+    })
+    const saved = async (): Promise<string> => {
+      const {
+        kvs: [kv],
+      } = await etcd.call('Range', { key: Buffer.from('/tidb/store/gcworker/saved_safe_point') })
+      return Buffer.from(kv!.value).toString()
+    }
+    t.equal(await saved(), '42', 'as the collector wrote it')
+    t.equal((await pd.call('UpdateGCSafePoint', { header, safePoint: 60n })).newSafePoint, 60n)
+    t.equal(await saved(), '60', 'or as it is, when that is more')
+  })
 })
 
 t.test('every member lists the gRPC addresses of all members', async t => {

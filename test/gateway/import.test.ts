@@ -519,6 +519,7 @@ await t.test('raw rows are downloaded and written in both views', async t => {
 })
 
 await t.test('a bad backup file is refused with its name, and the speed limit holds', async t => {
+  t.teardown(() => v1.sst.call('SetDownloadSpeedLimit', { speedLimit: 0n }))
   writeFileSync(join(backups, 'junk_write.sst'), randomBytes(3_000))
   await writeSst('bad_write.sst', [[versioned(v1.key('k1'), 400), 'P\xac\x02v\x09cut']])
   await writeSst('future_write.sst', [[versionKey(encodeBytes(v1.key('k1')), (1n << 62n) as Ts), 'D\x01']])
@@ -540,7 +541,6 @@ await t.test('a bad backup file is refused with its name, and the speed limit ho
 })
 
 await t.test('a damaged or oversized file is refused, or gives the same rows', async t => {
-  await v1.sst.call('SetDownloadSpeedLimit', { speedLimit: 0n })
   await writeSst('zero_write.sst', [
     [versioned(v1.key('l1'), 0), 'D\x00'],
     [versioned(v1.key('l2'), 400), 'D\x01'],
@@ -572,7 +572,9 @@ await t.test('a damaged or oversized file is refused, or gives the same rows', a
   }
 })
 
-await t.test('a cancelled download does not wait for the speed limit', async () => {
+await t.test('a cancelled download does not wait for the speed limit', async t => {
+  t.teardown(() => v1.sst.call('SetDownloadSpeedLimit', { speedLimit: 0n }))
+  await writeSst('slow_write.sst', [[versioned(v1.key('l1'), 400), 'P\xac\x02v\x04slow']])
   const open = (): number =>
     readdirSync(folder, { recursive: true }).filter(path => String(path).endsWith('.download')).length
   const [own, context] = [new Importer(true, 't'), await v1.context('l')]
@@ -583,7 +585,7 @@ await t.test('a cancelled download does not wait for the speed limit', async () 
     stream.end(
       codecOf<pb.DownloadRequest>('import_sstpb.DownloadRequest').encode({
         sst,
-        name: 'good_write.sst',
+        name: 'slow_write.sst',
         storageBackend: { local: { path: backups } },
       }),
     )

@@ -1,4 +1,5 @@
 /** TiDB batches by rows, so its commands may be far larger than a page of the store. `npm run compat -- tidb limits` has the SQL. */
+import { join } from 'node:path'
 import t from 'tap'
 import { limits } from '../../src/common/flow/limits.js'
 import type { Expression } from '../../src/coprocessor/plan/expression.js'
@@ -14,7 +15,7 @@ import { GrpcCluster } from './grpc-cluster.js'
 useSteadyClock()
 
 const folder = temporaryFolder()
-const grpc = await GrpcCluster.start(1, { dataDir: folder.path })
+const grpc = await GrpcCluster.start(1, { dataDir: join(folder.path, 'shared') })
 t.teardown(async () => {
   await grpc.close()
   folder.remove()
@@ -77,7 +78,8 @@ await t.test('a pessimistic lock returns 20 MB of values, in order', async t => 
 })
 
 await t.test('a response larger than the shared budget arrives whole', { skip: !isLong }, async t => {
-  const keys = Array.from({ length: 300 }, (_, at) => keyOf('a', at % 20))
+  for (let at = 0; at < 20; at++) await commit([{ key: keyOf('d', at), value: Buffer.alloc(1e6, at) }])
+  const keys = Array.from({ length: 300 }, (_, at) => keyOf('d', at % 20))
   const { pairs, regionError } = await tikv.call('KvBatchGet', { context, keys, version: await timestamp() })
   t.same([regionError, pairs.length], [undefined, 300])
   t.ok(pairs.every(({ value }, at) => Buffer.alloc(1e6, at % 20).equals(value)))
@@ -171,7 +173,10 @@ await t.test('a flush of 20 MB runs in parts, and again after a lock in its midd
 
 await t.test('a region splits at more keys than one command of the store takes', { skip: !isLong }, async t => {
   const splitKeys = Array.from({ length: 1_030 }, (_, at) => keyOf('z', at))
-  const { regions, regionError } = await tikv.call('SplitRegion', { context, splitKeys })
+  const own = await GrpcCluster.start(1, { dataDir: join(folder.path, 'split') })
+  t.teardown(() => own.close())
+  const context = await own.contextOf('txn', splitKeys[0]!)
+  const { regions, regionError } = await own.tikv.call('SplitRegion', { context, splitKeys })
   t.equal(regionError, undefined)
   t.same(
     regions.slice(1).map(({ startKey }) => Buffer.from(startKey)),

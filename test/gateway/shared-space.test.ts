@@ -40,6 +40,11 @@ const cluster = await startCluster({
 const native = cluster.connection()
 const pd = new GrpcClient<PDService>(cluster.pdGrpcAddresses[0]!, 'pdpb.PD')
 let tikv = new GrpcClient<TikvService>(cluster.stores[0]!.grpcAddress, 'tikvpb.Tikv')
+t.teardown(async () => {
+  for (const client of [pd, tikv]) client.close()
+  await cluster.close()
+  rmSync(dataDir, { recursive: true })
+})
 const context: Sent<Context> = await waitFor('a leader', patienceMs, async () => {
   const { region, leader: peer } = await pd.call('GetRegion', { regionKey: bytes('k') })
   return peer && { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
@@ -219,6 +224,9 @@ t.test('the consistency check reads both kinds', async t => {
 })
 
 t.test('a value that an earlier release deleted fails its key only, until the key is written again', async t => {
+  t.teardown(() => {
+    events.length = 0
+  })
   await commit(['h1', 'h2'])
   await restart(engine => {
     engine.write(new BatchWriter().del(Cf.Default, longValueKeys(engine, 'h')[0]!).finish())
@@ -233,10 +241,4 @@ t.test('a value that an earlier release deleted fails its key only, until the ke
   await commit(['h1'])
   t.equal(await get('h1'), 3_000)
   t.same([...new Set(events)], ['store.bad-record'], 'the replica is not declared damaged')
-})
-
-t.test('the cluster stops', async () => {
-  for (const client of [pd, tikv]) client.close()
-  await cluster.close()
-  rmSync(dataDir, { recursive: true })
 })

@@ -115,6 +115,7 @@ await t.test('a task that karst cannot run is refused, or fails visibly', async 
 })
 
 await t.test("the store reports its flushes to TiDB's advancer", async t => {
+  t.teardown(() => karst(command('stop')))
   t.same(
     (await service.call('FlushNow', {})).results.filter(({ success }) => success),
     [],

@@ -160,6 +160,7 @@ const plain = await logged('plain', {})
 const withDataKey = await logged('data-key', { plaintextDataKey: cipherInfo })
 const withFile = await logged('file', { masterKeyConfig: { encryptionType: 4, masterKeys: [inFile, otherFile] } })
 const withKms = await logged('kms', { masterKeyConfig: { encryptionType: 3, masterKeys: [inKms] } })
+await fetch(`http://${store.statusAddress}/config`, { method: 'POST', body: '{"gc.ratio-threshold":-1}' })
 
 await t.test("the parts are compressed, and then encrypted in TiKV's format", async t => {
   t.equal(filesWith(plain.path, marker).length, 1)
@@ -211,7 +212,6 @@ await t.test('a task with a key that cannot be used is refused, or fails visibly
 })
 
 await t.test('Apply decrypts with the data key, or with any of the master keys', async t => {
-  await fetch(`http://${store.statusAddress}/config`, { method: 'POST', body: '{"gc.ratio-threshold":-1}' })
   t.same(await applied(withDataKey, { cipherInfo }), withDataKey.value)
   t.same(await applied(plain, { cipherInfo }), plain.value)
   for (const log of [withFile, withKms])
@@ -239,6 +239,9 @@ await t.test('a missing or wrong key, an outage and damage each have their own e
   ] as const)
     await t.rejects(applied(log, more), message)
   kms.isDown = true
+  t.teardown(() => {
+    kms.isDown = false
+  })
   // Other credentials do not get the key that the store has cached.
   await t.rejects(
     applied(withKms, withKmsKey({ awsKms: { accessKey: 'b', secretAccessKey: 'b' } })),
@@ -246,6 +249,9 @@ await t.test('a missing or wrong key, an outage and damage each have their own e
   )
   const path = join(withFile.path, withFile.metas[0]!.name!)
   const file = readFileSync(path)
-  writeFileSync(path, file.fill(file[3]! ^ 1, 3, 4))
+  t.teardown(() => {
+    writeFileSync(path, file)
+  })
+  writeFileSync(path, Buffer.from(file).fill(file[3]! ^ 1, 3, 4))
   await t.rejects(applied(withFile, { masterKeys: [inFile] }), /DATA_LOSS: .*checksum of an encrypted part/)
 })

@@ -1,4 +1,5 @@
 // Elections, leases and slow-store scores with default settings, at 300 ms round trips with 1 % loss.
+import t from 'tap'
 import type { Leadership } from '../../src/pd/leadership.js'
 import { rounds } from '../long.js'
 import { threeZones } from '../client/sim-cluster.js'
@@ -32,55 +33,57 @@ async function serve(ms: number): Promise<{ reads: number; timestamps: number; i
   return { reads, timestamps, isCalm: zones.terms() === terms }
 }
 
-cluster.test('leaders stay and keep their leases, and no store counts as slow or unstable', async t => {
-  await cluster.pause(3_000)
-  const { reads, timestamps, isCalm } = await serve(rounds(5_000, 200_000))
-  t.ok(isCalm)
-  t.ok(reads > 0.9, `${reads} of the reads`)
-  t.ok(timestamps > 0.9, `${timestamps} of the timestamps`)
-  t.equal(world.slowStoreAtMs, undefined)
-  t.same(
-    world.storeHosts.map(({ store }) => store!.metrics()['store_peers_unstable']),
-    [0, 0, 0],
-  )
-})
-
-cluster.test('a region splits, and merges under writes', async t => {
-  await zones.split('m')
-  const isSettled = ({ operators, tree }: Leadership): boolean =>
-    operators.size === 0 &&
-    world.leaders().length === 2 &&
-    world.leaders().every(({ region }) => tree.byId(region.regionId)?.pending.length === 0)
-  await cluster.pause(1_000)
-  await zones.until('the parts have their leaders', () =>
-    world.pdHosts.some(({ pd }) => pd?.leadership && isSettled(pd.leadership)),
-  )
-  const [source, target] = world
-    .leaders()
-    .map(({ region }) => region)
-    .sort((left, right) => left.startKey.length - right.startKey.length)
-  const writing = localShare(5_000, () => zones.client.raw.put('key', 'more'))
-  await zones.pd.addOperator({
-    kind: 'mergeRegion',
-    regionId: source!.regionId,
-    epoch: source!.epoch,
-    target: target!.regionId,
+t.test('a distant cluster serves, splits and merges, and then loses its leaders', async t => {
+  await cluster.step(t, 'leaders stay and keep their leases, and no store counts as slow or unstable', async t => {
+    await cluster.pause(3_000)
+    const { reads, timestamps, isCalm } = await serve(rounds(5_000, 200_000))
+    t.ok(isCalm)
+    t.ok(reads > 0.9, `${reads} of the reads`)
+    t.ok(timestamps > 0.9, `${timestamps} of the timestamps`)
+    t.equal(world.slowStoreAtMs, undefined)
+    t.same(
+      world.storeHosts.map(({ store }) => store!.metrics()['store_peers_unstable']),
+      [0, 0, 0],
+    )
   })
-  await writing
-  t.equal(world.leaders().length, 1)
-})
 
-cluster.test('one election replaces a dead leader, and two voters stay in office', async t => {
-  const [store, member] = [zones.storeIndex(leaders()), zones.memberIndex(pdLeader())]
-  const term = world.leaders()[0]!.term
-  cluster.killStore(store)
-  world.pdHosts[member]!.node.kill('by the test')
-  await zones.until('new leaders', () => leaders() !== '' && pdLeader() !== '', 8_000)
-  t.ok(world.leaders()[0]!.term <= term + 2, 'at most one split vote')
-  await cluster.pause(2_000)
-  const { reads, timestamps, isCalm } = await serve(rounds(5_000, 100_000))
-  t.ok(isCalm)
-  t.ok(Math.min(reads, timestamps) > 0.6, `${reads} of the reads, ${timestamps} of the timestamps`)
-  // Sooner or later a packet is lost on the only path to a majority.
-  while (world.pdHosts.every(({ pd }) => pd!.leaseWaits === 0)) t.ok((await serve(2_000)).isCalm)
+  await cluster.step(t, 'a region splits, and merges under writes', async t => {
+    await zones.split('m')
+    const isSettled = ({ operators, tree }: Leadership): boolean =>
+      operators.size === 0 &&
+      world.leaders().length === 2 &&
+      world.leaders().every(({ region }) => tree.byId(region.regionId)?.pending.length === 0)
+    await cluster.pause(1_000)
+    await zones.until('the parts have their leaders', () =>
+      world.pdHosts.some(({ pd }) => pd?.leadership && isSettled(pd.leadership)),
+    )
+    const [source, target] = world
+      .leaders()
+      .map(({ region }) => region)
+      .sort((left, right) => left.startKey.length - right.startKey.length)
+    const writing = localShare(5_000, () => zones.client.raw.put('key', 'more'))
+    await zones.pd.addOperator({
+      kind: 'mergeRegion',
+      regionId: source!.regionId,
+      epoch: source!.epoch,
+      target: target!.regionId,
+    })
+    await writing
+    t.equal(world.leaders().length, 1)
+  })
+
+  await cluster.step(t, 'one election replaces a dead leader, and two voters stay in office', async t => {
+    const [store, member] = [zones.storeIndex(leaders()), zones.memberIndex(pdLeader())]
+    const term = world.leaders()[0]!.term
+    cluster.killStore(store)
+    world.pdHosts[member]!.node.kill('by the test')
+    await zones.until('new leaders', () => leaders() !== '' && pdLeader() !== '', 8_000)
+    t.ok(world.leaders()[0]!.term <= term + 2, 'at most one split vote')
+    await cluster.pause(2_000)
+    const { reads, timestamps, isCalm } = await serve(rounds(5_000, 100_000))
+    t.ok(isCalm)
+    t.ok(Math.min(reads, timestamps) > 0.6, `${reads} of the reads, ${timestamps} of the timestamps`)
+    // Sooner or later a packet is lost on the only path to a majority.
+    while (world.pdHosts.every(({ pd }) => pd!.leaseWaits === 0)) t.ok((await serve(2_000)).isCalm)
+  })
 })

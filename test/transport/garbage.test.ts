@@ -107,6 +107,7 @@ function offer(garbage: Uint8Array): Promise<'ended' | 'served'> {
 
 t.test(`${garbageCount} mutated messages (--seed=${seed} repeats)`, async t => {
   const mutator = new Mutator(seed)
+  const [damagesBefore, healthyBefore] = [damages(), healthyCalls]
   const ends = { ended: 0, served: 0 }
   let left = garbageCount
   await Promise.all(
@@ -119,10 +120,11 @@ t.test(`${garbageCount} mutated messages (--seed=${seed} repeats)`, async t => {
   )
   t.equal(ends.ended + ends.served, garbageCount)
   t.ok(ends.ended > garbageCount / 4 && ends.served > garbageCount / 100, JSON.stringify(ends))
+  const counted = damages() - damagesBefore
   // The rest said ProtocolError themselves.
-  t.ok(damages() > ends.ended * 0.9 && damages() <= ends.ended, `${damages()} counted, ${ends.ended} ended`)
+  t.ok(counted > ends.ended * 0.9 && counted <= ends.ended, `${counted} counted, ${ends.ended} ended`)
   await until('only the healthy one is left', () => rpc.metrics().transport_connections === 1)
-  t.ok(healthyCalls > 50)
+  t.ok(healthyCalls - healthyBefore > 50)
   t.equal(rpc.metrics().transport_requests_in_flight, 0)
 })
 

@@ -101,9 +101,15 @@ async function valueAt(name: string, ts: Ts): Promise<string | undefined> {
   return row && fromUtf8(row.value)
 }
 
-const filesIngested = (): number[] => cluster.world.storeHosts.map(host => host.store!.metrics().ingests_total!)
+/** @returns a function that counts the files that each store has ingested since this call */
+function countFiles(): () => number[] {
+  const totals = (): number[] => cluster.world.storeHosts.map(host => host.store!.metrics().ingests_total!)
+  const before = totals()
+  return () => totals().map((total, at) => total - before[at]!)
+}
 
 test('a version under a newer change is ingested as a file, and stays hidden by it', async t => {
+  const filesIngested = countFiles()
   const [first, second] = [await pd.tso(1), await pd.tso(1)]
   await ingestOne('hidden', second)
   t.same(filesIngested(), [0, 0, 0])
@@ -114,6 +120,7 @@ test('a version under a newer change is ingested as a file, and stays hidden by 
 })
 
 test('below the safe point every replica forgets a later Delete, whether or not it had collected it', async t => {
+  const filesIngested = countFiles()
   const [first, second] = [await pd.tso(1), await pd.tso(1)]
   await ingestOne('restored', second)
   const safePoint = await pd.tso(1)
@@ -121,5 +128,5 @@ test('below the safe point every replica forgets a later Delete, whether or not 
   await ingestOne('restored', first, 'old')
   t.equal(await valueAt('restored', await pd.tso(1)), 'old')
   await cluster.pause(500)
-  t.same(filesIngested(), [2, 2, 2])
+  t.same(filesIngested(), [1, 1, 1])
 })

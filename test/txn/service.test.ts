@@ -50,28 +50,28 @@ const rowsOf = ({ rows }: Pick<Responses['KvGet'], 'rows'>): string[] =>
 
 test('two phases; a reader meets the lock, then the value, and the past stays as it was', async t => {
   const [before, startTs] = [await pd.tso(1), await pd.tso(1)]
-  t.same((await prewrite(startTs, [put('a', 'one'), put('b', 'x'.repeat(1_100))])).errors, [])
-  const met = await ask('KvGet', { at: at(await pd.tso(1)), keys: [key('a'), key('b')] })
+  t.same((await prewrite(startTs, [put('za', 'one'), put('zb', 'x'.repeat(1_100))])).errors, [])
+  const met = await ask('KvGet', { at: at(await pd.tso(1)), keys: [key('za'), key('zb')] })
   t.same(
     met.errors.map(error => error.kind),
     ['Locked', 'Locked'],
   )
   const commitTs = await pd.tso(1)
-  t.same((await ask('KvCommit', { keys: [key('a'), key('b')], startTs, commitTs })).errors, [])
-  t.same(rowsOf(await ask('KvGet', { at: at(commitTs), keys: [key('a'), key('c')] })), ['a=one'])
-  t.same(rowsOf(await ask('KvGet', { at: at(before), keys: [key('a')] })), [])
+  t.same((await ask('KvCommit', { keys: [key('za'), key('zb')], startTs, commitTs })).errors, [])
+  t.same(rowsOf(await ask('KvGet', { at: at(commitTs), keys: [key('za'), key('zc')] })), ['za=one'])
+  t.same(rowsOf(await ask('KvGet', { at: at(before), keys: [key('za')] })), [])
   const scanned = await ask('KvScan', {
     at: at(commitTs),
-    start: encodeBytes(key('')),
+    start: encodeBytes(key('z')),
     end: new Uint8Array(0),
     isReverse: false,
     rowsMax: 10,
     keysOnly: false,
     sampleStep: 0,
   })
-  t.same(rowsOf(scanned), ['a=one', `b=${'x'.repeat(1_100)}`])
-  t.equal((await prewrite(startTs, [put('a', 'late')])).errors.length, 0, 'a late copy is told what the first one was')
-  t.equal((await prewrite(before, [put('a', 'old')])).errors[0]?.kind, 'WriteConflict')
+  t.same(rowsOf(scanned), ['za=one', `zb=${'x'.repeat(1_100)}`])
+  t.equal((await prewrite(startTs, [put('za', 'late')])).errors.length, 0, 'a late copy is told what the first one was')
+  t.equal((await prewrite(before, [put('za', 'old')])).errors[0]?.kind, 'WriteConflict')
 })
 
 test('one phase, as soon as the leader knows what others have read', async t => {

@@ -1,41 +1,23 @@
 /** `karst verify` as a shell meets it: exit codes, one JSON line, words for people. */
-import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { packageRoot } from '#package'
 import { startCluster } from '../../src/server/cluster.js'
 import { parseRegisterHistory } from '../../src/verify/linearizability/operations.js'
 import { CliSession } from '../cli/cli-session.js'
+import { karstProcess } from '../cli/kit.js'
+import type { Run } from '../cli/kit.js'
 import { rounds } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
-const program = fileURLToPath(new URL('../../../bin/karst.mjs', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'karst-verify-test-'))
 t.teardown(() => rmSync(folder, { recursive: true, force: true }))
 
-function karst(...args: string[]): Promise<{ code: number | null; out: string; err: string }> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [program, 'verify', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
-    const timer = setTimeout(() => child.kill('SIGKILL'), 600_000)
-    const text = { out: '', err: '' }
-    child.stdout.on('data', (part: Buffer) => {
-      text.out += String(part)
-    })
-    child.stderr.on('data', (part: Buffer) => {
-      text.err += String(part)
-    })
-    child.on('error', reject)
-    child.on('close', code => {
-      clearTimeout(timer)
-      resolve({ code, ...text })
-    })
-  })
-}
+const karst = (...args: string[]): Promise<Run> => karstProcess(['verify', ...args], { msMax: 600_000 })
 
 const session = new CliSession(packageRoot, folder)
 t.teardown(() => session.close())

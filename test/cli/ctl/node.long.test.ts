@@ -43,113 +43,115 @@ const api = async (path: string, method?: string): Promise<unknown> =>
 const untilSafe = (name: string): Promise<unknown> =>
   karstUntil(['ctl', 'node', name, ...pd], run => run.out.includes('it is safe to stop'))
 
-t.test('each view groups the stores by node, and counts their disk once', async t => {
-  const { blocks, bsize } = statfsSync(dataDir)
-  const all = await waitFor(
-    'one voter on each node, and shares of the disk',
-    patienceMs,
-    async () => {
-      const found = await nodes()
-      const sum = found.reduce((total, node) => total + node.capacityBytes, 0)
-      return found.every(node => node.regions === 1) && Math.abs(sum - blocks * bsize) < 4 ? found : undefined
-    },
-    200,
-  )
-  t.match(all, [
-    { name: 'a', storeIds: [1, 2], state: 'serving', liveness: 'up' },
-    { name: 'b', storeIds: [3] },
-    { nodeIds: ['c'] },
-  ])
-  t.match((await ctl('node', 'list')).out, /^a +serving +up +1,2 +\d +1 /m)
-  t.match(await ctl('status'), { out: /^node a +stores 1 up, 2 up$/m })
-  t.match(await api('nodes'), {
-    count: 3,
-    one_voter_per_node: true,
-    nodes: [{ store_ids: [1, 2], capacity_bytes: all[0]!.capacityBytes }],
+t.test('three nodes are listed, maintained and removed', async t => {
+  await t.test('each view groups the stores by node, and counts their disk once', async t => {
+    const { blocks, bsize } = statfsSync(dataDir)
+    const all = await waitFor(
+      'one voter on each node, and shares of the disk',
+      patienceMs,
+      async () => {
+        const found = await nodes()
+        const sum = found.reduce((total, node) => total + node.capacityBytes, 0)
+        return found.every(node => node.regions === 1) && Math.abs(sum - blocks * bsize) < 4 ? found : undefined
+      },
+      200,
+    )
+    t.match(all, [
+      { name: 'a', storeIds: [1, 2], state: 'serving', liveness: 'up' },
+      { name: 'b', storeIds: [3] },
+      { nodeIds: ['c'] },
+    ])
+    t.match((await ctl('node', 'list')).out, /^a +serving +up +1,2 +\d +1 /m)
+    t.match(await ctl('status'), { out: /^node a +stores 1 up, 2 up$/m })
+    t.match(await api('nodes'), {
+      count: 3,
+      one_voter_per_node: true,
+      nodes: [{ store_ids: [1, 2], capacity_bytes: all[0]!.capacityBytes }],
+    })
+    const metrics = await (await http('metrics')).text()
+    for (const line of [
+      /^karst_pd_nodes\{.*\} 3$/m,
+      /^karst_pd_node_stores\{host="a".*\} 2$/m,
+      /^karst_pd_store_node\{store="2",host="a"/m,
+    ]) {
+      t.match(metrics, line)
+    }
+    t.notMatch(metrics, /Not described/)
+    const own = await (await fetch(`http://${cluster.stores[0]!.statusAddress}/metrics`)).text()
+    t.equal(Number(/^karst_store_disk_capacity_bytes\S* (\S+)/m.exec(own)![1]), Math.floor((blocks * bsize) / 4))
+    const screen = screenOf((await (await http('dashboard/api/overview')).json()) as Overview, {
+      columns: 200,
+      rows: 50,
+    }).join('\n')
+    t.match(screen, /3 nodes, 4 stores[^]*^NODES.*\na +up +2\/2 [^]*^STORES.*\na store 1 .*\na store 2 .*\nb store 3 /m)
+    t.match(await ctl('node', 'show', 'x'), { code: 1, err: /there is no node "x"; there are a, b, c/ })
+    t.equal((await http('pd/api/v1/node/x')).status, 404)
   })
-  const metrics = await (await http('metrics')).text()
-  for (const line of [
-    /^karst_pd_nodes\{.*\} 3$/m,
-    /^karst_pd_node_stores\{host="a".*\} 2$/m,
-    /^karst_pd_store_node\{store="2",host="a"/m,
-  ]) {
-    t.match(metrics, line)
-  }
-  t.notMatch(metrics, /Not described/)
-  const own = await (await fetch(`http://${cluster.stores[0]!.statusAddress}/metrics`)).text()
-  t.equal(Number(/^karst_store_disk_capacity_bytes\S* (\S+)/m.exec(own)![1]), Math.floor((blocks * bsize) / 4))
-  const screen = screenOf((await (await http('dashboard/api/overview')).json()) as Overview, {
-    columns: 200,
-    rows: 50,
-  }).join('\n')
-  t.match(screen, /3 nodes, 4 stores[^]*^NODES.*\na +up +2\/2 [^]*^STORES.*\na store 1 .*\na store 2 .*\nb store 3 /m)
-  t.match(await ctl('node', 'show', 'x'), { code: 1, err: /there is no node "x"; there are a, b, c/ })
-  t.equal((await http('pd/api/v1/node/x')).status, 404)
-})
 
-t.test('maintenance moves the leaders off one node at a time', async t => {
-  await untilSafe('a')
-  t.strictSame(await json('node', 'maintenance', 'a'), {
-    ok: true,
-    name: 'a',
-    leaders: 0,
-    isSafeToStop: true,
-    obstacles: [],
+  await t.test('maintenance moves the leaders off one node at a time', async t => {
+    await untilSafe('a')
+    t.strictSame(await json('node', 'maintenance', 'a'), {
+      ok: true,
+      name: 'a',
+      leaders: 0,
+      isSafeToStop: true,
+      obstacles: [],
+    })
+    t.ok((await client.pd.getRegion(new Uint8Array(0)))!.leader!.storeId > 2)
+    t.match(await ctl('node', 'maintenance', 'b'), {
+      code: 1,
+      err: /would lose their quorum: node a is in maintenance.*Nothing was changed/,
+    })
+    t.equal((await http('pd/api/v1/node/b/maintenance', 'POST')).status, 400)
+    t.match(await api('node/b'), { is_safe_to_stop: false })
+    t.same(
+      (await nodes()).map(node => node.state),
+      ['maintenance', 'serving', 'serving'],
+    )
+    t.equal((await ctl('node', 'maintenance', 'a', '--end')).code, 0)
+    await untilSafe('b')
+    await api('node/b/maintenance', 'POST')
+    t.same(
+      (await nodes()).map(node => node.state),
+      ['serving', 'maintenance', 'serving'],
+    )
+    await api('node/b/maintenance', 'DELETE')
+    await cluster.killStore(3)
+    t.match(
+      await json('node', 'show', 'a'),
+      { isSafeToStop: false, obstacles: [/store 4 /] },
+      'a failure that PD has not noticed yet',
+    )
+    await cluster.startStore(3)
   })
-  t.ok((await client.pd.getRegion(new Uint8Array(0)))!.leader!.storeId > 2)
-  t.match(await ctl('node', 'maintenance', 'b'), {
-    code: 1,
-    err: /would lose their quorum: node a is in maintenance.*Nothing was changed/,
-  })
-  t.equal((await http('pd/api/v1/node/b/maintenance', 'POST')).status, 400)
-  t.match(await api('node/b'), { is_safe_to_stop: false })
-  t.same(
-    (await nodes()).map(node => node.state),
-    ['maintenance', 'serving', 'serving'],
-  )
-  t.equal((await ctl('node', 'maintenance', 'a', '--end')).code, 0)
-  await untilSafe('b')
-  await api('node/b/maintenance', 'POST')
-  t.same(
-    (await nodes()).map(node => node.state),
-    ['serving', 'maintenance', 'serving'],
-  )
-  await api('node/b/maintenance', 'DELETE')
-  await cluster.killStore(3)
-  t.match(
-    await json('node', 'show', 'a'),
-    { isSafeToStop: false, obstacles: [/store 4 /] },
-    'a failure that PD has not noticed yet',
-  )
-  await cluster.startStore(3)
-})
 
-t.test('a node is removed only if the others can take its replicas, and two nodes are a warning', async t => {
-  await untilSafe('a')
-  t.match(await ctl('node', 'remove', 'a'), {
-    code: 1,
-    err: /needs 3 nodes, and 2 would be left: add 1.*Nothing was changed/,
-  })
-  t.equal((await http('pd/api/v1/node/c', 'DELETE')).status, 400)
-  await api('node/c?force=true', 'DELETE')
-  t.match(await json('status'), { nodes: 3, warnings: [{ kind: 'too-few-nodes', text: /has 2 of the 3 nodes/ }] })
-  t.equal((await ctl('node', 'up', 'c')).code, 0)
-  t.strictSame((await json<{ warnings: unknown }>('status')).warnings, [])
+  await t.test('a node is removed only if the others can take its replicas, and two nodes are a warning', async t => {
+    await untilSafe('a')
+    t.match(await ctl('node', 'remove', 'a'), {
+      code: 1,
+      err: /needs 3 nodes, and 2 would be left: add 1.*Nothing was changed/,
+    })
+    t.equal((await http('pd/api/v1/node/c', 'DELETE')).status, 400)
+    await api('node/c?force=true', 'DELETE')
+    t.match(await json('status'), { nodes: 3, warnings: [{ kind: 'too-few-nodes', text: /has 2 of the 3 nodes/ }] })
+    t.equal((await ctl('node', 'up', 'c')).code, 0)
+    t.strictSame((await json<{ warnings: unknown }>('status')).warnings, [])
 
-  await client.raw.put('key', 'value')
-  await fetch(`http://${cluster.pdStatusAddresses[0]}/pd/api/v1/config`, {
-    method: 'POST',
-    body: '{"max-replicas": 2}',
+    await client.raw.put('key', 'value')
+    await fetch(`http://${cluster.pdStatusAddresses[0]}/pd/api/v1/config`, {
+      method: 'POST',
+      body: '{"max-replicas": 2}',
+    })
+    t.match(await json('node', 'remove', 'a', '--wait'), { storeIds: [1, 2], state: 'removed', isSafeToStop: true })
+    t.same(
+      (await nodes()).map(node => [node.name, node.regions]),
+      [
+        ['b', 1],
+        ['c', 1],
+      ],
+    )
+    t.equal(Buffer.from((await client.raw.get('key'))!).toString(), 'value')
   })
-  t.match(await json('node', 'remove', 'a', '--wait'), { storeIds: [1, 2], state: 'removed', isSafeToStop: true })
-  t.same(
-    (await nodes()).map(node => [node.name, node.regions]),
-    [
-      ['b', 1],
-      ['c', 1],
-    ],
-  )
-  t.equal(Buffer.from((await client.raw.get('key'))!).toString(), 'value')
 })
 
 t.test("a node whose host runs PD's only member is not safe to stop", async t => {

@@ -54,153 +54,158 @@ async function hitsOf(run: () => Promise<unknown>): Promise<number> {
 /** Secondary locks are committed in the background, and each commit invalidates its batch. */
 const warm = (): Promise<unknown> => eventually(async () => (await hitsOf(total)) >= 3)
 
-void t.test('an unchanged region is read from the cache, whatever the constants', async t => {
-  await warm()
-  const below = (limit: bigint): Promise<number> =>
-    table
-      .query()
-      .where(row => row.n.lt(limit))
-      .count()
-  t.ok(
-    (await hitsOf(async () =>
-      t.same([await below(10n), await below(2n ** 60n + 1n), await total()], [10, rows - 1, expected]),
-    )) >= 9,
-  )
-  t.equal(await hitsOf(async () => t.equal(await total(undefined, { cache: false }), expected)), 0)
-  for (const direction of ['asc', 'desc'] as const) {
-    const all = table.query().orderBy('id', direction)
-    const wanted = JSON.stringify(
-      (direction === 'asc' ? range(0, rows) : range(0, rows).reverse()).map(id => Object.values(rowOf(id)).join()),
+void t.test('one table is cached, written, locked and split', async t => {
+  await t.test('an unchanged region is read from the cache, whatever the constants', async t => {
+    await warm()
+    const below = (limit: bigint): Promise<number> =>
+      table
+        .query()
+        .where(row => row.n.lt(limit))
+        .count()
+    t.ok(
+      (await hitsOf(async () =>
+        t.same([await below(10n), await below(2n ** 60n + 1n), await total()], [10, rows - 1, expected]),
+      )) >= 9,
     )
-    const read = async (): Promise<unknown> =>
-      t.ok(JSON.stringify((await all.toArray()).map(row => Object.values(row).join())) === wanted)
-    await read()
-    t.ok((await hitsOf(read)) >= 3, 'strings, nulls and wide integers are cached too')
-  }
-  await table.query().select('label').toArray()
-  t.ok((await regions.metric('coprocessor_column_cache_evictions_total')) > 0)
-  t.ok((await regions.metric('coprocessor_column_cache_bytes')) <= 1 << 20)
-})
-
-void t.test('a write invalidates its batch, and snapshots of different age do not share rows', async t => {
-  await warm()
-  const [old, before] = [client.snapshot(), expected]
-  t.equal(await total(old), before)
-  await client.transact(txn => table.update(txn, { id: 2_000 }, { n: 2_005n }))
-  expected += 5n
-  t.same([await total(old), await total(), await total(old), await total()], [before, expected, before, expected])
-  await warm()
-  t.equal(await total(old), before)
-})
-
-void t.test('a lock is resolved although the range was cached (80)', async t => {
-  await warm()
-  const connection = cluster.connection()
-  const channel = connection.channel(cluster.stores[0]!.address)
-  const { regionId, epoch, peers } = await regions.at(keys[0]!)
-  const context = { regionId, epoch, peerId: peers[0]!.peerId, timeoutMs: 60_000 }
-  const [primary, startTs] = [wireKeyOf(0, 'primary'), await client.pd.tso(1)]
-  const mutations = [primary, storedKeyOf(keys[2_500]!)].map(
-    key =>
-      ({
-        key,
-        op: 'Del',
-        value: emptyBytes,
-        assertion: 'None',
-        expectedForUpdateTs: undefined,
-        pessimisticAction: 'SkipPessimisticCheck',
-      }) as const,
-  )
-  t.match(
-    await channel.call(
-      'KvPrewrite',
-      {
-        context,
-        mutations,
-        primary,
-        startTs,
-        forUpdateTs: tsZero,
-        lockTtl: 600_000n,
-        txnSize: 2n,
-        minCommitTs: ts(startTs + 1n),
-        maxCommitTs: tsZero,
-        secondaries: undefined,
-        tryOnePc: false,
-        assertionLevel: 'Off',
-        isRetryRequest: false,
-        generation: 0n,
-        txnSource: 0n,
-        skipConstraintCheck: false,
-      },
-      context,
-    ),
-    { result: { ok: true } },
-  )
-  const during = client.snapshot()
-  t.same([await total(during), await total()], [expected, expected], 'the transaction is still running')
-  const commitTs = await client.pd.tso(1)
-  t.match(await channel.call('KvCommit', { context, keys: [primary], startTs, commitTs }, context), {
-    result: { ok: true },
-  })
-  t.equal(await total(during), expected)
-  t.equal(await total(), (expected -= 2_500n), 'only its primary key is committed')
-  await client.transact(txn => table.insert(txn, rowOf(2_500)))
-  expected += 2_500n
-})
-
-void t.test('no row is lost or counted twice when regions split and merge between pages (81)', async t => {
-  t.teardown(() => {
-    observed.reset()
-  })
-  observed.scanRowsMax = 700
-  const reshaping = (): void => {
-    let requests = 0
-    observed.before = async () => {
-      if (++requests === 2) for (const at of [300, 1_000, 2_200]) await regions.split(keys[at]!)
-      if (requests === 5) for (const at of [300, 1_000, 2_200]) await regions.merge(keys[at]!)
+    t.equal(await hitsOf(async () => t.equal(await total(undefined, { cache: false }), expected)), 0)
+    for (const direction of ['asc', 'desc'] as const) {
+      const all = table.query().orderBy('id', direction)
+      const wanted = JSON.stringify(
+        (direction === 'asc' ? range(0, rows) : range(0, rows).reverse()).map(id => Object.values(rowOf(id)).join()),
+      )
+      const read = async (): Promise<unknown> =>
+        t.ok(JSON.stringify((await all.toArray()).map(row => Object.values(row).join())) === wanted)
+      await read()
+      t.ok((await hitsOf(read)) >= 3, 'strings, nulls and wide integers are cached too')
     }
-  }
-  reshaping()
-  t.same(
-    await table
-      .query()
-      .aggregate(row => ({ rows: count(), n: row.n.sum() }))
-      .toArray(),
-    [{ rows, n: expected }],
-  )
-  t.ok(observed.requests > 5)
-  reshaping()
-  t.equal(
-    (await table.query().orderBy('id', 'desc').select('id').toArray()).map(({ id }) => id).join(),
-    range(0, rows).reverse().join(),
-  )
-})
-
-void t.test('a split keeps the cached rows, and requests are bounded by the concurrency and the consumer', async t => {
-  t.teardown(() => {
-    observed.reset()
+    await table.query().select('label').toArray()
+    t.ok((await regions.metric('coprocessor_column_cache_evictions_total')) > 0)
+    t.ok((await regions.metric('coprocessor_column_cache_bytes')) <= 1 << 20)
   })
-  await warm()
-  for (const at of range(1, 10)) await regions.split(keys[300 * at]!)
-  t.ok((await hitsOf(async () => t.equal(await total(), expected))) >= 10)
-  observed.reset()
-  t.equal(await total(undefined, { concurrency: 3 }), expected)
-  t.same([observed.requests, observed.inFlightMax], [10, 3])
-  observed.reset()
-  t.same(await table.query().orderBy('id').select('id').limit(2).toArray(), [{ id: 0 }, { id: 1 }])
-  t.equal(observed.requests, 1, 'a limit starts with one region')
-  observed.reset()
-  const abort = new AbortController()
-  const pages = table.query().pages({ concurrency: 2, signal: abort.signal })
-  await pages.next()
-  await table.get(client.snapshot(), { id: 1 })
-  t.equal(observed.requests, 2, 'nothing more is read while the consumer waits')
-  abort.abort()
-  await t.rejects(pages.next(), { code: 'Aborted' })
-  observed.reset()
-  for await (const row of table.query().orderBy('id').rows({ concurrency: 2 })) if (row.id === 3) break
-  await table.get(client.snapshot(), { id: 1 })
-  t.equal(observed.requests, 2, 'nor after it has left')
+
+  await t.test('a write invalidates its batch, and snapshots of different age do not share rows', async t => {
+    await warm()
+    const [old, before] = [client.snapshot(), expected]
+    t.equal(await total(old), before)
+    await client.transact(txn => table.update(txn, { id: 2_000 }, { n: 2_005n }))
+    expected += 5n
+    t.same([await total(old), await total(), await total(old), await total()], [before, expected, before, expected])
+    await warm()
+    t.equal(await total(old), before)
+  })
+
+  await t.test('a lock is resolved although the range was cached (80)', async t => {
+    await warm()
+    const connection = cluster.connection()
+    const channel = connection.channel(cluster.stores[0]!.address)
+    const { regionId, epoch, peers } = await regions.at(keys[0]!)
+    const context = { regionId, epoch, peerId: peers[0]!.peerId, timeoutMs: 60_000 }
+    const [primary, startTs] = [wireKeyOf(0, 'primary'), await client.pd.tso(1)]
+    const mutations = [primary, storedKeyOf(keys[2_500]!)].map(
+      key =>
+        ({
+          key,
+          op: 'Del',
+          value: emptyBytes,
+          assertion: 'None',
+          expectedForUpdateTs: undefined,
+          pessimisticAction: 'SkipPessimisticCheck',
+        }) as const,
+    )
+    t.match(
+      await channel.call(
+        'KvPrewrite',
+        {
+          context,
+          mutations,
+          primary,
+          startTs,
+          forUpdateTs: tsZero,
+          lockTtl: 600_000n,
+          txnSize: 2n,
+          minCommitTs: ts(startTs + 1n),
+          maxCommitTs: tsZero,
+          secondaries: undefined,
+          tryOnePc: false,
+          assertionLevel: 'Off',
+          isRetryRequest: false,
+          generation: 0n,
+          txnSource: 0n,
+          skipConstraintCheck: false,
+        },
+        context,
+      ),
+      { result: { ok: true } },
+    )
+    const during = client.snapshot()
+    t.same([await total(during), await total()], [expected, expected], 'the transaction is still running')
+    const commitTs = await client.pd.tso(1)
+    t.match(await channel.call('KvCommit', { context, keys: [primary], startTs, commitTs }, context), {
+      result: { ok: true },
+    })
+    t.equal(await total(during), expected)
+    t.equal(await total(), (expected -= 2_500n), 'only its primary key is committed')
+    await client.transact(txn => table.insert(txn, rowOf(2_500)))
+    expected += 2_500n
+  })
+
+  await t.test('no row is lost or counted twice when regions split and merge between pages (81)', async t => {
+    t.teardown(() => {
+      observed.reset()
+    })
+    observed.scanRowsMax = 700
+    const reshaping = (): void => {
+      let requests = 0
+      observed.before = async () => {
+        if (++requests === 2) for (const at of [300, 1_000, 2_200]) await regions.split(keys[at]!)
+        if (requests === 5) for (const at of [300, 1_000, 2_200]) await regions.merge(keys[at]!)
+      }
+    }
+    reshaping()
+    t.same(
+      await table
+        .query()
+        .aggregate(row => ({ rows: count(), n: row.n.sum() }))
+        .toArray(),
+      [{ rows, n: expected }],
+    )
+    t.ok(observed.requests > 5)
+    reshaping()
+    t.equal(
+      (await table.query().orderBy('id', 'desc').select('id').toArray()).map(({ id }) => id).join(),
+      range(0, rows).reverse().join(),
+    )
+  })
+
+  await t.test(
+    'a split keeps the cached rows, and requests are bounded by the concurrency and the consumer',
+    async t => {
+      t.teardown(() => {
+        observed.reset()
+      })
+      await warm()
+      for (const at of range(1, 10)) await regions.split(keys[300 * at]!)
+      t.ok((await hitsOf(async () => t.equal(await total(), expected))) >= 10)
+      observed.reset()
+      t.equal(await total(undefined, { concurrency: 3 }), expected)
+      t.same([observed.requests, observed.inFlightMax], [10, 3])
+      observed.reset()
+      t.same(await table.query().orderBy('id').select('id').limit(2).toArray(), [{ id: 0 }, { id: 1 }])
+      t.equal(observed.requests, 1, 'a limit starts with one region')
+      observed.reset()
+      const abort = new AbortController()
+      const pages = table.query().pages({ concurrency: 2, signal: abort.signal })
+      await pages.next()
+      await table.get(client.snapshot(), { id: 1 })
+      t.equal(observed.requests, 2, 'nothing more is read while the consumer waits')
+      abort.abort()
+      await t.rejects(pages.next(), { code: 'Aborted' })
+      observed.reset()
+      for await (const row of table.query().orderBy('id').rows({ concurrency: 2 })) if (row.id === 3) break
+      await table.get(client.snapshot(), { id: 1 })
+      t.equal(observed.requests, 2, 'nor after it has left')
+    },
+  )
 })
 
 void t.test('a result that exceeds a response is read in smaller pages', async t => {

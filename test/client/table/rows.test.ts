@@ -11,6 +11,8 @@ const cluster = await startCluster({ stores: 1 })
 t.teardown(() => cluster.close())
 const client = cluster.client({ timeoutMs: 120_000 })
 const items = await openTable(client, itemsDefinition)
+const firstItems = range(1, 4).map(id => ({ ...itemOf(id), code: null }))
+await client.transact(txn => items.insert(txn, firstItems))
 const invalid = (message: RegExp): { code: string; message: RegExp } => ({ code: 'InvalidArgument', message })
 
 void t.test('rows keep extreme values, under a composite primary key', async t => {
@@ -80,7 +82,7 @@ void t.test('rows keep extreme values, under a composite primary key', async t =
 
 void t.test('a duplicate fails its whole call, and the transaction goes on', async t => {
   for (const pessimistic of [false, true]) {
-    const base = pessimistic ? 100 : 0
+    const base = pessimistic ? 100 : 400
     const [one, two, three] = range(1, 4).map(id => itemOf(base + id))
     await client.transact(txn => items.insert(txn, one!))
     await client.transact(

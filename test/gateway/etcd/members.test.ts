@@ -16,10 +16,9 @@ import { recordedTranscript, recordingUrl } from './transcript.js'
 useSteadyClock()
 
 const cluster = await startCluster({ pd: 3, stores: 1 })
-const native = cluster.client().pd
-const leaderAt = async (): Promise<number> =>
-  cluster.pdAddresses.indexOf(
-    (await native.getMembers()).find(one => one.isLeader)!.clientUrls[0]!.replace('http://', ''),
+const leaderAt = async (of = cluster): Promise<number> =>
+  of.pdAddresses.indexOf(
+    (await of.client().pd.getMembers()).find(one => one.isLeader)!.clientUrls[0]!.replace('http://', ''),
   )
 const clients = cluster.pdAddresses.map(address => new EtcdClient(address))
 const followerAt = ((await leaderAt()) + 1) % 3
@@ -33,7 +32,15 @@ t.teardown(async () => {
 })
 
 await t.test('a follower responds as etcd 3.4.23 did, in elections too', async t => {
-  const lines = await recordedTranscript([follower, ...clients.filter(one => one !== follower)])
+  // The recording starts with an empty store.
+  const fresh = await startCluster({ pd: 3, stores: 1 })
+  const leader = await leaderAt(fresh)
+  const members = [1, 2, 0].map(step => new EtcdClient(fresh.pdAddresses[(leader + step) % 3]!))
+  t.teardown(async () => {
+    for (const client of members) client.close()
+    await fresh.close()
+  })
+  const lines = await recordedTranscript(members)
   const recorded = readFileSync(recordingUrl, 'utf8').trimEnd().split('\n')
   const at = recorded.findIndex((line, index) => line.trimEnd() !== lines[index]?.trimEnd())
   t.equal(lines[at], recorded[at], `${recorded.length} responses`)

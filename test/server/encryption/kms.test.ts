@@ -38,52 +38,54 @@ const newKey = async (): Promise<KmsKey> => ({
 const [first, second] = [await newKey(), await newKey()]
 const folder = join(root, 'data')
 
-await t.test('an outage at the first start leaves a usable folder, and a running node needs no KMS', async t => {
-  kms.isDown = true
-  await t.rejects(openFolder(folder, encrypted(first)), { code: 'encryptionKey', message: /KMS is unreachable/ })
-  kms.isDown = false
-  const storage = await openFolder(folder, encrypted(first))
-  kms.isDown = true
-  await addRow(storage)
-  await storage.encryption!.run({ action: 'rotate' })
-  await storage.encryption!.follow(encrypted(first))
-  t.match(await rewrite(storage), { keys: { length: 1 }, problem: null, rewrite: { state: 'done' } })
-  await storage.encryption!.follow(encrypted(second, { previousMasterKey: first }))
-  t.match(await storage.encryption!.run({ action: 'status' }), {
-    masterKey: first.keyId,
-    problem: /KMS is unreachable/,
-  })
-  await storage.close()
-  kms.isDown = false
-})
-
-await t.test('a wrong key, a disabled key and an outage each stop the start with their own message', async t => {
-  const data = (): unknown => [...filesIn(folder)].filter(([name]) => name !== 'LOCK')
-  const before = data()
-  const refuses = (key: KmsKey, message: RegExp): Promise<unknown> =>
-    t.rejects(openFolder(folder, encrypted(key)), { code: 'encryptionKey', message })
-  await refuses(second, /it is the wrong key/)
-  await client.send(new DisableKeyCommand({ KeyId: first.keyId }))
-  await refuses(first, /the key is disabled in KMS/)
-  await client.send(new EnableKeyCommand({ KeyId: first.keyId }))
-  kms.isDown = true
-  await refuses(first, /KMS is unreachable/)
-  kms.isDown = false
-  t.same(data(), before)
-})
-
-await t.test('the master key moves between KMS keys and a file, at a start and while running', async t => {
-  const file = newKeyFile(join(root, 'master.key'))
-  for (const [previousMasterKey, masterKey, reloaded] of [
-    [first, second, file],
-    [file, first, second],
-    [undefined, second, second],
-  ] as const) {
-    const storage = await openFolder(folder, encrypted(masterKey, { previousMasterKey }))
-    await storage.encryption!.follow(encrypted(reloaded))
-    t.same([rowsIn(storage), (await storage.encryption!.run({ action: 'status' })).problem], [1, null])
+await t.test('one folder under KMS keys', async t => {
+  await t.test('an outage at the first start leaves a usable folder, and a running node needs no KMS', async t => {
+    kms.isDown = true
+    await t.rejects(openFolder(folder, encrypted(first)), { code: 'encryptionKey', message: /KMS is unreachable/ })
+    kms.isDown = false
+    const storage = await openFolder(folder, encrypted(first))
+    kms.isDown = true
+    await addRow(storage)
+    await storage.encryption!.run({ action: 'rotate' })
+    await storage.encryption!.follow(encrypted(first))
+    t.match(await rewrite(storage), { keys: { length: 1 }, problem: null, rewrite: { state: 'done' } })
+    await storage.encryption!.follow(encrypted(second, { previousMasterKey: first }))
+    t.match(await storage.encryption!.run({ action: 'status' }), {
+      masterKey: first.keyId,
+      problem: /KMS is unreachable/,
+    })
     await storage.close()
-  }
+    kms.isDown = false
+  })
+
+  await t.test('a wrong key, a disabled key and an outage each stop the start with their own message', async t => {
+    const data = (): unknown => [...filesIn(folder)].filter(([name]) => name !== 'LOCK')
+    const before = data()
+    const refuses = (key: KmsKey, message: RegExp): Promise<unknown> =>
+      t.rejects(openFolder(folder, encrypted(key)), { code: 'encryptionKey', message })
+    await refuses(second, /it is the wrong key/)
+    await client.send(new DisableKeyCommand({ KeyId: first.keyId }))
+    await refuses(first, /the key is disabled in KMS/)
+    await client.send(new EnableKeyCommand({ KeyId: first.keyId }))
+    kms.isDown = true
+    await refuses(first, /KMS is unreachable/)
+    kms.isDown = false
+    t.same(data(), before)
+  })
+
+  await t.test('the master key moves between KMS keys and a file, at a start and while running', async t => {
+    const file = newKeyFile(join(root, 'master.key'))
+    for (const [previousMasterKey, masterKey, reloaded] of [
+      [first, second, file],
+      [file, first, second],
+      [undefined, second, second],
+    ] as const) {
+      const storage = await openFolder(folder, encrypted(masterKey, { previousMasterKey }))
+      await storage.encryption!.follow(encrypted(reloaded))
+      t.same([rowsIn(storage), (await storage.encryption!.run({ action: 'status' })).problem], [1, null])
+      await storage.close()
+    }
+  })
 })
 
 await t.test(

@@ -70,6 +70,7 @@ async function failureAt(address: string, as: As): Promise<string> {
 }
 
 t.test('every port refuses a client without a valid certificate, and names the cause', async t => {
+  const earlier = of('security.refused').length
   const grpcPorts = [pd, cluster.pdGrpcAddresses[0]!, store.grpcAddress, store.standardGrpcAddress]
   const peerPort = members[0]!.peerUrls[0]!.replace('https://', '')
   const ports = [...grpcPorts, peerPort, cluster.pdStatusAddresses[0]!, store.address, store.statusAddress]
@@ -90,7 +91,7 @@ t.test('every port refuses a client without a valid certificate, and names the c
     t.match(await failureAt(port, undefined), /plaintext connection to a TLS port/)
     t.match(await failureAt(port, foreign), /client's TLS certificate .*wrong CA/)
   }
-  t.match(of('security.refused')[0], { remote: /^127\.0\.0\.1:/, reason: /plaintext/ })
+  t.match(of('security.refused')[earlier], { remote: /^127\.0\.0\.1:/, reason: /plaintext/ })
 })
 
 t.test('the client names what is wrong with a certificate', async t => {
@@ -120,6 +121,7 @@ t.test('the client names what is wrong with a certificate', async t => {
 })
 
 t.test('binary protocol: each role gets what it needs, and loopback adds nothing', async t => {
+  const earlier = of('security.denied').length
   const [writing, admins] = [cluster.client({ tls: writer }), cluster.client({ tls: admin })]
   const reading = await connect({ pd: `https://${pd}`, tls: pemOf(reader) })
   t.teardown(() => {
@@ -147,7 +149,7 @@ t.test('binary protocol: each role gets what it needs, and loopback adds nothing
     }),
     PermissionDeniedError,
   )
-  t.match(of('security.denied')[0], {
+  t.match(of('security.denied')[earlier], {
     commonName: 'reader',
     role: 'read-only',
     route: 'RawPut',
@@ -340,6 +342,7 @@ t.test('admitted and refused connections free their slots, of which a status por
 
 t.test('metrics show the expiry and count refusals', async t => {
   for (const address of [pd, store.statusAddress]) {
+    await http(undefined, address, '/metrics')
     const { body } = await http(reader, address, '/metrics')
     const days = (which: string): number =>
       Math.round(
@@ -434,8 +437,10 @@ t.test('gRPC: every member serves timestamps that are addressed to the leader', 
   }
 })
 
-// This one comes last, because it stops most of the cluster.
 t.test('a zone that is alone serves stale table queries to a client that has no route and no time yet', async t => {
+  const cluster = await startCluster({ tls: node, pdConfig: keys, storeConfig: keys })
+  t.teardown(() => cluster.close())
+  const client = cluster.client()
   const table = await openTable(client, { name: 'seats', columns: { id: 'integer' }, primaryKey: ['id'] })
   await client.transact(txn => table.insert(txn, [{ id: 1 }, { id: 2 }]))
   const [writtenTs, writtenAtMs] = [await client.pd.tso(1), performance.now()]
@@ -450,7 +455,7 @@ t.test('a zone that is alone serves stale table queries to a client that has no 
     )
   })
   await Promise.all([cluster.killStore(0), cluster.killStore(1)])
-  await Promise.all(members.map((_, at) => cluster.stopPd(at)))
+  await cluster.stopPd(0)
   const rows = await waitFor('the rows', patienceMs, async () => {
     // The read lands shortly after the write, however slow the machine is.
     const agoMs = Math.floor(performance.now() - writtenAtMs - 800)

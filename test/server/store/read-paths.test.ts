@@ -347,29 +347,31 @@ function outcomeOf(response: string): string {
 for (const [table, place] of places.entries())
   await ask(place, 'SplitRegion', context => ({ context, keys: [encodeBytes(keyOf(place.mode, table, -999))] }))
 
-for (const isDamage of [false, true]) {
-  await t.test(`the store restarts with ${isDamage ? 'damaged blocks' : 'bad records'}`, () => inject(isDamage))
-  for (const [table, [title, defect]] of Object.entries(defects).entries()) {
-    if ((defect.isDamage ?? false) !== isDamage) continue
-    await t.test(title, async t => {
-      const place = places[table]!
-      for (const [name, path] of Object.entries(paths[defect.mode])) {
-        if (name === defect.skips) continue
-        const expected = defect.passes.includes(name) ? 'passes' : isDamage ? 'damage' : 'bad record'
-        t.equal(outcomeOf(await path(place)), expected, name)
-      }
-      const check = await ask(place, 'CheckRegion', context => ({ context, safePoint: tsZero }))
-      t.match(check, isDamage ? "verdict: 'unreadable'" : "verdict: 'equal'")
-      const { regionId } = (await connection.pd.getRegion(encodeBytes(place.key)))!.region
-      t.equal(
-        events.some(event => event.startsWith(`peer.damaged {"region":${regionId},`)),
-        isDamage,
-      )
-      if (!isDamage)
-        t.same(
-          events.filter(event => !event.startsWith('store.bad-record')),
-          [],
+t.test('a store with bad records, and then with damaged blocks', async t => {
+  for (const isDamage of [false, true]) {
+    await t.test(`the store restarts with ${isDamage ? 'damaged blocks' : 'bad records'}`, () => inject(isDamage))
+    for (const [table, [title, defect]] of Object.entries(defects).entries()) {
+      if ((defect.isDamage ?? false) !== isDamage) continue
+      await t.test(title, async t => {
+        const place = places[table]!
+        for (const [name, path] of Object.entries(paths[defect.mode])) {
+          if (name === defect.skips) continue
+          const expected = defect.passes.includes(name) ? 'passes' : isDamage ? 'damage' : 'bad record'
+          t.equal(outcomeOf(await path(place)), expected, name)
+        }
+        const check = await ask(place, 'CheckRegion', context => ({ context, safePoint: tsZero }))
+        t.match(check, isDamage ? "verdict: 'unreadable'" : "verdict: 'equal'")
+        const { regionId } = (await connection.pd.getRegion(encodeBytes(place.key)))!.region
+        t.equal(
+          events.some(event => event.startsWith(`peer.damaged {"region":${regionId},`)),
+          isDamage,
         )
-    })
+        if (!isDamage)
+          t.same(
+            events.filter(event => !event.startsWith('store.bad-record')),
+            [],
+          )
+      })
+    }
   }
-}
+})

@@ -1,4 +1,5 @@
 // A new replica in zone c gets its Raft snapshot from the replica that is already there, or from the leader in a if that one fails.
+import t from 'tap'
 import { equalBytes } from '../../../src/common/encoding/bytes.js'
 import { peerId } from '../../../src/common/ids.js'
 import type { StoreId } from '../../../src/common/ids.js'
@@ -70,46 +71,48 @@ async function move(meanwhile?: (from: number, to: number) => unknown): Promise<
   return geography.bytes('a', 'c') - before
 }
 
-cluster.test('the rows do not cross zones, and writes during the transfer arrive too', async t => {
-  await pd.setPlacement(zoneRules(['a', 'leader'], ['b', 'voter'], ['c', 'follower']))
-  const random = new SimRandom(seed, 'rows')
-  for (let row = 0; row < rows; row++) await client.raw.put(keyOf(row), random.bytes(rowBytes))
-  await zones.until('the replicas are in place', () => zones.leaders() === 'a' && first().peers.length === 3)
-  await cluster.pause(3_000)
-  const bytes = await move(() => client.raw.put(keyOf(0), 'changed'))
-  t.ok(bytes < snapshotBytes / 4, `${bytes} bytes from a to c`)
-  t.same([figure('snapshots_delegated_total'), figure('snapshots_delegation_failed_total')], [1, 0])
-})
-
-cluster.test('the leader sends its own snapshot if the delegate restarts', async t => {
-  const bytes = await move(async from => {
-    cluster.killStore(zones.storeIndex('c', from))
-    await cluster.startStore(zones.storeIndex('c', from))
+t.test('a replica moves back and forth within zone c', async t => {
+  await cluster.step(t, 'the rows do not cross zones, and writes during the transfer arrive too', async t => {
+    await pd.setPlacement(zoneRules(['a', 'leader'], ['b', 'voter'], ['c', 'follower']))
+    const random = new SimRandom(seed, 'rows')
+    for (let row = 0; row < rows; row++) await client.raw.put(keyOf(row), random.bytes(rowBytes))
+    await zones.until('the replicas are in place', () => zones.leaders() === 'a' && first().peers.length === 3)
+    await cluster.pause(3_000)
+    const bytes = await move(() => client.raw.put(keyOf(0), 'changed'))
+    t.ok(bytes < snapshotBytes / 4, `${bytes} bytes from a to c`)
+    t.same([figure('snapshots_delegated_total'), figure('snapshots_delegation_failed_total')], [1, 0])
   })
-  t.ok(bytes > snapshotBytes * 0.9, `${bytes} bytes from a to c`)
-  t.same([figure('snapshots_delegated_total'), figure('snapshots_delegation_failed_total')], [1, 1])
-})
 
-cluster.test('a snapshot that the recipient lost in a restart is sent again', async t => {
-  await move(async (_from, to) => {
-    cluster.killStore(zones.storeIndex('c', to))
-    await cluster.startStore(zones.storeIndex('c', to))
+  await cluster.step(t, 'the leader sends its own snapshot if the delegate restarts', async t => {
+    const bytes = await move(async from => {
+      cluster.killStore(zones.storeIndex('c', from))
+      await cluster.startStore(zones.storeIndex('c', from))
+    })
+    t.ok(bytes > snapshotBytes * 0.9, `${bytes} bytes from a to c`)
+    t.same([figure('snapshots_delegated_total'), figure('snapshots_delegation_failed_total')], [1, 1])
   })
-  t.equal(first().peers.length, 3)
-})
 
-cluster.test('a split during the transfer reaches the new replica through the log', async t => {
-  const before = figure('snapshots_delegated_total')
-  const bytes = await move(
-    () =>
-      new Promise(resolve => {
-        world.onLeaderOf(first().regionId, (store, { region: { regionId, epoch }, peerId: own }) => {
-          const context = { regionId, epoch, peerId: own, timeoutMs: 5_000 }
-          store.splitRegion(context, [engineKeyOf(wireKeyOfText(0, keyOf(rows / 2)))], resolve)
-        })
-      }),
-  )
-  t.equal(world.leaders().length, 2)
-  t.ok(bytes < snapshotBytes / 4, `${bytes} bytes from a to c`)
-  t.ok(figure('snapshots_delegated_total') > before)
+  await cluster.step(t, 'a snapshot that the recipient lost in a restart is sent again', async t => {
+    await move(async (_from, to) => {
+      cluster.killStore(zones.storeIndex('c', to))
+      await cluster.startStore(zones.storeIndex('c', to))
+    })
+    t.equal(first().peers.length, 3)
+  })
+
+  await cluster.step(t, 'a split during the transfer reaches the new replica through the log', async t => {
+    const before = figure('snapshots_delegated_total')
+    const bytes = await move(
+      () =>
+        new Promise(resolve => {
+          world.onLeaderOf(first().regionId, (store, { region: { regionId, epoch }, peerId: own }) => {
+            const context = { regionId, epoch, peerId: own, timeoutMs: 5_000 }
+            store.splitRegion(context, [engineKeyOf(wireKeyOfText(0, keyOf(rows / 2)))], resolve)
+          })
+        }),
+    )
+    t.equal(world.leaders().length, 2)
+    t.ok(bytes < snapshotBytes / 4, `${bytes} bytes from a to c`)
+    t.ok(figure('snapshots_delegated_total') > before)
+  })
 })

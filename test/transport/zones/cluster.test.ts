@@ -168,6 +168,9 @@ if (isLong)
 
 if (isLong)
   cluster.test('a snapshot arrives although one chunk takes longer than the receiver would wait for it', async t => {
+    shape({ rttMs: 70 }, { rttMs: 2 })
+    await client.raw.put('large', sixMb.subarray(0, 3e6))
+    await cluster.pause(2_000)
     const { region } = (await pd.getRegion(engineKey('large')))!
     shape({ rttMs: 70, mbitPerSecond: 0.4 }, { rttMs: 2 })
     const [received, failed] = [sumOf('snapshots_received_total'), cluster.world.logged.get('snapshot.send-failed')]
