@@ -6,8 +6,8 @@ import type { OpenTunnel } from '../client/detour.js'
 import { createPdClient } from '../client/pd-client.js'
 import { optionNames } from '../client/warnings.js'
 import type { WarningSink } from '../client/warnings.js'
+import { apiLabel, standardApiLabel } from '../common/cluster/labels.js'
 import type { Labels } from '../common/cluster/labels.js'
-import { viewOf } from '../gateway/keys/key-view.js'
 import { PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
@@ -112,7 +112,8 @@ export function openConnection(options: ConnectionOptions): Connection {
   }
 
   function makeClient(): KarstClient {
-    const hasV1Ttl = async (): Promise<boolean> => viewOf('standard', await pd.getStores()) === '1ttl'
+    const hasV1Ttl = async (): Promise<boolean> =>
+      (await pd.getStores()).some(({ labels: own }) => (own[apiLabel] ?? own[standardApiLabel]) === '1ttl')
     try {
       return new KarstClient(
         { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close, onWarning, hasV1Ttl },

@@ -1,6 +1,11 @@
 /** The location of a store or a client, such as `{ zone: 'dc1' }`. */
 export type Labels = Readonly<Record<string, string>>
 
+/** The store label with `storage.api-version`, unless it is 2. */
+export const apiLabel = 'karst-api'
+/** The view of the standard ports, if the cluster was created with another one than the default. Every joining store copies it. */
+export const standardApiLabel = 'karst-api-standard'
+
 /** The value of a label, or '' if it is not set. */
 export const labelOf = (labels: Labels, name: string): string => (Object.hasOwn(labels, name) ? labels[name]! : '')
 
