@@ -232,4 +232,6 @@ test('the timeout of destroyRange includes the wait for PD', async t => {
     'resolved',
   )
   t.ok(cluster.nowMs - startedAtMs < 550)
+  cluster.startPd(0)
+  await client.pd.tso(1)
 })

@@ -29,7 +29,8 @@ const text = (value: Uint8Array | undefined): string | undefined => value && fro
 const texts = (rows: readonly Row[]): string[] => rows.map(({ key, value }) => `${fromUtf8(key)}=${fromUtf8(value)}`)
 
 test('commits under way on one key of many hide none of the others, whichever way one reads', async t => {
-  const keys = Array.from({ length: 60 }, (_, at) => `${at < 30 ? 'm' : 'o'}any/${String(at).padStart(2, '0')}`)
+  // The keys lie close to the regions' boundary `n`, so that their range has no key of another test.
+  const keys = Array.from({ length: 60 }, (_, at) => `${at < 30 ? 'mzz' : 'n-a'}/${String(at).padStart(2, '0')}`)
   await client.transact(txn => {
     for (const key of keys) txn.put(key, '0')
   })
@@ -38,13 +39,13 @@ test('commits under way on one key of many hide none of the others, whichever wa
     for (let value = 1; !isOver; value++) {
       await client.transact(
         txn => {
-          for (const key of ['many/07', 'oany/40']) txn.put(key, String(value))
+          for (const key of ['mzz/07', 'n-a/40']) txn.put(key, String(value))
         },
         { onePc: false, asyncCommit: value % 3 > 0 },
       )
     }
   })()
-  const range = { start: 'many/', end: 'oanz' }
+  const range = { start: 'mzz/', end: 'n-b' }
   for (let round = 0; round < rounds(4, 15); round++) {
     const snapshot = client.snapshot()
     const [got, up, down] = await Promise.all([

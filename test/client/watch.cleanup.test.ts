@@ -153,4 +153,5 @@ test('a watch that is retrying against stores that are down stops at once', asyn
   t.same(await pending, { value: undefined, done: true })
   await pause(1_000)
   t.same([timers.size, (await pd.getGcStatus()).barriers], [0, []])
+  await Promise.all([0, 1, 2].map(index => cluster.startStore(index)))
 })
