@@ -130,6 +130,12 @@ await t.test('temporary failures are retried', async t => {
 })
 
 await t.test("a refusal is reported at once, with the server's reason", async t => {
+  // The shared server may still receive a request that another test has given up.
+  const server = await S3Server.start()
+  t.teardown(() => {
+    server.close()
+  })
+  const storage = await openStorage('s3://backups/karst', { environment: server.environment, retryMs: 60_000 })
   for (const [status, code] of [
     [403, 'AccessDenied'],
     [403, 'SignatureDoesNotMatch'],
