@@ -54,7 +54,7 @@ const putEtcd = (cluster: Cluster, key: string, value: Uint8Array): Promise<unkn
     link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of([{ key: utf8(key), value }]) }),
   )
 
-/** `npm test` runs the first `usual` cases, and `npm run test:long` all. */
+/** `npm run test:all` runs the first `usual` cases, and `npm run test:long` all. */
 const some = <Case>(usual: number, cases: readonly Case[]): readonly Case[] => (isLong ? cases : cases.slice(0, usual))
 
 /** Stops a restore when it has written all files, or `files` of a step. Like kill -9, it runs no clean-up. */

@@ -1,6 +1,6 @@
 /**
  * Sends the same seeded requests to a real etcd and to PD, and compares every response.
- * Usage: etcd-differential.js [SEEDS] [--record]. `--record` rewrites the transcript that `npm test` compares PD with.
+ * Usage: etcd-differential.js [SEEDS] [--record]. `--record` rewrites the transcript that the test suite compares PD with.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -76,7 +76,7 @@ export interface Load {
   stop(): Promise<void>
 }
 
-/** In `npm test`, all writers of a load write together, once in this time. Under `npm run test:long` they run as fast as they can. */
+/** Usually all writers of a load write together, once in this time. Under `npm run test:long` they run as fast as they can. */
 const burstEveryMs = 100
 
 export const nextBurst = (): Promise<void> => sleep(burstEveryMs - (performance.now() % burstEveryMs))

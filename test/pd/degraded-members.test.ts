@@ -30,7 +30,7 @@ const slowDisk =
     disk.syncDelayMs = ms
   }
 
-/** The fault, the time within which clients are served by another leader, and whether `npm test` tries it. */
+/** The fault, the time within which clients are served by another leader, and whether `npm run test:all` tries it. */
 const faults: readonly (readonly [what: string, degrade: Degrade, limitMs: number, isShort?: boolean])[] = [
   ['outgoing links take 600 ms', eachLink('outgoing', 600), 10_000],
   ['incoming links take 600 ms', eachLink('incoming', 600), 10_000],

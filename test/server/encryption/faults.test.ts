@@ -20,7 +20,7 @@ const shim = buildShim(root)
 const child = fileURLToPath(new URL('./stage-child.js', import.meta.url))
 const [first, second] = [newKeyFile(join(root, 'first.key')), newKeyFile(join(root, 'second.key'))]
 const [base, folder, trace] = [join(root, 'base'), join(root, 'data'), join(root, 'trace')]
-/** `npm test` tries every 20th step, from one that the seed chooses. */
+/** `npm run test:all` tries every 20th step, from one that the seed chooses. */
 const stride = rounds(20, 1)
 const random = seededRandom(seed)
 
