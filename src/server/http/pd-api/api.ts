@@ -61,8 +61,8 @@ export class PdApi {
           body: body.substring(0, loggedLengthMax),
         })
       }
-      const { text, cursor } =
-        route.response === 'pieces' ? (response as Piece) : new Piece(`${goJson(response)}\n`, '')
+      // A route that responds in pieces may also return a whole value, such as the empty result for an unknown id.
+      const { text, cursor } = response instanceof Piece ? response : new Piece(`${goJson(response)}\n`, '')
       return { kind: 'bytes', contentType: jsonContentType, body: Buffer.from(text), cursor }
     } catch (error) {
       if (!(error instanceof ApiError)) throw error

@@ -1,7 +1,8 @@
 import t from 'tap'
 import { pdRoutes as all } from '../../../../src/server/http/routes.js'
+import { bytesPage } from '../../../../src/server/http/status-http.js'
 import { play } from '../../../pd/cluster-kit.js'
-import { hex, http, informed } from './kit.js'
+import { hex, http, informed, requestOf } from './kit.js'
 
 t.test('a wrong path or value gets the allowed values, and changes nothing', t =>
   play(t, { members: 1, stores: 3 }, async cluster => {
@@ -118,5 +119,20 @@ t.test('only loopback changes anything, at the leader and by way of another memb
     }
     t.same([...codes], [403])
     t.equal((await http(cluster, 'GET stores', { trust: 'none' })).code, 200)
+  }),
+)
+
+t.test('on the client port, an unknown id gets an empty result, also from a route that responds in pieces', t =>
+  play(t, { members: 1, stores: 1 }, async cluster => {
+    const pages = cluster.pages.get(cluster.leader)!
+    for (const [path, empty] of [
+      ['region/id', {}],
+      ['regions/store', { count: 0, regions: [] }],
+    ] as const) {
+      for (const id of [0, 999]) {
+        const page = await pages.page({ ...requestOf(`GET ${path}/${id}`), port: 'standard' })
+        t.strictSame(JSON.parse(Buffer.from(bytesPage(page!).body).toString()), empty, `${path}/${id}`)
+      }
+    }
   }),
 )
