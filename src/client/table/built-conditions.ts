@@ -76,11 +76,15 @@ export class BuiltConditions {
   }
 }
 
-/** The names that stand directly before `&&` or `?:`, alone or as a field of the callback's parameter: `old` in `row.old && …`. */
+/**
+ * The names that stand directly before `&&` or `?:`, as a field of the callback's parameter or destructured: `old` in `row.old && …`
+ * and in `({ old }) => old && …`. Any other name is the program's own variable, even if a column has that name too.
+ */
 function namesBeforeOperators(source: string): ReadonlySet<string> {
   const parameter = /^(?:function[^(]*)?\(?\s*([\w$]+)/.exec(source)?.[1]
+  const destructured = new Set(Array.from(source.matchAll(/[{,]\s*([\w$]+)\s*(?=[,}])/g), ([, name]) => name))
   const names = new Set<string>()
   for (const [, owner, name] of source.matchAll(/(?<![\w$.])(?:([\w$]+)\.)?([\w$]+)\s*(?:&&|\?(?![.?]))/g))
-    if (owner === undefined || owner === parameter) names.add(name!)
+    if (owner === undefined ? destructured.has(name) : owner === parameter) names.add(name!)
   return names
 }

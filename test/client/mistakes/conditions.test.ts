@@ -56,6 +56,7 @@ await t.test('correct callbacks pass in silence', async t => {
   const isA = columns.tenant.eq('a')
   columns.id.eq(99)
   const filter = { old: true as boolean, tenant: 'a' }
+  const code = '' as string
   const nested = (row: Row) => {
     query.where(inner => inner.id.eq(3))
     return row.id.eq(0)
@@ -69,6 +70,7 @@ await t.test('correct callbacks pass in silence', async t => {
     [row => row.id.in([]).or(row.id.plus(0.5).gt(3)).not(), 3],
     [({ old, tenant }) => (filter.old && filter.tenant ? tenant.eq('a') : old), 2],
     [nested, 1],
+    [({ code: column, old }) => (code && filter.old ? column.eq(code) : old), 2],
   ]
   for (const [build, rows] of cases) t.equal(await query.where(row => build(fieldsOf(row))).count(), rows)
   for (const [build, rows] of cases) t.equal(await query.where(build as never).count(), rows)
