@@ -172,10 +172,17 @@ export class Transaction {
     return this.#read(options, async deadline => {
       const isExplained = wantsExplanation(options)
       const wire = this.#key(key)
-      this.#plainReads?.onRead(wire)
+      this.#recordRead(wire)
       const found = await this.#get(wire, deadline, isExplained)
       return isExplained ? found : found.value
     })
+  }
+
+  /** A read of a key that the transaction has locked returns the latest value, as `getForUpdate` does. */
+  #recordRead(key: Uint8Array): void {
+    if (this.#plainReads === undefined) return
+    if (this.#buffer.get(key)?.isKnown === true) this.#plainReads.onLockedRead(key)
+    else this.#plainReads.onRead(key)
   }
 
   async #get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
@@ -190,7 +197,7 @@ export class Transaction {
     return this.#read(options, async deadline => {
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
-      for (const key of wire) this.#plainReads?.onRead(key)
+      for (const key of wire) this.#recordRead(key)
       const own = wire.map(key => this.#buffer.get(key))
       const requested = wire.filter((_, at) => !own[at]?.isKnown)
       const values = requested.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(requested, deadline)

@@ -64,6 +64,13 @@ await t.test('safe transactions cause none', async t => {
     getForUpdate: [forUpdate, get, put],
     'read again under the lock': [get, forUpdate, put],
     'lock, then get': [txn => txn.lock(['k/1']), get, put],
+    'get again after lock': [get, txn => txn.lock(['k/1']), get, put],
+    'scan, lock and batchGet': [
+      txn => txn.scan({ prefix: 'k/' }).toArray(),
+      txn => txn.lock(['k/1']),
+      txn => txn.batchGet(['k/1']),
+      put,
+    ],
     'its own write': [put, get, put],
     'another key': [txn => txn.scan({ prefix: 'k/' }).toArray(), txn => txn.put('k/2', 'v')],
     insert: [txn => txn.get('none'), txn => txn.insert('none', 'v')],
