@@ -4,6 +4,7 @@
  * Release 0.1.0 did not reserve it, so its users may have data there, and the id alone is no reason to refuse a client. Nothing records
  * which kind of client wrote a key, so the guard reads a sample and goes by the keys' form.
  */
+import { textKey } from '../common/encoding/bytes.js'
 import { decodeBytes } from '../common/encoding/memcomparable.js'
 import { PdUnavailableError } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
@@ -52,7 +53,18 @@ async function holdsV1Keys({ raw, snapshot, hasV1Ttl }: V1Probe): Promise<boolea
     snapshot.scan({ prefix: 'm' }, options),
     snapshot.scan({ prefix: Uint8Array.of(0x74, 0x80) }, options),
   ]) {
-    if ((await scan.toArray()).some(({ key }) => decodeBytes(key)?.taken === key.length)) return true
+    if (hasV1Key((await scan.toArray()).map(({ key }) => key))) return true
   }
   return false
+}
+
+/**
+ * A user's key can be memcomparable by chance: `user:` with the 32-bit id 252 is. Such a key has neighbours that differ from it only in
+ * the last byte, and are not memcomparable.
+ */
+function hasV1Key(keys: readonly Uint8Array[]): boolean {
+  const isEncoded = (key: Uint8Array): boolean => decodeBytes(key)?.taken === key.length
+  const stemOf = (key: Uint8Array): string => textKey(key.subarray(0, -1))
+  const ownStems = new Set(keys.filter(key => !isEncoded(key)).map(stemOf))
+  return keys.some(key => isEncoded(key) && !ownStems.has(stemOf(key)))
 }

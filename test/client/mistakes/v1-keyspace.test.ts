@@ -33,6 +33,14 @@ await t.test('data of 0.1.0 stays usable, with a warning', async t => {
   t.match(await kv('get', 'raw', '--keyspace', String(keyspace)), { code: 0, out: 'mine\n', err: /is reserved/ })
 })
 
+await t.test('numbered keys of 0.1.0, some of which look memcomparable', async t => {
+  const keys = Array.from({ length: 300 }, (_, id) => Buffer.from([...Buffer.from('msg:/'), 0, 0, id >> 8, id & 0xff]))
+  await allowed.transact(txn => {
+    for (const key of keys) txn.put(key, 'mine')
+  })
+  await t.resolves(warnedClient(cluster, options).client.warmUp())
+})
+
 await t.test('raw keys of API V1', async t => {
   const shared = RawClient.overSharedSpace(allowed.raw)
   await shared.put('theirs', 'v')
