@@ -17,11 +17,14 @@ class WatchedPromise<T> extends Promise<T> {
     return Promise
   }
   isObserved = false
+  /** Called at the first use of the result. */
+  onObserved: (() => void) | undefined
 
   override then<A = T, B = never>(
     onValue?: ((value: T) => A | PromiseLike<A>) | null,
     onError?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
+    if (!this.isObserved) this.onObserved?.()
     this.isObserved = true
     return super.then(onValue, onError)
   }
@@ -32,14 +35,8 @@ class WatchedPromise<T> extends Promise<T> {
   }
 }
 
-interface Failure {
-  readonly error: unknown
-  /** Absent if the failure counts whether or not it was observed. */
-  readonly promise?: { readonly isObserved: boolean }
-}
-
+/** The most errors that are kept. Further failures are only counted. */
 const failuresMax = 1_024
-const isUnhandled = ({ promise }: Failure): boolean => promise?.isObserved !== true
 
 export class PendingWork {
   readonly #calls: TxnCalls
@@ -50,7 +47,10 @@ export class PendingWork {
   #endedBeforeDrain = 0
   #endedAfterDrain = 0
   #drains = 0
-  #failures: Failure[] = []
+  /** The number of failures that the program has not handled, the first of these, and the latest error. */
+  #unhandled = 0
+  readonly #failures = new Set<{ readonly error: unknown }>()
+  #lastError: unknown
   readonly #onIdle: (() => void)[] = []
 
   constructor(calls: TxnCalls, isClosed: () => boolean) {
@@ -70,7 +70,7 @@ export class PendingWork {
     return this.#running > 0 || this.#ended > this.#endedAfterDrain
   }
   get isUnfinished(): boolean {
-    return this.#running > 0 || this.#failures.some(isUnhandled)
+    return this.#running > 0 || this.#unhandled > 0
   }
 
   /**
@@ -87,7 +87,8 @@ export class PendingWork {
         },
         (error: unknown) => {
           const isCancelled = isRead && error instanceof AbortedError
-          this.#record(this.isDraining && !isCancelled ? { error } : { error, promise })
+          if (this.isDraining && !isCancelled) this.#record(error)
+          else if (!promise.isObserved) promise.onObserved = this.#record(error)
           this.#end()
           promise.markHandled()
           reject(error as Error)
@@ -104,7 +105,7 @@ export class PendingWork {
 
   /** Records the exception of a synchronous operation. Before the commit, its caller has received it. */
   threw(error: unknown): void {
-    if (this.isDraining) this.#record({ error })
+    if (this.isDraining) this.#record(error)
   }
 
   /** Counts the fetch of each page of a scan as an operation. */
@@ -129,16 +130,23 @@ export class PendingWork {
     } finally {
       this.#drains--
     }
-    const failure = this.#failures.find(isUnhandled)
-    if (failure !== undefined) throw failure.error
+    if (this.#unhandled > 0) {
+      const [first] = this.#failures
+      throw first === undefined ? this.#lastError : first.error
+    }
     this.#endedAfterDrain = this.#ended
   }
 
-  #record(failure: Failure): void {
-    if (this.#failures.length >= failuresMax) this.#failures = this.#failures.filter(isUnhandled)
-    // With this many failures that are still unhandled, the commit fails anyway.
-    if (this.#failures.length >= failuresMax) this.#failures = [{ error: this.#failures[0]!.error }]
-    this.#failures.push(failure)
+  /** @returns a function that marks the failure as handled */
+  #record(error: unknown): () => void {
+    const failure = { error }
+    this.#unhandled++
+    this.#lastError = error
+    if (this.#failures.size < failuresMax) this.#failures.add(failure)
+    return () => {
+      this.#unhandled--
+      this.#failures.delete(failure)
+    }
   }
 
   #end(): void {

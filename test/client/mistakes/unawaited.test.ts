@@ -1,4 +1,5 @@
 /** Calls on a transaction that the program does not await. An unhandled rejection would fail the running test. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { openTable } from '../../../src/index.js'
 import type { Transaction, TxnOptions } from '../../../src/index.js'
@@ -179,6 +180,34 @@ await t.test('a closed client does not commit without the work', async t => {
   void orders.update(txn, { id }, { quantity: 7 })
   own.close()
   await t.rejects(txn.commit(), { code: 'Closed' })
+})
+
+await t.test('transact ends if the client is closed while it waits', async t => {
+  const outcomes: unknown[] = []
+  for (const isWrite of [false, true]) {
+    const own = cluster.client()
+    const running = own.transact(async txn => {
+      await txn.get('a')
+      if (isWrite) txn.put('closed', 'put')
+      process.nextTick(() => own.close())
+    })
+    const outcome = running.catch((error: Error) => error.name)
+    outcomes.push(await Promise.race([outcome, sleep(10_000, 'still waiting', { ref: false })]))
+  }
+  t.strictSame(outcomes, [undefined, 'ClosedError'])
+  t.equal(await stored('closed'), undefined)
+})
+
+await t.test('a program may handle more failures at once than are recorded', async t => {
+  const run = (key: string, handled: number) =>
+    client.transact(async txn => {
+      txn.put(key, 'put')
+      const calls = Array.from({ length: 1_100 }, () => orders.insert(txn, {} as never))
+      await Promise.allSettled(calls.slice(0, handled))
+    })
+  await t.resolves(run('all handled', 1_100))
+  await t.rejects(run('one left', 1_099), { code: 'InvalidArgument' })
+  t.same([await stored('all handled'), await stored('one left')], ['put', undefined])
 })
 
 await t.test('a large transaction', async t => {
