@@ -1,3 +1,4 @@
+import { failed } from '../../common/containment.js'
 import { toHex } from '../../common/encoding/bytes.js'
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
@@ -10,7 +11,10 @@ import type { Result } from '../../common/result.js'
 import type { PackedRows } from '../../common/encoding/rows.js'
 import { wholeValue } from '../../engine/api.js'
 import type { Cf, EngineReader, Hot, PendingRead, ScanOptions, ScanPage, ValuesPage } from '../../engine/api.js'
-import type { PackedRead } from '../../mvcc/packed-read.js'
+import { packedRows } from '../../mvcc/packed-read.js'
+import type { PackedRead, RowsResult } from '../../mvcc/packed-read.js'
+import type { ScanRead } from '../../mvcc/read.js'
+import { isProgress, scanMovedBack } from '../../mvcc/scan-progress.js'
 import type { RecordSource } from '../../mvcc/source.js'
 import { readFailure } from '../../store/api.js'
 import type { RegionView } from '../../store/api.js'
@@ -170,6 +174,21 @@ export function serveRows<T extends { readonly rows: PackedRows }>(
   readPacked(view, read, result => {
     if (result.ok) view.countRead(result.value.rows.bytes.length)
     done(result)
+  })
+}
+
+/** Like serveRows, for a page of a scan. It fails the request if the next page would repeat rows. */
+export function serveScan(
+  view: RegionView,
+  read: ScanRead,
+  done: (result: Result<RowsResult, ServerError>) => void,
+): void {
+  const { start, end, isReverse } = read
+  serveRows(view, packedRows(read), result => {
+    if (!result.ok) return done(result)
+    const { rows, resume } = result.value
+    const isValid = resume === undefined || isProgress(isReverse ? end : start, resume, rows.length, isReverse)
+    done(isValid ? result : err(failed(scanMovedBack)))
   })
 }
 

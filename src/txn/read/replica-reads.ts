@@ -18,7 +18,7 @@ import { noGet, noScan, withReadTs } from './fresh-reads.js'
 import type { FreshReads } from './fresh-reads.js'
 import type { LeaderQueries, ReadEnds, ReplicaRead } from './leader-queries.js'
 import { checkBounds, checkKeys, checkRows } from '../limits.js'
-import { serveRows } from './records.js'
+import { serveRows, serveScan } from './records.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import { nothingRead, scanRead } from './txn-reads.js'
 import type { TxnReads } from './txn-reads.js'
@@ -167,11 +167,7 @@ export class ReplicaReads {
         respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start })))
       },
       serve: (view, seenAt) => {
-        serveRows(
-          view,
-          packedRows(scanRead(request, seenAt, endWithin(end, view.region), this.#reads.pageLimits)),
-          respond,
-        )
+        serveScan(view, scanRead(request, seenAt, endWithin(end, view.region), this.#reads.pageLimits), respond)
       },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).scan(request, reply)

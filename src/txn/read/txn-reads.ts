@@ -31,7 +31,7 @@ import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import type { ReplicaRead } from './leader-queries.js'
 import { checkBounds, checkKeys, checkRows, versionsBytesMax, versionsMax } from '../limits.js'
-import { readRecords, serveRows } from './records.js'
+import { readRecords, serveRows, serveScan } from './records.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
@@ -114,7 +114,7 @@ export class TxnReads {
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
       if (blocked.length > 0)
         return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
-      serveRows(viewed.value, packedRows(scanRead(request, at, end, this.pageLimits)), respond)
+      serveScan(viewed.value, scanRead(request, at, end, this.pageLimits), respond)
     })
   }
 

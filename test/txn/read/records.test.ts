@@ -13,13 +13,13 @@ import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
-import { packedPrefetch, packedRows } from '../../../src/mvcc/packed-read.js'
+import { latestRead, outputFlag, outputHeaderBytes, packedPrefetch, packedRows } from '../../../src/mvcc/packed-read.js'
 import type { PackedRead } from '../../../src/mvcc/packed-read.js'
 import { parseRead } from '../../../src/mvcc/read-text.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import type { RegionView } from '../../../src/store/api.js'
 import { Pins } from '../../../src/store/read/pins.js'
-import { readPacked, readRecords } from '../../../src/txn/read/records.js'
+import { readPacked, readRecords, serveScan } from '../../../src/txn/read/records.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { TestEnv } from '../../world.js'
 
@@ -164,3 +164,39 @@ t.test(
     t.match(result, { ok: false, error: { kind: 'ServerIsBusy' } })
   },
 )
+
+t.test('a page of a scan fails if the next one would repeat rows', async t => {
+  const at = (name: string): Uint8Array => (name === '' ? emptyBytes : encodeBytes(Buffer.from(name)))
+  /** Scans with an engine that responds with one row or none, and with this position. */
+  const scan = (start: string, end: string, isReverse: boolean, rows: 0 | 1, resume: string) => {
+    const packed = PackedRows.of(rows === 0 ? [] : [{ key, value: key }]).bytes
+    const header = Buffer.alloc(outputHeaderBytes)
+    header.writeUInt32LE(rows, 0)
+    header.writeUInt32LE(packed.length, 4)
+    header.writeUInt32LE(outputFlag.resume, 20)
+    const records = { tryRead: () => Buffer.concat([header, packed, at(resume)]) }
+    const { view } = viewOf({ records } as unknown as Engine)
+    const limits = { rowsMax: 1, bytesMax: 100, keysMax: 100, keysOnly: false, sampleStep: 0 }
+    const read = { ...latestRead, ...limits, kind: 'scan', start: at(start), end: at(end), isReverse } as const
+    return new Promise(resolve => {
+      serveScan(view, read, result => resolve(result.ok || result.error))
+    })
+  }
+  const refused = { kind: 'OtherFailure', reason: 'a scan moved back, and would have returned rows twice' }
+  for (const [expected, start, end, isReverse, rows, resume] of [
+    [true, 'c', 'x', false, 1, 'l'],
+    [true, '', '', false, 1, 'l'],
+    [true, 'c', 'x', false, 0, 'c'],
+    [refused, 'c', 'x', false, 1, 'c'],
+    [refused, 'c', 'x', false, 0, 'b'],
+    [refused, 'c', 'x', false, 0, ''],
+    [true, 'c', 'x', true, 1, 'k'],
+    [true, 'c', '', true, 1, 'k'],
+    [true, 'c', 'x', true, 0, 'x'],
+    [refused, 'c', 'x', true, 1, 'x'],
+    [refused, 'c', 'x', true, 0, 'y'],
+    [refused, 'c', 'x', true, 0, ''],
+    [refused, 'c', '', true, 1, ''],
+  ] as const)
+    t.same(await scan(start, end, isReverse, rows, resume), expected, [start, end, isReverse, rows, resume].join())
+})
