@@ -424,6 +424,8 @@ export class Transaction {
   }
 
   readonly #onClosed = (): void => {
+    // The commit of a transaction that has only read needs no connection, so it still succeeds.
+    if (this.#isCommitWaiting && this.#buffer.isEmpty && !this.#work.isUnfinished) return
     this.#interrupt('rolled back', new ClosedError())
   }
 

@@ -182,6 +182,15 @@ await t.test('a closed client does not commit without the work', async t => {
   await t.rejects(txn.commit(), { code: 'Closed' })
 })
 
+await t.test('a read-only commit succeeds if the client is closed right after it', async t => {
+  const own = cluster.client()
+  const txn = own.begin()
+  await txn.get('a')
+  const committed = txn.commit()
+  own.close()
+  t.ok((await committed) > 0n)
+})
+
 await t.test('transact ends if the client is closed while it waits', async t => {
   const outcomes: unknown[] = []
   for (const isWrite of [false, true]) {
