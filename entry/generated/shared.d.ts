@@ -67,7 +67,25 @@ type Priority = 'low' | 'normal' | 'high';
  */
 type ReadFrom = 'leader' | 'follower' | 'nearest';
 
-/** The role that each route needs under TLS: one table for the binary protocol, gRPC and HTTP. docs/security.md summarises it. */
+interface Knob {
+    /** Unique in the program: the module, and then what is limited, such as `coprocessor.mailbox.slots`. */
+    readonly name: string;
+    /** The value in production, and the largest that a test draws. */
+    readonly usual: number;
+    /** The smallest value with which the code is correct and still makes timely progress. Every integer from here to `usual` is valid. */
+    readonly least: number;
+    /** `cluster`: all nodes must have the same value, because replicas or the two ends of a connection depend on it. */
+    readonly scope: 'node' | 'cluster';
+}
+/** The values of one node. It returns the same value for a knob every time. */
+interface Knobs {
+    of(knob: Knob): number;
+}
+
+/**
+ * The roles of certificates under TLS. The role that each request needs is a column of its table: wire/requests.ts, gateway/methods.ts or
+ * server/http/route-table.ts.
+ */
 /** The roles in ascending order: each includes the ones before it. */
 declare const roles: readonly ["read-only", "read-write", "admin"];
 type Role = (typeof roles)[number];
@@ -83,8 +101,9 @@ declare class Identity {
     readonly commonName: string;
     readonly role: Role;
     constructor(commonName: string, role: Role, onDenied: (denial: Denial) => void);
-    /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
-    denial(requested: string): string | undefined;
+    allows(needs: Role): boolean;
+    /** @param needs  the role in the route's row. Without a row it needs admin. @returns why the client may not use it; that is logged */
+    denial(requested: string, needs?: Role): string | undefined;
     barrierDenial(ttlMs: number): string | undefined;
     /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
     barrierOwner(owner: string): string;
@@ -106,6 +125,8 @@ interface Env {
     readonly clock: Clock;
     readonly random: Random;
     readonly network: Network;
+    /** Replaces internal sizes and counts in tests and in the simulator. Absent in production. */
+    readonly knobs?: Knobs | undefined;
     /**
      * Calls `run` after `delayMs`, or later if the event loop is busy.
      * @param isRough  the timer may fire slightly early or late, so that an idle process wakes once for all such timers
@@ -516,6 +537,1873 @@ interface Explainable {
     readonly waterfall?: Waterfall | undefined;
 }
 
+/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
+interface LockInfo {
+    readonly primaryLock: Uint8Array;
+    /** The start timestamp of the transaction that holds the lock. */
+    readonly lockVersion: Ts;
+    readonly key: Uint8Array;
+    /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
+    readonly lockTtl: bigint;
+    readonly txnSize: bigint;
+    readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock';
+    readonly lockForUpdateTs: Ts;
+    readonly useAsyncCommit: boolean;
+    readonly minCommitTs: Ts;
+    readonly secondaries: readonly Uint8Array[];
+}
+type WriteConflictReason = 'Optimistic' | 'PessimisticRetry' | 'SelfRolledBack' | 'RcCheckTs' | 'LazyUniquenessCheck';
+type Assertion = 'None' | 'Exist' | 'NotExist';
+/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
+type AbortReason = 
+/** The pessimistic lock that the prewrite relies on is missing or was replaced. */
+'PessimisticLockNotFound'
+/** The transaction was rolled back before it requested this lock. */
+ | 'PessimisticLockRolledBack'
+/** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
+ | 'LockTypeNotMatch'
+/** The commit timestamp is not above the start timestamp. */
+ | 'InvalidTxnTso'
+/** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
+ | 'InvalidMaxTsUpdate' | 'InvalidRequest';
+/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
+interface WaitForEntry {
+    readonly txn: Ts;
+    readonly waitForTxn: Ts;
+    readonly key: Uint8Array;
+    /** The `resource_group_tag` of a waiter that came through gRPC. TiDB puts the digest of its statement there. */
+    readonly tag?: Uint8Array | undefined;
+}
+/**
+ * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
+ * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
+ */
+type KeyError = {
+    readonly kind: 'Locked';
+    readonly lock: LockInfo;
+} | {
+    readonly kind: 'WriteConflict';
+    readonly startTs: Ts;
+    readonly conflictTs: Ts;
+    readonly conflictCommitTs: Ts;
+    readonly key: Uint8Array;
+    readonly primary: Uint8Array;
+    readonly reason: WriteConflictReason;
+} | {
+    readonly kind: 'AlreadyExist';
+    readonly key: Uint8Array;
+} | {
+    readonly kind: 'CommitTsExpired';
+    readonly startTs: Ts;
+    readonly attemptedCommitTs: Ts;
+    readonly key: Uint8Array;
+    readonly minCommitTs: Ts;
+} | {
+    readonly kind: 'TxnNotFound';
+    readonly startTs: Ts;
+    readonly primaryKey: Uint8Array;
+}
+/** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
+ | {
+    readonly kind: 'TxnLockNotFound';
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+    readonly key: Uint8Array;
+}
+/** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
+ | {
+    readonly kind: 'Committed';
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+    readonly key: Uint8Array;
+} | {
+    readonly kind: 'AssertionFailed';
+    readonly startTs: Ts;
+    readonly key: Uint8Array;
+    readonly assertion: Assertion;
+    readonly existingStartTs: Ts;
+    readonly existingCommitTs: Ts;
+} | {
+    readonly kind: 'PrimaryMismatch';
+    readonly lock: LockInfo;
+}
+/** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
+ | {
+    readonly kind: 'Deadlock';
+    readonly startTs: Ts;
+    readonly lock: LockInfo;
+    readonly waitChain: readonly WaitForEntry[];
+} | {
+    readonly kind: 'Abort';
+    readonly reason: AbortReason;
+    readonly startTs: Ts;
+    readonly key: Uint8Array;
+    readonly detail: string;
+};
+
+/** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
+
+interface Mutation {
+    /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */
+    readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists';
+    readonly key: Uint8Array;
+    /** The value, for Put and Insert. */
+    readonly value: Uint8Array;
+    readonly assertion: Assertion;
+    /**
+     * For pessimistic transactions. DoPessimisticCheck: the key is locked already. DoConstraintCheck: it is not, so check for conflicts
+     * now (lazy uniqueness check). SkipPessimisticCheck: it is not, and the lock of another key protects it.
+     */
+    readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck';
+    /** The pessimistic lock must have this timestamp; another one may come from a delayed duplicate request. undefined: any. */
+    readonly expectedForUpdateTs: Ts | undefined;
+}
+/** What all keys of a prewrite share. */
+interface PrewriteTxn {
+    readonly startTs: Ts;
+    readonly primary: Uint8Array;
+    /** 0 for an optimistic transaction. */
+    readonly forUpdateTs: Ts;
+    /** For optimistic transactions: the caller knows that no newer version exists. */
+    readonly skipConstraintCheck: boolean;
+    readonly isRetryRequest: boolean;
+    readonly assertionLevel: 'Off' | 'Fast' | 'Strict';
+    /** The generation of a flush; 0 for an ordinary prewrite. */
+    readonly generation: bigint;
+}
+interface PrewriteRequest extends PrewriteTxn {
+    readonly mutations: readonly Mutation[];
+    readonly lockTtl: bigint;
+    readonly txnSize: bigint;
+    readonly minCommitTs: Ts;
+    /** Async commit and 1PC may not choose a higher commit timestamp; 0: no bound. */
+    readonly maxCommitTs: Ts;
+    /** Set for async commit: all other keys of the transaction in the request that has the primary key, and empty in the others. */
+    readonly secondaries: readonly Uint8Array[] | undefined;
+    readonly tryOnePc: boolean;
+    readonly txnSource: bigint;
+}
+/** A prewrite's result. If both timestamps are 0, the transaction uses plain two-phase commit, whatever the request asked for. */
+interface PrewriteResult {
+    /** For async commit: once all keys are prewritten, the commit timestamp is the greatest `minCommitTs` of all prewrite results. */
+    readonly minCommitTs: Ts;
+    /** The transaction is committed at this timestamp. */
+    readonly onePcCommitTs: Ts;
+}
+interface FlushRequest {
+    readonly mutations: readonly Mutation[];
+    readonly primary: Uint8Array;
+    readonly startTs: Ts;
+    /** Grows from 1 with each flush of the transaction. A later flush overwrites a key; a delayed earlier one does not. */
+    readonly generation: bigint;
+    readonly lockTtl: bigint;
+    readonly assertionLevel: PrewriteTxn['assertionLevel'];
+    readonly txnSource: bigint;
+}
+interface CommitRequest {
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+}
+interface AcquirePessimisticLockRequest {
+    readonly keys: readonly {
+        readonly key: Uint8Array;
+        readonly shouldNotExist: boolean;
+    }[];
+    readonly primary: Uint8Array;
+    readonly startTs: Ts;
+    /** The statement reads at this timestamp, so a later commit is a conflict. */
+    readonly forUpdateTs: Ts;
+    readonly lockTtl: bigint;
+    readonly minCommitTs: Ts;
+    readonly returnValues: boolean;
+    readonly checkExistence: boolean;
+    /** Absent keys are not locked. Requires returnValues. */
+    readonly lockOnlyIfExists: boolean;
+    /** Fair locking, one key per request: the key is locked despite a conflict, and the conflict is reported. Also for a woken waiter. */
+    readonly allowLockWithConflict: boolean;
+}
+interface PessimisticRollbackRequest {
+    /** The client's keys. If it names none, the keys that a LockScan with this startTs and forUpdateTsMax has found. */
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+    /** Pessimistic locks with a higher forUpdateTs belong to later statements, and are kept. */
+    readonly forUpdateTs: Ts;
+}
+interface BatchRollbackRequest {
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+}
+interface CleanupRequest {
+    readonly key: Uint8Array;
+    readonly startTs: Ts;
+    /** The time for the TTL check: an unexpired lock is kept. 0: the lock is removed regardless of its TTL. */
+    readonly currentTs: Ts;
+}
+interface TxnHeartBeatRequest {
+    readonly primary: Uint8Array;
+    readonly startTs: Ts;
+    readonly adviseLockTtl: bigint;
+    /** Raises the minCommitTs of a flushed primary lock, so that older reads can ignore the transaction's locks. 0: unchanged. */
+    readonly minCommitTs: Ts;
+}
+interface CheckTxnStatusRequest {
+    readonly primary: Uint8Array;
+    /** The start timestamp of the transaction to check. */
+    readonly lockTs: Ts;
+    /** The caller's read timestamp. tsMax: it reads the latest version; 0: it does not read. */
+    readonly callerStartTs: Ts;
+    /** The time against which the TTL is checked; tsMax: treat the lock as expired. */
+    readonly currentTs: Ts;
+    /**
+     * Roll back a transaction that has no lock or record on its primary key. Otherwise the result is TxnNotFound, because its prewrite may
+     * still arrive.
+     */
+    readonly rollbackIfNotExist: boolean;
+    /** The transaction is known to have fallen back from async commit. */
+    readonly forceSyncCommit: boolean;
+    /** The caller met a pessimistic lock, so the transaction may be in any stage. */
+    readonly resolvingPessimisticLock: boolean;
+    readonly verifyIsPrimary: boolean;
+}
+type CheckTxnAction = 'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing';
+/** A transaction is alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
+interface TxnStatus {
+    readonly action: CheckTxnAction;
+    readonly lockTtl: bigint;
+    readonly commitTs: Ts;
+    readonly lock: LockInfo | undefined;
+}
+interface CheckSecondaryLocksRequest {
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: Ts;
+}
+/**
+ * If all keys are prewritten: their locks, and commitTs 0. Otherwise no locks, and the commit timestamp, which is 0 if the transaction
+ * is rolled back. The missing keys can then no longer be prewritten.
+ */
+interface SecondaryLocks {
+    readonly locks: readonly LockInfo[];
+    readonly commitTs: Ts;
+}
+
+/**
+ * The requests and results of MVCC reads. The reference reader (reader.ts) and the native one must return identical results,
+ * which tests compare in the text form of read-text.ts.
+ */
+type Isolation = 
+/** Snapshot isolation: locks that might commit at or below ts block the read. */
+'SI'
+/** Read committed: locks are ignored. */
+ | 'RC'
+/** Read committed, but a newer version or lock causes WriteConflict, and the statement reads again. */
+ | 'RcCheckTs';
+interface ReadAt$1 {
+    /** The read timestamp. tsMax reads the latest version. */
+    readonly ts: Ts;
+    readonly isolation: Isolation;
+    /** Start timestamps of transactions that are rolled back or commit above ts. Their locks are ignored. */
+    readonly resolvedLocks: readonly Ts[];
+    /**
+     * Start timestamps of transactions that are committed at or below ts. Their locks are read like commit records. A large
+     * transaction, which reads at its start timestamp, lists itself to see its flushed writes.
+     */
+    readonly committedLocks: readonly Ts[];
+    /** On a follower, a read of the latest version must not ignore a primary lock, because the replica may lag behind its commit. */
+    readonly isReplicaRead: boolean;
+    /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
+    readonly needCommitTs: boolean;
+}
+/** TiKV's ScanDetailV2. */
+interface ReadStatistics {
+    /** The number of rows returned without an error, and the bytes of their keys and values. */
+    readonly processedVersions: number;
+    readonly processedVersionsSize: number;
+    /** The number of commit records examined. A seek skips those newer than ts, so they do not count. */
+    readonly totalVersions: number;
+}
+
+/** Scheduling requests to PD, and the load that stores report for it. Later versions may add values to the `string` fields. */
+
+/** Rates per second, averaged over the last few seconds. */
+interface Flow {
+    readonly reads: number;
+    readonly writes: number;
+    readonly writtenBytes: number;
+}
+interface RegionFlow extends Flow {
+    readonly regionId: RegionId;
+}
+/** The load on a store's leaders, and the store's latency. */
+interface StoreLoad extends Flow {
+    /** The busiest regions, at most `busiestMax`. */
+    readonly busiest: readonly RegionFlow[];
+    /** The minimum duration of a Raft log sync, and of a write to the engine. 0: too few samples. */
+    readonly syncMs: number;
+    readonly applyMs: number;
+    readonly isStopping: boolean;
+    /** How much of the last seconds the event loop was busy, from 1 to 100. Absent if the store does not measure it. */
+    readonly busyPercent?: number | undefined;
+    /** How long requests waited for the event loop, on average since the last heartbeat. Absent if the store does not measure it. */
+    readonly queueMs?: number | undefined;
+}
+interface SchedulerStatus {
+    readonly name: string;
+    readonly isPaused: boolean;
+    readonly operators: number;
+    /** The result of the scheduler's last run. */
+    readonly verdict: string;
+}
+/** The progress of a store that is being filled or drained. */
+interface StoreProgress {
+    readonly percent: number;
+    /** The estimated time left. Negative if unknown, because nothing has moved recently. */
+    readonly secondsLeft: number;
+}
+interface StoreStatus {
+    readonly storeId: StoreId;
+    /** The store's state: preparing, serving, removing or removed. */
+    readonly state: string;
+    /** The store's liveness: up, unheard, disconnected or down. */
+    readonly liveness: string;
+    readonly leaders: number;
+    readonly regions: number;
+    readonly regionBytes: number;
+    /** Requests per second to its leaders. */
+    readonly requests: number;
+    /** The slow score, from 1 to 100; at 100 the store counts as slow. 0: unknown. */
+    readonly slowScore: number;
+    /** The store limit, in regions per minute. */
+    readonly limit: number;
+    /** Why it receives no leaders, or '' if it does. */
+    readonly leaderBar: string;
+    readonly progress: StoreProgress | undefined;
+    /**
+     * The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0
+     * omits it.
+     */
+    readonly silentMs?: number | undefined;
+    /** True if PD has recorded that the store's node is in maintenance. */
+    readonly isInMaintenance?: boolean | undefined;
+}
+interface SchedulingStatus {
+    readonly isPaused: boolean;
+    /** Why the store statistics are still incomplete, or '' if they are complete. */
+    readonly unknown: string;
+    readonly schedulers: readonly SchedulerStatus[];
+    readonly stores: readonly StoreStatus[];
+    /** The labels above `host` by which PD groups stores into nodes. A leader of release 0.4.0 omits them. */
+    readonly hostParents?: readonly string[] | undefined;
+}
+interface SchedulingRequest {
+    /** The action to take: add, remove, pause, resume, limit, or a `NodeAction`. */
+    readonly action: string;
+    /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
+    readonly scheduler: string;
+    /** The range of a new scatter-range scheduler, in engine keys. */
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    /** For action `limit`: the store, and its limit in regions per minute (0: the configured limit). */
+    readonly storeId: StoreId | 0;
+    readonly limit: number;
+}
+interface OperatorRecord {
+    readonly regionId: RegionId;
+    readonly name: string;
+    /** A scheduler's name, `checker` or `manual`. */
+    readonly by: string;
+    readonly reason: string;
+    readonly steps: readonly string[];
+    readonly stepsDone: number;
+    /** The operator's status: waiting or running; once finished: done, void, late, replaced or refused. */
+    readonly status: string;
+    /** Why it is waiting or was refused, if known. */
+    readonly detail: string;
+    readonly startedMsAgo: number;
+    readonly tookMs: number;
+}
+/** A candidate that was not chosen. An id is 0 if the reason applies to all regions or all stores. */
+interface Rejection {
+    readonly regionId: RegionId | 0;
+    readonly storeId: StoreId | 0;
+    readonly reason: string;
+}
+interface DecisionRecord {
+    readonly scheduler: string;
+    readonly msAgo: number;
+    readonly text: string;
+    readonly rejected: readonly Rejection[];
+}
+interface Explanation {
+    /** The current state, one sentence each. */
+    readonly facts: readonly string[];
+    /** For a store: what would prevent draining it. */
+    readonly obstacles: readonly string[];
+    /** The decisions, newest first. */
+    readonly decisions: readonly DecisionRecord[];
+}
+interface HotRegion extends RegionFlow {
+    readonly storeId: StoreId;
+}
+interface Nothing {
+    readonly kind?: undefined;
+}
+interface ScheduleRequests {
+    GetScheduling: Nothing;
+    ChangeScheduling: SchedulingRequest;
+    /** Lists the operators of these regions. An empty list means all regions. */
+    GetOperators: {
+        readonly regionIds: readonly RegionId[];
+    };
+    /** `subject` is region, store or scheduler, and `name` is its id or name. */
+    Explain: {
+        readonly subject: string;
+        readonly name: string;
+    };
+    /** The regions of one group are spread evenly, even across several requests. */
+    ScatterRegions: {
+        readonly regionIds: readonly RegionId[];
+        readonly group: string;
+        readonly holder?: string | undefined;
+    };
+    GetHotRegions: Nothing;
+}
+interface ScheduleResponses {
+    GetScheduling: SchedulingStatus;
+    ChangeScheduling: Nothing;
+    /** Unfinished operators, then finished ones, newest first. */
+    GetOperators: {
+        readonly operators: readonly OperatorRecord[];
+    };
+    Explain: Explanation;
+    ScatterRegions: {
+        readonly refused: readonly Rejection[];
+    };
+    GetHotRegions: {
+        readonly regions: readonly HotRegion[];
+    };
+}
+
+/**
+ * Transactional requests: the commands of txn/actions, each with its region. A KeyError is part of a normal response, and a command
+ * that returns one has changed nothing. Keys are wire keys unless a field says engine keys.
+ */
+interface InRegion {
+    readonly context: RequestContext;
+}
+interface WithKeyErrors {
+    readonly errors: readonly KeyError[];
+}
+/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
+interface ObtainsTs {
+    readonly obtainsTs?: boolean | undefined;
+}
+/** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
+interface WithReadTs {
+    readonly readTs?: Ts | undefined;
+}
+/** commitTs 0: the transaction was rolled back. */
+interface TxnFate$1 {
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+}
+interface LockedKeyAnswer {
+    readonly exists: boolean;
+    readonly value: Uint8Array | undefined;
+    /** Fair locking: the commit timestamp of the newer version despite which the key was locked; 0 if there was none. */
+    readonly lockedWithConflictTs: Ts;
+}
+/** A read that a follower or learner serves, as reported to the leader. */
+interface ReplicaRead {
+    readonly at: ReadAt$1;
+    /** The engine keys that are read. For a range: its start and its end, which may be empty. */
+    readonly keys: readonly Uint8Array[];
+    readonly isRange: boolean;
+}
+/** All commits of the region at or below `ts` are in its log at or below `index`. */
+interface SafeTsChange {
+    readonly regionId: RegionId;
+    /** The term in which the sender leads the region. */
+    readonly term: number;
+    /** The region's epoch version. The change applies to the region's range at that version. */
+    readonly version: number;
+    readonly index: number;
+    readonly ts: Ts;
+    /** `ts` is the `closedTs` of the same message, and advances with later ones. */
+    readonly isOpen: boolean;
+}
+/** The queue for one key. `waiting` is its length, and `waiters` are its first entries, next lock holder first. */
+interface LockQueue {
+    readonly key: Uint8Array;
+    readonly waiting: number;
+    readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & {
+        readonly waitedMs: number;
+        readonly waitForTxn?: Ts | undefined;
+    })[];
+}
+interface TxnRequests {
+    KvGet: InRegion & ObtainsTs & {
+        readonly at: ReadAt$1;
+        readonly keys: readonly Uint8Array[];
+    };
+    /** [start, end) in engine keys. An empty end means the end of the region. */
+    KvScan: InRegion & ObtainsTs & {
+        readonly at: ReadAt$1;
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+        readonly isReverse: boolean;
+        readonly rowsMax: number;
+        readonly keysOnly: boolean;
+        readonly sampleStep: number;
+    };
+    /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
+    KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & {
+        readonly waitMs?: number | undefined;
+    };
+    /** Only the gateway sets `tag`, and it is not part of the frame. */
+    KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & {
+        readonly waitMs: number;
+        /** The transaction holds no lock, so its wait cannot be part of a deadlock. Only the gateway sets it: it is not in the schema. */
+        readonly isFirstLock?: boolean;
+    };
+    /** Releases pessimistic locks. Without keys: all that the transaction has in this region. */
+    KvPessimisticRollback: InRegion & PessimisticRollbackRequest;
+    KvTxnHeartBeat: InRegion & TxnHeartBeatRequest;
+    KvCheckTxnStatus: InRegion & CheckTxnStatusRequest;
+    KvCheckSecondaryLocks: InRegion & CheckSecondaryLocksRequest;
+    KvCommit: InRegion & CommitRequest;
+    KvCleanup: InRegion & CleanupRequest;
+    KvBatchRollback: InRegion & BatchRollbackRequest;
+    /** Scans the locks in [start, end) of engine keys. */
+    KvScanLock: InRegion & {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+        readonly maxTs: Ts;
+        readonly locksMax: number;
+    };
+    /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
+    KvResolveLock: InRegion & {
+        readonly fates: readonly TxnFate$1[];
+        readonly keys: readonly Uint8Array[];
+    };
+    KvFlush: InRegion & FlushRequest & {
+        readonly waitMs?: number | undefined;
+    };
+    /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
+    KvDeleteRange: InRegion & {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+    };
+    KvBufferGet: InRegion & {
+        readonly keys: readonly Uint8Array[];
+        readonly startTs: Ts;
+    };
+    /**
+     * Returns a key's MVCC records. Only the gateway in the store's process sets the optional fields: `latestTs` continues at older records,
+     * and `span`, a range of engine keys, returns the commit records of all keys in that range instead.
+     */
+    KvInspect: InRegion & {
+        readonly key: Uint8Array;
+        readonly versionsMax: number;
+        readonly latestTs?: Ts;
+        readonly span?: {
+            readonly start: Uint8Array;
+            readonly end: Uint8Array;
+        };
+    };
+    /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
+    SurveyLocks: {
+        readonly maxTs: Ts;
+    };
+    /** Between stores: the log index that a replica must have applied to serve these reads. */
+    KvReadIndex: InRegion & ObtainsTs & {
+        readonly reads: readonly ReplicaRead[];
+    };
+    /**
+     * Polls for the changes in [start, end) of engine keys after a cursor (mvcc/changes.ts). An empty end means the end of the region.
+     * The store responds when there are changes, when the region is resolved up to `wanted`, or after `waitMs`.
+     */
+    KvWatch: InRegion & {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+        readonly after: Ts;
+        readonly afterKey: Uint8Array;
+        readonly wanted: Ts;
+        readonly waitMs: number;
+        /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
+        readonly bounds?: readonly Ts[] | undefined;
+        readonly withOldValues?: boolean | undefined;
+    };
+    /** [start, end) in engine keys. An empty end is unbounded. */
+    GetSafeTs: {
+        readonly start: Uint8Array;
+        readonly end: Uint8Array;
+    };
+    /** Between stores: changes to the safe timestamps of the regions that the sender leads. */
+    TellSafeTs: {
+        readonly sequence: number;
+        readonly isAll: boolean;
+        readonly closedTs: Ts;
+        readonly changes: readonly SafeTsChange[];
+    };
+    /** Between stores: lock waits, for the deadlock detector on the first region's leader. `isAll`: replaces all earlier reports. */
+    ReportWaits: {
+        readonly regionId: RegionId;
+        readonly isAll: boolean;
+        readonly began: readonly WaitForEntry[];
+        readonly ended: readonly WaitForEntry[];
+    };
+    /** Lists the lock queues of all regions that the store leads, with at most `waitersMax` waiters each. */
+    ListLockWaits: {
+        readonly queuesMax: number;
+        readonly waitersMax: number;
+    };
+}
+interface TxnResponses {
+    /** The start and end of each range, in engine keys. */
+    SurveyLocks: {
+        readonly clean: readonly Uint8Array[];
+    };
+    /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
+    KvGet: WithKeyErrors & WithReadTs & Explainable & {
+        readonly rows: PackedRows;
+        readonly commitTs: readonly Ts[];
+        readonly keysRead: number;
+        readonly statistics: ReadStatistics;
+    };
+    /** `resume`: the engine key to continue from, or undefined at the end of the range or region. */
+    KvScan: WithKeyErrors & WithReadTs & {
+        readonly rows: PackedRows;
+        readonly commitTs: readonly Ts[];
+        readonly resume: Uint8Array | undefined;
+        readonly statistics: ReadStatistics;
+    };
+    KvPrewrite: WithKeyErrors & PrewriteResult;
+    KvPessimisticLock: WithKeyErrors & {
+        readonly locked: readonly LockedKeyAnswer[];
+    };
+    KvPessimisticRollback: WithKeyErrors;
+    KvTxnHeartBeat: WithKeyErrors & {
+        readonly lockTtl: bigint;
+    };
+    KvCheckTxnStatus: WithKeyErrors & TxnStatus;
+    KvCheckSecondaryLocks: WithKeyErrors & SecondaryLocks;
+    KvCommit: WithKeyErrors;
+    KvCleanup: WithKeyErrors;
+    KvBatchRollback: WithKeyErrors;
+    KvScanLock: WithKeyErrors & {
+        readonly locks: readonly LockInfo[];
+        readonly resume: Uint8Array | undefined;
+    };
+    KvResolveLock: WithKeyErrors;
+    KvFlush: WithKeyErrors;
+    KvDeleteRange: {
+        readonly kind?: undefined;
+    };
+    /** The transaction's flushed writes. A deleted key has an empty value. */
+    KvBufferGet: {
+        readonly rows: PackedRows /** Keys examined. */;
+        readonly keysRead: number;
+    };
+    /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */
+    ReportWaits: {
+        readonly deadlocks: readonly {
+            readonly at: number;
+            readonly chain: readonly WaitForEntry[];
+        }[];
+    };
+    /** The lock queues, longest first. */
+    ListLockWaits: {
+        readonly queues: readonly LockQueue[];
+    };
+    /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
+    KvReadIndex: WithReadTs & {
+        readonly index: number;
+        readonly blocked: readonly {
+            readonly at: number;
+            readonly errors: readonly KeyError[];
+        }[];
+    };
+    /** `next`, `nextKey`: the cursor to continue from. */
+    KvWatch: {
+        readonly changes: PackedRows;
+        readonly next: Ts;
+        readonly nextKey: Uint8Array;
+        readonly heldBy: LockInfo | undefined;
+        readonly alsoHeldBy?: readonly LockInfo[] | undefined;
+        /** The time of the last ingest into the range, if that is after the request's cursor. */
+        readonly ingestedTs?: Ts | undefined;
+        /** With `withOldValues`: a row for each change. Its key is empty if the change has no old value. */
+        readonly oldValues?: PackedRows | undefined;
+    };
+    /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
+    GetSafeTs: {
+        readonly safeTs: Ts;
+    };
+    /** Regions that the sender no longer leads, or of which the receiver has no replica. */
+    TellSafeTs: {
+        readonly doubted: readonly number[];
+    };
+    /** Records as they are stored (mvcc/LAYOUT.md): keys end with the timestamp. */
+    KvInspect: {
+        readonly lock: Uint8Array | undefined;
+        readonly writes: PackedRows;
+        readonly values: PackedRows;
+        readonly more: boolean;
+    };
+}
+
+type AssertionLevelName = 'Off' | 'Fast' | 'Strict';
+type TxnActionName = 'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing';
+
+/** The type of each request, unless ../messages.ts narrows it. */
+interface SchemaRequests {
+    KvIngest: KvIngestRequest;
+    KvReplay: KvReplayRequest;
+    RawIngest: RawIngestRequest;
+    RawExport: RawExportRequest;
+    Export: ExportRequest;
+    StageBackup: StageBackupRequest;
+    PdExport: PdExportRequest;
+    PdIngest: PdIngestRequest;
+    Ping: PingRequest;
+    Configure: ConfigureRequest;
+    GetEvents: GetEventsRequest;
+    ReportEvents: ReportEventsRequest;
+    ListSubscriptions: ListSubscriptionsRequest;
+    StageRows: StageRowsRequest;
+    IngestFiles: IngestFilesRequest;
+    PrepareIngest: PrepareIngestRequest;
+    ReadStagedFile: ReadStagedFileRequest;
+    RequestSnapshot: RequestSnapshotRequest;
+    RawGet: RawGetRequest;
+    RawPut: RawPutRequest;
+    RawDelete: RawDeleteRequest;
+    RawBatchGet: RawBatchGetRequest;
+    RawBatchPut: RawBatchPutRequest;
+    RawBatchDelete: RawBatchDeleteRequest;
+    RawScan: RawScanRequest$1;
+    RawDeleteRange: RawDeleteRangeRequest;
+    RawCas: RawCasRequest$1;
+    RawGetTtl: RawGetTtlRequest;
+    SplitRegion: SplitRegionRequest;
+    TransferLeader: TransferLeaderRequest;
+    ListPeers: ListPeersRequest;
+    SyncLogBackup: SyncLogBackupRequest;
+    ControlLogBackup: ControlLogBackupRequest;
+    PollOperators: Empty;
+    GetMembers: Empty;
+    IsBootstrapped: Empty;
+    Bootstrap: BootstrapRequest;
+    AllocId: AllocIdRequest;
+    PutStore: PutStoreRequest;
+    GetStores: GetStoresRequest;
+    StoreHeartbeat: StoreHeartbeatRequest;
+    RegionHeartbeat: RegionHeartbeatRequest;
+    AskSplit: AskSplitRequest;
+    ReportSplit: ReportSplitRequest;
+    GetRegion: KeyRequest;
+    GetPreviousRegion: KeyRequest;
+    GetRegionById: RegionIdRequest;
+    ScanRegions: ScanRegionsRequest;
+    Tso: TsoRequest;
+    AddOperator: AddOperatorRequest;
+    GetHealth: Empty;
+    JoinMember: JoinMemberRequest;
+    ReplaceMember: ReplaceMemberRequest;
+    GetGcStatus: GetGcStatusRequest;
+    SetGcBarrier: SetGcBarrierRequest;
+    RaiseSafePoint: RaiseSafePointRequest;
+    GetPlacement: Empty;
+    SetPlacement: SetPlacementRequest;
+    CheckPlacement: Empty;
+    SetStoreLabels: SetStoreLabelsRequest;
+    AddMember: AddMemberRequest;
+    RemoveMember: MemberRequest;
+    TransferPdLeader: MemberRequest;
+    SetLeaderPriority: SetLeaderPriorityRequest;
+    ForwardHttp: ForwardHttpRequest;
+    GreetMember: GreetMemberRequest;
+    SyncRegions: SyncRegionsRequest;
+    SyncHeat: SyncHeatRequest;
+    Query: QueryRequest;
+    GetScheduling: Empty;
+    ChangeScheduling: ChangeSchedulingRequest;
+    GetOperators: GetOperatorsRequest;
+    Explain: ExplainRequest;
+    ScatterRegions: ScatterRegionsRequest;
+    GetHotRegions: Empty;
+    SnapshotBegin: SnapshotBeginRequest;
+    SnapshotChunk: SnapshotChunkRequest;
+    SnapshotEnd: SnapshotEndRequest;
+    WarmLog: WarmLogRequest;
+    DelegateSnapshot: DelegateSnapshotRequest;
+    SurveyStore: SurveyStoreRequest;
+    KvGet: KvGetRequest;
+    KvScan: KvScanRequest;
+    KvPrewrite: KvPrewriteRequest;
+    KvPessimisticLock: KvPessimisticLockRequest;
+    KvPessimisticRollback: KvPessimisticRollbackRequest;
+    KvTxnHeartBeat: KvTxnHeartBeatRequest;
+    KvCheckTxnStatus: KvCheckTxnStatusRequest;
+    KvCheckSecondaryLocks: KvCheckSecondaryLocksRequest;
+    KvCommit: KvCommitRequest;
+    KvCleanup: KvCleanupRequest;
+    KvBatchRollback: KvBatchRollbackRequest;
+    KvScanLock: KvScanLockRequest;
+    KvResolveLock: KvResolveLockRequest;
+    KvFlush: KvFlushRequest;
+    KvBufferGet: KvBufferGetRequest;
+    KvInspect: KvInspectRequest;
+    ReportWaits: ReportWaitsRequest;
+    ListLockWaits: ListLockWaitsRequest;
+    KvDeleteRange: KvDeleteRangeRequest;
+    SurveyLocks: SurveyLocksRequest;
+    KvReadIndex: KvReadIndexRequest;
+    TellSafeTs: TellSafeTsRequest;
+    GetSafeTs: GetSafeTsRequest;
+    KvWatch: KvWatchRequest;
+    CheckRegion: CheckRegionRequest;
+    GetDigest: GetDigestRequest;
+    SurveyReplicas: SurveyReplicasRequest;
+    Salvage: SalvageRequest;
+    CompactRange: CompactRangeRequest;
+    StoreVitals: StoreVitalsRequest;
+}
+/** The type of each response, unless ../messages.ts narrows it. */
+interface SchemaResponses {
+    KvIngest: KeyErrorsResponse;
+    KvReplay: Empty;
+    RawIngest: Empty;
+    RawExport: RawExportResponse;
+    Export: ExportResponse;
+    StageBackup: StageBackupResponse;
+    PdExport: PdExportResponse;
+    PdIngest: Empty;
+    Ping: PingResponse;
+    Configure: ConfigureResponse;
+    GetEvents: GetEventsResponse;
+    ReportEvents: Empty;
+    ListSubscriptions: ListSubscriptionsResponse;
+    StageRows: Empty;
+    IngestFiles: Empty;
+    PrepareIngest: Empty;
+    ReadStagedFile: ReadStagedFileResponse;
+    RequestSnapshot: Empty;
+    RawGet: RawGetResponse;
+    RawPut: RawPutResponse;
+    RawDelete: Empty;
+    RawBatchGet: RawBatchGetResponse;
+    RawBatchPut: Empty;
+    RawBatchDelete: Empty;
+    RawScan: RawScanResponse;
+    RawDeleteRange: Empty;
+    RawCas: RawCasResponse;
+    RawGetTtl: RawGetTtlResponse;
+    SplitRegion: SplitRegionResponse;
+    TransferLeader: Empty;
+    ListPeers: ListPeersResponse;
+    SyncLogBackup: SyncLogBackupResponse;
+    ControlLogBackup: ControlLogBackupResponse;
+    PollOperators: PollOperatorsResponse;
+    GetMembers: GetMembersResponse;
+    IsBootstrapped: BootstrappedResponse;
+    Bootstrap: BootstrappedResponse;
+    AllocId: AllocIdResponse;
+    PutStore: Empty;
+    GetStores: StoresResponse;
+    StoreHeartbeat: StoreHeartbeatResponse;
+    RegionHeartbeat: RegionHeartbeatResponse;
+    AskSplit: AskSplitResponse;
+    ReportSplit: Empty;
+    GetRegion: RouteResponse;
+    GetPreviousRegion: RouteResponse;
+    GetRegionById: RouteResponse;
+    ScanRegions: ScanRegionsResponse;
+    Tso: TsoResponse;
+    AddOperator: Empty;
+    GetHealth: HealthResponse;
+    JoinMember: JoinMemberResponse;
+    ReplaceMember: ReplaceMemberResponse;
+    GetGcStatus: GcStatusResponse;
+    SetGcBarrier: GcStatusResponse;
+    RaiseSafePoint: GcStatusResponse;
+    GetPlacement: PlacementResponse;
+    SetPlacement: Empty;
+    CheckPlacement: PlacementCheckResponse;
+    SetStoreLabels: Empty;
+    AddMember: ReplaceMemberResponse;
+    RemoveMember: Empty;
+    TransferPdLeader: Empty;
+    SetLeaderPriority: Empty;
+    ForwardHttp: ForwardHttpResponse;
+    GreetMember: GreetMemberResponse;
+    SyncRegions: SyncRegionsResponse;
+    SyncHeat: SyncHeatResponse;
+    Query: QueryResponse;
+    GetScheduling: SchedulingResponse;
+    ChangeScheduling: Empty;
+    GetOperators: OperatorsResponse;
+    Explain: ExplainResponse;
+    ScatterRegions: ScatterRegionsResponse;
+    GetHotRegions: HotRegionsResponse;
+    SnapshotBegin: Empty;
+    SnapshotChunk: Empty;
+    SnapshotEnd: Empty;
+    WarmLog: Empty;
+    DelegateSnapshot: DelegateSnapshotResponse;
+    SurveyStore: SurveyStoreResponse;
+    KvGet: KvGetResponse;
+    KvScan: KvScanResponse;
+    KvPrewrite: KvPrewriteResponse;
+    KvPessimisticLock: KvPessimisticLockResponse;
+    KvPessimisticRollback: KeyErrorsResponse;
+    KvTxnHeartBeat: KvTxnHeartBeatResponse;
+    KvCheckTxnStatus: KvCheckTxnStatusResponse;
+    KvCheckSecondaryLocks: KvCheckSecondaryLocksResponse;
+    KvCommit: KeyErrorsResponse;
+    KvCleanup: KeyErrorsResponse;
+    KvBatchRollback: KeyErrorsResponse;
+    KvScanLock: KvScanLockResponse;
+    KvResolveLock: KeyErrorsResponse;
+    KvFlush: KeyErrorsResponse;
+    KvBufferGet: KvBufferGetResponse;
+    KvInspect: KvInspectResponse;
+    ReportWaits: ReportWaitsResponse;
+    ListLockWaits: ListLockWaitsResponse;
+    KvDeleteRange: Empty;
+    SurveyLocks: SurveyLocksResponse;
+    KvReadIndex: KvReadIndexResponse;
+    TellSafeTs: TellSafeTsResponse;
+    GetSafeTs: GetSafeTsResponse;
+    KvWatch: KvWatchResponse;
+    CheckRegion: CheckRegionResponse;
+    GetDigest: GetDigestResponse;
+    SurveyReplicas: SurveyReplicasResponse;
+    Salvage: SplitRegionResponse;
+    CompactRange: CompactRangeResponse;
+    StoreVitals: StoreVitalsResponse;
+}
+interface KvIngestRequest {
+    readonly context: RequestContext;
+    readonly commitTs: bigint;
+    readonly rows: PackedRows;
+    readonly deletes: readonly Uint8Array[];
+    readonly isRangeUnused: boolean;
+}
+interface KvReplayRequest {
+    readonly context: RequestContext;
+    readonly rows: PackedRows;
+    readonly isRangeUnused: boolean;
+    readonly isResumable: boolean;
+}
+interface RawIngestRequest {
+    readonly context: RequestContext;
+    readonly rows: PackedRows;
+}
+interface RawExportRequest {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+}
+interface RawExportResponse {
+    readonly rows: PackedRows;
+    readonly resume?: Uint8Array | undefined;
+}
+interface ExportRequest {
+    readonly target?: NonNullable<Requests['Export']['target']> | undefined;
+    readonly range?: NonNullable<Requests['Export']['range']> | undefined;
+}
+interface ExportResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly files: readonly (Responses['Export']['files'][number])[];
+    readonly digests: readonly (Responses['Export']['digests'][number])[];
+    readonly resume?: Uint8Array | undefined;
+    readonly failure: string;
+}
+interface StageBackupRequest {
+    readonly target?: NonNullable<Requests['Export']['target']> | undefined;
+    readonly range?: NonNullable<Requests['StageBackup']['range']> | undefined;
+}
+interface StageBackupResponse {
+    readonly isEmpty: boolean;
+    readonly resume?: Uint8Array | undefined;
+    readonly failure: string;
+}
+interface PdExportRequest {
+    readonly after: Uint8Array;
+}
+interface PdExportResponse {
+    readonly rows: PackedRows;
+}
+interface PdIngestRequest {
+    readonly afterTs: bigint;
+    readonly rows: PackedRows;
+}
+interface PingRequest {
+    readonly sentAtMs: number;
+}
+interface PingResponse {
+    readonly sentAtMs: number;
+    readonly wallMs?: number | undefined;
+    readonly pdTime?: bigint | undefined;
+    readonly pdRoundTripMs?: number | undefined;
+}
+interface ConfigureRequest {
+    readonly changes: string;
+    readonly encryption?: string | undefined;
+}
+interface ConfigureResponse {
+    readonly values: string;
+    readonly online: string;
+    readonly encryption?: string | undefined;
+}
+interface GetEventsRequest {
+    readonly eventsMax: number;
+    readonly withinMs: number;
+    readonly kind: string;
+    readonly storeIds: readonly number[];
+    readonly node: string;
+}
+interface GetEventsResponse {
+    readonly count: number;
+    readonly events: readonly (Responses['GetEvents']['events'][number])[];
+    readonly isDurable: boolean;
+}
+interface ReportEventsRequest {
+    readonly events: readonly (Responses['GetEvents']['events'][number])[];
+    readonly sentAtMs: number;
+    readonly isBySender: boolean;
+}
+interface ListSubscriptionsRequest {
+    readonly subscriptionsMax: number;
+}
+interface ListSubscriptionsResponse {
+    readonly count: number;
+    readonly subscriptions: readonly (Responses['ListSubscriptions']['subscriptions'][number])[];
+}
+interface StageRowsRequest {
+    readonly context: RequestContext;
+    readonly fileId: Uint8Array;
+    readonly sequence: number;
+    readonly commitTs: bigint;
+    readonly rows: PackedRows;
+    readonly isDelete: Uint8Array;
+    readonly isLast: boolean;
+}
+interface IngestFilesRequest {
+    readonly context: RequestContext;
+    readonly fileIds: readonly Uint8Array[];
+}
+interface PrepareIngestRequest {
+    readonly regionId: number;
+    readonly version: number;
+    readonly afterIndex: number;
+    readonly files: readonly Uint8Array[];
+    readonly safePoint: bigint;
+}
+interface ReadStagedFileRequest {
+    readonly file: Uint8Array;
+    readonly position: Uint8Array;
+}
+interface ReadStagedFileResponse {
+    readonly records: Uint8Array;
+    readonly next?: Uint8Array | undefined;
+}
+interface RequestSnapshotRequest {
+    readonly regionId: number;
+    readonly peerId: number;
+    readonly lastIndex: number;
+    readonly isPaused: boolean;
+}
+interface RawGetRequest {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+}
+interface RawGetResponse {
+    readonly value?: Uint8Array | undefined;
+    readonly waterfall?: Waterfall | undefined;
+}
+interface RawPutRequest {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+    readonly value: Uint8Array;
+    readonly ttlSeconds: number;
+}
+interface RawPutResponse {
+    readonly waterfall?: Waterfall | undefined;
+}
+interface RawDeleteRequest {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+}
+interface RawBatchGetRequest {
+    readonly context: RequestContext;
+    readonly keys: PackedKeys;
+    readonly prefixWelcome: boolean;
+}
+interface RawBatchGetResponse {
+    readonly values: readonly (Uint8Array | undefined)[];
+    readonly more: boolean;
+}
+interface RawBatchPutRequest {
+    readonly context: RequestContext;
+    readonly pairs: readonly RawPair[];
+}
+interface RawBatchDeleteRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+}
+interface RawScanRequest$1 {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly rowsMax: number;
+    readonly keysOnly: boolean;
+    readonly reverse: boolean;
+}
+interface RawScanResponse {
+    readonly rows: PackedRows;
+    readonly more: boolean;
+}
+interface RawDeleteRangeRequest {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+}
+interface RawCasRequest$1 {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+    readonly expected?: Uint8Array | undefined;
+    readonly value?: Uint8Array | undefined;
+    readonly ttlSeconds: number;
+}
+interface RawCasResponse {
+    readonly swapped: boolean;
+    readonly previous?: Uint8Array | undefined;
+}
+interface RawGetTtlRequest {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+}
+interface RawGetTtlResponse {
+    readonly ttlSeconds?: number | undefined;
+}
+interface SplitRegionRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+}
+interface SplitRegionResponse {
+    readonly regions: readonly Region[];
+}
+interface TransferLeaderRequest {
+    readonly context: RequestContext;
+    readonly toStoreId: number;
+}
+interface ListPeersRequest {
+    readonly regionId: number;
+}
+interface ListPeersResponse {
+    readonly peers: readonly (PeerInfo)[];
+}
+interface SyncLogBackupRequest {
+    readonly incarnation: number;
+    readonly revision: bigint;
+    readonly startTs: bigint;
+    readonly flush: number;
+    readonly spans: readonly (Requests['SyncLogBackup']['spans'][number])[];
+    readonly head: string;
+    readonly storedTs: bigint;
+    readonly wantedTs: bigint;
+    readonly problem: string;
+    readonly failure: Uint8Array;
+}
+interface SyncLogBackupResponse {
+    readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
+    readonly flush: number;
+    readonly head: string;
+    readonly wantedTs: bigint;
+    readonly writesCheckpoint: boolean;
+    readonly isBackingUp: boolean;
+}
+interface ControlLogBackupRequest {
+    readonly action: string;
+    readonly revision: bigint;
+    readonly info: Uint8Array;
+    readonly startTs: bigint;
+    readonly wantedTs: bigint;
+}
+interface ControlLogBackupResponse {
+    readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
+    readonly problems: readonly string[];
+    readonly failures: readonly Uint8Array[];
+}
+interface GetMembersResponse {
+    readonly clusterId: bigint;
+    readonly members: readonly (Member)[];
+    readonly generation: number;
+}
+interface BootstrappedResponse {
+    readonly bootstrapped: boolean;
+}
+interface BootstrapRequest {
+    readonly store: StoreMeta;
+    readonly region: Region;
+}
+interface AllocIdRequest {
+    readonly count: number;
+}
+interface AllocIdResponse {
+    readonly first: number;
+}
+interface PutStoreRequest {
+    readonly store: StoreMeta;
+    readonly force: boolean;
+    readonly incarnation: number;
+    readonly previous: readonly number[];
+    readonly position?: NonNullable<Requests['PutStore']['position']> | undefined;
+}
+interface GetStoresRequest {
+    readonly allowsFollower?: boolean | undefined;
+}
+interface StoresResponse {
+    readonly stores: readonly (StoreMeta)[];
+}
+interface StoreHeartbeatResponse {
+    readonly stores: readonly (StoreMeta)[];
+    readonly fullStoreIds: readonly number[];
+    readonly lowStoreIds: readonly number[];
+    readonly features: bigint;
+    readonly tsoBoundMs: number;
+    readonly safePoint: bigint;
+    readonly pollMs: number;
+    readonly position?: NonNullable<Requests['PutStore']['position']> | undefined;
+    readonly hasV1Transactions: boolean;
+    readonly placementDigest?: number | undefined;
+    readonly barredStoreIds?: readonly number[] | undefined;
+    readonly hostParents?: readonly string[] | undefined;
+    readonly hasLogTask?: boolean | undefined;
+    readonly historySinceMs?: number | undefined;
+}
+interface PollOperatorsResponse {
+    readonly operators: readonly (ReceivedOperator)[];
+    readonly pollMs: number;
+}
+interface StoreHeartbeatRequest {
+    readonly stats: StoreStats;
+    readonly incarnation: number;
+    readonly tsoBoundMs: number;
+    readonly position?: NonNullable<Requests['PutStore']['position']> | undefined;
+}
+interface RegionHeartbeatRequest {
+    readonly beats: readonly (RegionBeat)[];
+    readonly led?: LedRegions | undefined;
+}
+interface RegionHeartbeatResponse {
+    readonly operators: readonly (ReceivedOperator)[];
+    readonly knowsAll: boolean;
+}
+interface AskSplitRequest {
+    readonly region: Region;
+    readonly count: number;
+}
+interface AskSplitResponse {
+    readonly ids: readonly (SplitIds)[];
+}
+interface ReportSplitRequest {
+    readonly regions: readonly Region[];
+    readonly isAutomatic: boolean;
+}
+interface KeyRequest {
+    readonly key: Uint8Array;
+}
+interface RegionIdRequest {
+    readonly regionId: number;
+}
+interface RouteResponse {
+    readonly route?: RegionRoute | undefined;
+    readonly heardStoreId: number;
+    readonly heardMsAgo: number;
+}
+interface ScanRegionsRequest {
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly limit: number;
+}
+interface ScanRegionsResponse {
+    readonly routes: readonly RegionRoute[];
+    readonly heardStoreIds: readonly number[];
+    readonly heardMsAgo: readonly number[];
+}
+interface TsoRequest {
+    readonly count: number;
+}
+interface TsoResponse {
+    readonly physicalMs: number;
+    readonly logical: number;
+    readonly count: number;
+}
+interface AddOperatorRequest {
+    readonly operator: ReceivedOperator;
+}
+interface HealthResponse {
+    readonly regions: number;
+    readonly withoutLeader: number;
+    readonly withMissingReplicas: number;
+    readonly withPendingReplicas: number;
+    readonly withDownReplicas: number;
+    readonly withExtraReplicas: number;
+    readonly learners: number;
+    readonly holes: number;
+    readonly countedMsAgo: number;
+    readonly stores: readonly (StoreHealth)[];
+    readonly problems: readonly (HealthProblem)[];
+    readonly problemCount: number;
+}
+interface JoinMemberRequest {
+    readonly name: string;
+    readonly token: number;
+    readonly clientUrls: readonly string[];
+    readonly peerUrls: readonly string[];
+    readonly isJoining: boolean;
+}
+interface JoinMemberResponse {
+    readonly verdict: string;
+    readonly reason: string;
+    readonly name: string;
+    readonly token: number;
+    readonly memberId: number;
+    readonly members: readonly (Member)[];
+    readonly founders: readonly number[];
+}
+interface ReplaceMemberRequest {
+    readonly name: string;
+    readonly peerUrls: readonly string[];
+}
+interface ReplaceMemberResponse {
+    readonly memberId: number;
+}
+interface GetGcStatusRequest {
+    readonly isPoll: boolean;
+}
+interface SetGcBarrierRequest {
+    readonly owner: string;
+    readonly ts: bigint;
+    readonly reason: string;
+    readonly ttlMs: number;
+}
+interface RaiseSafePointRequest {
+    readonly safePoint: bigint;
+    readonly resetsAge: boolean;
+}
+interface GcStatusResponse {
+    readonly safePoint: bigint;
+    readonly lifeTimeMs: number;
+    readonly now: bigint;
+    readonly barriers: readonly (GcBarrier)[];
+    readonly heldBy: string;
+    readonly requestedAgeMs?: number | undefined;
+}
+interface PlacementResponse {
+    readonly rules: string;
+}
+interface SetPlacementRequest {
+    readonly rules: string;
+}
+interface PlacementCheckResponse {
+    readonly regions: number;
+    readonly holes: number;
+    readonly countedMsAgo: number;
+    readonly violations: readonly (HealthProblem)[];
+    readonly violationCount: number;
+}
+interface SetStoreLabelsRequest {
+    readonly storeId: number;
+    readonly labels: Readonly<Record<string, string>>;
+}
+interface AddMemberRequest {
+    readonly name: string;
+}
+interface MemberRequest {
+    readonly memberId: number;
+}
+interface SetLeaderPriorityRequest {
+    readonly memberId: number;
+    readonly priority: number;
+}
+interface GreetMemberRequest {
+    readonly peerUrls: readonly string[];
+    readonly searchingStoreIds: readonly number[];
+}
+interface GreetMemberResponse {
+    readonly memberId: number;
+    readonly members: readonly (Member)[];
+    readonly isRemoved: boolean;
+    readonly majorityRttMs?: number | undefined;
+    readonly isUnfit?: boolean | undefined;
+    readonly degradation?: string | undefined;
+    readonly machineNames?: readonly string[] | undefined;
+}
+interface SyncRegionsRequest {
+    readonly term: number;
+    readonly sequence: number;
+    readonly copyFrom?: Uint8Array | undefined;
+}
+interface SyncRegionsResponse {
+    readonly term: number;
+    readonly sequence: number;
+    readonly behind: number;
+    readonly copyFrom?: Uint8Array | undefined;
+    readonly beats: readonly (RegionBeat)[];
+}
+interface SyncHeatRequest {
+    readonly untilMs: number;
+}
+interface SyncHeatResponse {
+    readonly column?: Uint8Array | undefined;
+}
+interface ForwardHttpRequest {
+    readonly method: string;
+    readonly path: string;
+    readonly search: string;
+    readonly body: string;
+    readonly trust: string;
+    readonly cursor: string;
+    readonly sender?: string | undefined;
+}
+interface ForwardHttpResponse {
+    readonly code: number;
+    readonly contentType: string;
+    readonly body: Uint8Array;
+    readonly cursor: string;
+}
+interface QueryRequest {
+    readonly context: RequestContext;
+    readonly at: ReadAt$1;
+    readonly keyspace: number;
+    readonly bounds: readonly Uint8Array[];
+    readonly plan: Uint8Array;
+    readonly rows: PackedRows;
+    readonly skipsCache: boolean;
+}
+interface QueryResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly result: Uint8Array;
+    readonly resume?: Uint8Array | undefined;
+}
+interface SchedulingResponse {
+    readonly isPaused: boolean;
+    readonly unknown: string;
+    readonly schedulers: readonly (SchedulerStatus)[];
+    readonly stores: readonly (StoreStatus)[];
+    readonly hostParents?: readonly string[] | undefined;
+}
+interface ChangeSchedulingRequest {
+    readonly action: string;
+    readonly scheduler: string;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly storeId: number;
+    readonly limit: number;
+}
+interface GetOperatorsRequest {
+    readonly regionIds: readonly number[];
+}
+interface OperatorsResponse {
+    readonly operators: readonly (OperatorRecord)[];
+}
+interface ExplainRequest {
+    readonly subject: string;
+    readonly name: string;
+}
+interface ExplainResponse {
+    readonly facts: readonly string[];
+    readonly obstacles: readonly string[];
+    readonly decisions: readonly (DecisionRecord)[];
+}
+interface ScatterRegionsRequest {
+    readonly regionIds: readonly number[];
+    readonly group: string;
+    readonly holder?: string | undefined;
+}
+interface ScatterRegionsResponse {
+    readonly refused: readonly (Rejection)[];
+}
+interface HotRegionsResponse {
+    readonly regions: readonly (HotRegion)[];
+}
+interface SnapshotBeginRequest {
+    readonly regionId: number;
+    readonly envelope: RaftEnvelope;
+    readonly snapshotId: string;
+    readonly totalBytes: number;
+    readonly isDelegated?: boolean | undefined;
+}
+interface SnapshotChunkRequest {
+    readonly snapshotId: string;
+    readonly sequence: number;
+    readonly rows: Uint8Array;
+    readonly crc32c: number;
+}
+interface SnapshotEndRequest {
+    readonly snapshotId: string;
+    readonly chunks: number;
+    readonly crc32c: number;
+}
+interface WarmLogRequest {
+    readonly regionId: number;
+    readonly fromIndex: number;
+}
+interface DelegateSnapshotRequest {
+    readonly envelope: RaftEnvelope;
+    readonly snapshotId: string;
+    readonly isFirst: boolean;
+    readonly hasLeisure: boolean;
+}
+interface DelegateSnapshotResponse {
+    readonly isDone: boolean;
+    readonly sentBytes: number;
+}
+interface SurveyStoreRequest {
+    readonly generation: number;
+    readonly afterRegionId: number;
+}
+interface SurveyStoreResponse {
+    readonly clusterId: bigint;
+    readonly store: StoreMeta;
+    readonly incarnation: number;
+    readonly generation: number;
+    readonly pdAnswers: readonly string[];
+    readonly knownStores: readonly (StoreMeta)[];
+    readonly idMax: number;
+    readonly timestampMs: number;
+    readonly regions: readonly Region[];
+    readonly more: boolean;
+    readonly features: bigint;
+    readonly safePoint: bigint;
+    readonly historySinceMs?: number | undefined;
+}
+interface KvGetRequest {
+    readonly context: RequestContext;
+    readonly at: ReadAt$1;
+    readonly keys: readonly Uint8Array[];
+    readonly obtainsTs?: boolean | undefined;
+}
+interface KvGetResponse {
+    readonly rows: PackedRows;
+    readonly commitTs: readonly Ts[];
+    readonly errors: readonly (KeyError)[];
+    readonly keysRead: number;
+    readonly statistics: ReadStatistics;
+    readonly waterfall?: Waterfall | undefined;
+    readonly readTs?: bigint | undefined;
+}
+interface KvScanRequest {
+    readonly context: RequestContext;
+    readonly at: ReadAt$1;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly isReverse: boolean;
+    readonly rowsMax: number;
+    readonly keysOnly: boolean;
+    readonly sampleStep: number;
+    readonly obtainsTs?: boolean | undefined;
+}
+interface KvScanResponse {
+    readonly rows: PackedRows;
+    readonly commitTs: readonly Ts[];
+    readonly errors: readonly (KeyError)[];
+    readonly resume?: Uint8Array | undefined;
+    readonly statistics: ReadStatistics;
+    readonly readTs?: bigint | undefined;
+}
+interface KvPrewriteRequest {
+    readonly context: RequestContext;
+    readonly mutations: readonly Mutation[];
+    readonly primary: Uint8Array;
+    readonly startTs: bigint;
+    readonly forUpdateTs: bigint;
+    readonly skipConstraintCheck: boolean;
+    readonly isRetryRequest: boolean;
+    readonly assertionLevel: AssertionLevelName;
+    readonly generation: bigint;
+    readonly lockTtl: bigint;
+    readonly txnSize: bigint;
+    readonly minCommitTs: bigint;
+    readonly maxCommitTs: bigint;
+    readonly secondaries?: readonly Uint8Array[] | undefined;
+    readonly tryOnePc: boolean;
+    readonly txnSource: bigint;
+    readonly waitMs?: number | undefined;
+    readonly obtainsTs?: boolean | undefined;
+}
+interface KvPrewriteResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly minCommitTs: bigint;
+    readonly onePcCommitTs: bigint;
+}
+interface KvPessimisticLockRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly (Requests['KvPessimisticLock']['keys'][number])[];
+    readonly primary: Uint8Array;
+    readonly startTs: bigint;
+    readonly forUpdateTs: bigint;
+    readonly lockTtl: bigint;
+    readonly minCommitTs: bigint;
+    readonly returnValues: boolean;
+    readonly checkExistence: boolean;
+    readonly lockOnlyIfExists: boolean;
+    readonly allowLockWithConflict: boolean;
+    readonly waitMs: number;
+}
+interface KvPessimisticLockResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly locked: readonly (LockedKeyAnswer)[];
+}
+interface KvPessimisticRollbackRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: bigint;
+    readonly forUpdateTs: bigint;
+}
+interface KvTxnHeartBeatRequest {
+    readonly context: RequestContext;
+    readonly primary: Uint8Array;
+    readonly startTs: bigint;
+    readonly adviseLockTtl: bigint;
+    readonly minCommitTs: bigint;
+}
+interface KvTxnHeartBeatResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly lockTtl: bigint;
+}
+interface KvCheckTxnStatusRequest {
+    readonly context: RequestContext;
+    readonly primary: Uint8Array;
+    readonly lockTs: bigint;
+    readonly callerStartTs: bigint;
+    readonly currentTs: bigint;
+    readonly rollbackIfNotExist: boolean;
+    readonly forceSyncCommit: boolean;
+    readonly resolvingPessimisticLock: boolean;
+    readonly verifyIsPrimary: boolean;
+}
+interface KvCheckTxnStatusResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly action: TxnActionName;
+    readonly lockTtl: bigint;
+    readonly commitTs: bigint;
+    readonly lock?: LockInfo | undefined;
+}
+interface KvCheckSecondaryLocksRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: bigint;
+}
+interface KvCheckSecondaryLocksResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly locks: readonly (LockInfo)[];
+    readonly commitTs: bigint;
+}
+interface KvCommitRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: bigint;
+    readonly commitTs: bigint;
+}
+interface KeyErrorsResponse {
+    readonly errors: readonly (KeyError)[];
+}
+interface KvCleanupRequest {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+    readonly startTs: bigint;
+    readonly currentTs: bigint;
+}
+interface KvBatchRollbackRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: bigint;
+}
+interface KvScanLockRequest {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly maxTs: bigint;
+    readonly locksMax: number;
+}
+interface KvScanLockResponse {
+    readonly errors: readonly (KeyError)[];
+    readonly locks: readonly (LockInfo)[];
+    readonly resume?: Uint8Array | undefined;
+}
+interface KvResolveLockRequest {
+    readonly context: RequestContext;
+    readonly fates: readonly (TxnFate$1)[];
+    readonly keys: readonly Uint8Array[];
+}
+interface KvFlushRequest {
+    readonly context: RequestContext;
+    readonly mutations: readonly Mutation[];
+    readonly primary: Uint8Array;
+    readonly startTs: bigint;
+    readonly generation: bigint;
+    readonly lockTtl: bigint;
+    readonly assertionLevel: AssertionLevelName;
+    readonly txnSource: bigint;
+    readonly waitMs?: number | undefined;
+}
+interface KvBufferGetRequest {
+    readonly context: RequestContext;
+    readonly keys: readonly Uint8Array[];
+    readonly startTs: bigint;
+}
+interface KvBufferGetResponse {
+    readonly rows: PackedRows;
+    readonly keysRead: number;
+}
+interface KvInspectRequest {
+    readonly context: RequestContext;
+    readonly key: Uint8Array;
+    readonly versionsMax: number;
+}
+interface KvInspectResponse {
+    readonly lock?: Uint8Array | undefined;
+    readonly writes: PackedRows;
+    readonly values: PackedRows;
+    readonly more: boolean;
+}
+interface KvDeleteRangeRequest {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+}
+interface ReportWaitsRequest {
+    readonly regionId: number;
+    readonly isAll: boolean;
+    readonly began: readonly (WaitForEntry)[];
+    readonly ended: readonly (WaitForEntry)[];
+}
+interface ReportWaitsResponse {
+    readonly deadlocks: readonly (Responses['ReportWaits']['deadlocks'][number])[];
+}
+interface ListLockWaitsRequest {
+    readonly queuesMax: number;
+    readonly waitersMax: number;
+}
+interface ListLockWaitsResponse {
+    readonly queues: readonly (LockQueue)[];
+}
+interface SurveyLocksRequest {
+    readonly maxTs: bigint;
+}
+interface SurveyLocksResponse {
+    readonly clean: readonly Uint8Array[];
+}
+interface KvReadIndexRequest {
+    readonly context: RequestContext;
+    readonly reads: readonly (ReplicaRead)[];
+    readonly obtainsTs?: boolean | undefined;
+}
+interface KvReadIndexResponse {
+    readonly index: number;
+    readonly blocked: readonly (Responses['KvReadIndex']['blocked'][number])[];
+    readonly readTs?: bigint | undefined;
+}
+interface TellSafeTsRequest {
+    readonly sequence: number;
+    readonly isAll: boolean;
+    readonly closedTs: bigint;
+    readonly changes: readonly (SafeTsChange)[];
+}
+interface TellSafeTsResponse {
+    readonly doubted: readonly number[];
+}
+interface GetSafeTsRequest {
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+}
+interface GetSafeTsResponse {
+    readonly safeTs: bigint;
+}
+interface KvWatchRequest {
+    readonly context: RequestContext;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly after: bigint;
+    readonly afterKey: Uint8Array;
+    readonly wanted: bigint;
+    readonly waitMs: number;
+    readonly bounds?: readonly Ts[] | undefined;
+    readonly withOldValues?: boolean | undefined;
+}
+interface KvWatchResponse {
+    readonly changes: PackedRows;
+    readonly next: bigint;
+    readonly nextKey: Uint8Array;
+    readonly heldBy?: LockInfo | undefined;
+    readonly alsoHeldBy?: readonly (LockInfo)[] | undefined;
+    readonly ingestedTs?: bigint | undefined;
+    readonly oldValues?: PackedRows | undefined;
+}
+interface CheckRegionRequest {
+    readonly context: RequestContext;
+    readonly safePoint: bigint;
+}
+interface CheckRegionResponse {
+    readonly region: Region;
+    readonly index: number;
+    readonly replicas: readonly (Responses['CheckRegion']['replicas'][number])[];
+}
+interface GetDigestRequest {
+    readonly regionId: number;
+    readonly index: number;
+    readonly outcome?: NonNullable<Requests['GetDigest']['outcome']> | undefined;
+}
+interface GetDigestResponse {
+    readonly state: string;
+    readonly reason: string;
+    readonly parts: readonly string[];
+}
+interface SurveyReplicasRequest {
+    readonly afterRegionId: number;
+}
+interface SurveyReplicasResponse {
+    readonly storeId: number;
+    readonly replicas: readonly (Responses['SurveyReplicas']['replicas'][number])[];
+}
+interface SalvageRequest {
+    readonly action: string;
+    readonly regionId: number;
+    readonly lastIndex: number;
+    readonly bounds: readonly Uint8Array[];
+    readonly version: number;
+}
+interface CompactRangeRequest {
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    readonly isPoll: boolean;
+}
+interface CompactRangeResponse {
+    readonly pending: number;
+    readonly failed: number;
+    readonly diskBytes: number;
+}
+interface StoreVitalsRequest {
+    readonly slowMax: number;
+    readonly slowWithinMs: number;
+}
+interface StoreVitalsResponse {
+    readonly storeId: number;
+    readonly uptimeMs: number;
+    readonly slowThresholdMs: number;
+    readonly requests: readonly (Responses['StoreVitals']['requests'][number])[];
+    readonly slow: readonly (Responses['StoreVitals']['slow'][number])[];
+    readonly process?: NonNullable<Responses['StoreVitals']['process']> | undefined;
+    readonly coprocessor?: NonNullable<Responses['StoreVitals']['coprocessor']> | undefined;
+    readonly feeds?: NonNullable<Responses['StoreVitals']['feeds']> | undefined;
+}
+
 /** Messages about PD's own Raft group. schemas/pd_members.fbs describes each field. */
 
 interface Member {
@@ -650,146 +2538,6 @@ interface GcStatus {
     readonly heldBy: string;
     /** How old the safe point was that an external collector requested last. Automatic GC keeps versions for at least that long. */
     readonly requestedAgeMs?: number | undefined;
-}
-
-/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
-interface LockInfo {
-    readonly primaryLock: Uint8Array;
-    /** The start timestamp of the transaction that holds the lock. */
-    readonly lockVersion: Ts;
-    readonly key: Uint8Array;
-    /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
-    readonly lockTtl: bigint;
-    readonly txnSize: bigint;
-    readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock';
-    readonly lockForUpdateTs: Ts;
-    readonly useAsyncCommit: boolean;
-    readonly minCommitTs: Ts;
-    readonly secondaries: readonly Uint8Array[];
-}
-type WriteConflictReason = 'Optimistic' | 'PessimisticRetry' | 'SelfRolledBack' | 'RcCheckTs' | 'LazyUniquenessCheck';
-type Assertion = 'None' | 'Exist' | 'NotExist';
-/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
-type AbortReason = 
-/** The pessimistic lock that the prewrite relies on is missing or was replaced. */
-'PessimisticLockNotFound'
-/** The transaction was rolled back before it requested this lock. */
- | 'PessimisticLockRolledBack'
-/** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
- | 'LockTypeNotMatch'
-/** The commit timestamp is not above the start timestamp. */
- | 'InvalidTxnTso'
-/** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
- | 'InvalidMaxTsUpdate' | 'InvalidRequest';
-/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
-interface WaitForEntry {
-    readonly txn: Ts;
-    readonly waitForTxn: Ts;
-    readonly key: Uint8Array;
-    /** The `resource_group_tag` of a waiter that came through gRPC. TiDB puts the digest of its statement there. */
-    readonly tag?: Uint8Array | undefined;
-}
-/**
- * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
- * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
- */
-type KeyError = {
-    readonly kind: 'Locked';
-    readonly lock: LockInfo;
-} | {
-    readonly kind: 'WriteConflict';
-    readonly startTs: Ts;
-    readonly conflictTs: Ts;
-    readonly conflictCommitTs: Ts;
-    readonly key: Uint8Array;
-    readonly primary: Uint8Array;
-    readonly reason: WriteConflictReason;
-} | {
-    readonly kind: 'AlreadyExist';
-    readonly key: Uint8Array;
-} | {
-    readonly kind: 'CommitTsExpired';
-    readonly startTs: Ts;
-    readonly attemptedCommitTs: Ts;
-    readonly key: Uint8Array;
-    readonly minCommitTs: Ts;
-} | {
-    readonly kind: 'TxnNotFound';
-    readonly startTs: Ts;
-    readonly primaryKey: Uint8Array;
-}
-/** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
- | {
-    readonly kind: 'TxnLockNotFound';
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-    readonly key: Uint8Array;
-}
-/** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
- | {
-    readonly kind: 'Committed';
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-    readonly key: Uint8Array;
-} | {
-    readonly kind: 'AssertionFailed';
-    readonly startTs: Ts;
-    readonly key: Uint8Array;
-    readonly assertion: Assertion;
-    readonly existingStartTs: Ts;
-    readonly existingCommitTs: Ts;
-} | {
-    readonly kind: 'PrimaryMismatch';
-    readonly lock: LockInfo;
-}
-/** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
- | {
-    readonly kind: 'Deadlock';
-    readonly startTs: Ts;
-    readonly lock: LockInfo;
-    readonly waitChain: readonly WaitForEntry[];
-} | {
-    readonly kind: 'Abort';
-    readonly reason: AbortReason;
-    readonly startTs: Ts;
-    readonly key: Uint8Array;
-    readonly detail: string;
-};
-
-/**
- * The requests and results of MVCC reads. The reference reader (reader.ts) and the native one must return identical results,
- * which tests compare in the text form of read-text.ts.
- */
-type Isolation = 
-/** Snapshot isolation: locks that might commit at or below ts block the read. */
-'SI'
-/** Read committed: locks are ignored. */
- | 'RC'
-/** Read committed, but a newer version or lock causes WriteConflict, and the statement reads again. */
- | 'RcCheckTs';
-interface ReadAt$1 {
-    /** The read timestamp. tsMax reads the latest version. */
-    readonly ts: Ts;
-    readonly isolation: Isolation;
-    /** Start timestamps of transactions that are rolled back or commit above ts. Their locks are ignored. */
-    readonly resolvedLocks: readonly Ts[];
-    /**
-     * Start timestamps of transactions that are committed at or below ts. Their locks are read like commit records. A large
-     * transaction, which reads at its start timestamp, lists itself to see its flushed writes.
-     */
-    readonly committedLocks: readonly Ts[];
-    /** On a follower, a read of the latest version must not ignore a primary lock, because the replica may lag behind its commit. */
-    readonly isReplicaRead: boolean;
-    /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
-    readonly needCommitTs: boolean;
-}
-/** TiKV's ScanDetailV2. */
-interface ReadStatistics {
-    /** The number of rows returned without an error, and the bytes of their keys and values. */
-    readonly processedVersions: number;
-    readonly processedVersionsSize: number;
-    /** The number of commit records examined. A seek skips those newer than ts, so they do not count. */
-    readonly totalVersions: number;
 }
 
 /** Push-down queries. schemas/query.fbs describes the fields. */
@@ -962,167 +2710,6 @@ interface SnapshotResponses {
     SnapshotChunk: Done;
     SnapshotEnd: Done;
     WarmLog: Done;
-}
-
-/** Scheduling requests to PD, and the load that stores report for it. Later versions may add values to the `string` fields. */
-
-/** Rates per second, averaged over the last few seconds. */
-interface Flow {
-    readonly reads: number;
-    readonly writes: number;
-    readonly writtenBytes: number;
-}
-interface RegionFlow extends Flow {
-    readonly regionId: RegionId;
-}
-/** The load on a store's leaders, and the store's latency. */
-interface StoreLoad extends Flow {
-    /** The busiest regions, at most `busiestMax`. */
-    readonly busiest: readonly RegionFlow[];
-    /** The minimum duration of a Raft log sync, and of a write to the engine. 0: too few samples. */
-    readonly syncMs: number;
-    readonly applyMs: number;
-    readonly isStopping: boolean;
-    /** How much of the last seconds the event loop was busy, from 1 to 100. Absent if the store does not measure it. */
-    readonly busyPercent?: number | undefined;
-    /** How long requests waited for the event loop, on average since the last heartbeat. Absent if the store does not measure it. */
-    readonly queueMs?: number | undefined;
-}
-interface SchedulerStatus {
-    readonly name: string;
-    readonly isPaused: boolean;
-    readonly operators: number;
-    /** The result of the scheduler's last run. */
-    readonly verdict: string;
-}
-/** The progress of a store that is being filled or drained. */
-interface StoreProgress {
-    readonly percent: number;
-    /** The estimated time left. Negative if unknown, because nothing has moved recently. */
-    readonly secondsLeft: number;
-}
-interface StoreStatus {
-    readonly storeId: StoreId;
-    /** The store's state: preparing, serving, removing or removed. */
-    readonly state: string;
-    /** The store's liveness: up, unheard, disconnected or down. */
-    readonly liveness: string;
-    readonly leaders: number;
-    readonly regions: number;
-    readonly regionBytes: number;
-    /** Requests per second to its leaders. */
-    readonly requests: number;
-    /** The slow score, from 1 to 100; at 100 the store counts as slow. 0: unknown. */
-    readonly slowScore: number;
-    /** The store limit, in regions per minute. */
-    readonly limit: number;
-    /** Why it receives no leaders, or '' if it does. */
-    readonly leaderBar: string;
-    readonly progress: StoreProgress | undefined;
-    /**
-     * The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0
-     * omits it.
-     */
-    readonly silentMs?: number | undefined;
-    /** True if PD has recorded that the store's node is in maintenance. */
-    readonly isInMaintenance?: boolean | undefined;
-}
-interface SchedulingStatus {
-    readonly isPaused: boolean;
-    /** Why the store statistics are still incomplete, or '' if they are complete. */
-    readonly unknown: string;
-    readonly schedulers: readonly SchedulerStatus[];
-    readonly stores: readonly StoreStatus[];
-    /** The labels above `host` by which PD groups stores into nodes. A leader of release 0.4.0 omits them. */
-    readonly hostParents?: readonly string[] | undefined;
-}
-interface SchedulingRequest {
-    /** The action to take: add, remove, pause, resume, limit, or a `NodeAction`. */
-    readonly action: string;
-    /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
-    readonly scheduler: string;
-    /** The range of a new scatter-range scheduler, in engine keys. */
-    readonly start: Uint8Array;
-    readonly end: Uint8Array;
-    /** For action `limit`: the store, and its limit in regions per minute (0: the configured limit). */
-    readonly storeId: StoreId | 0;
-    readonly limit: number;
-}
-interface OperatorRecord {
-    readonly regionId: RegionId;
-    readonly name: string;
-    /** A scheduler's name, `checker` or `manual`. */
-    readonly by: string;
-    readonly reason: string;
-    readonly steps: readonly string[];
-    readonly stepsDone: number;
-    /** The operator's status: waiting or running; once finished: done, void, late, replaced or refused. */
-    readonly status: string;
-    /** Why it is waiting or was refused, if known. */
-    readonly detail: string;
-    readonly startedMsAgo: number;
-    readonly tookMs: number;
-}
-/** A candidate that was not chosen. An id is 0 if the reason applies to all regions or all stores. */
-interface Rejection {
-    readonly regionId: RegionId | 0;
-    readonly storeId: StoreId | 0;
-    readonly reason: string;
-}
-interface DecisionRecord {
-    readonly scheduler: string;
-    readonly msAgo: number;
-    readonly text: string;
-    readonly rejected: readonly Rejection[];
-}
-interface Explanation {
-    /** The current state, one sentence each. */
-    readonly facts: readonly string[];
-    /** For a store: what would prevent draining it. */
-    readonly obstacles: readonly string[];
-    /** The decisions, newest first. */
-    readonly decisions: readonly DecisionRecord[];
-}
-interface HotRegion extends RegionFlow {
-    readonly storeId: StoreId;
-}
-interface Nothing {
-    readonly kind?: undefined;
-}
-interface ScheduleRequests {
-    GetScheduling: Nothing;
-    ChangeScheduling: SchedulingRequest;
-    /** Lists the operators of these regions. An empty list means all regions. */
-    GetOperators: {
-        readonly regionIds: readonly RegionId[];
-    };
-    /** `subject` is region, store or scheduler, and `name` is its id or name. */
-    Explain: {
-        readonly subject: string;
-        readonly name: string;
-    };
-    /** The regions of one group are spread evenly, even across several requests. */
-    ScatterRegions: {
-        readonly regionIds: readonly RegionId[];
-        readonly group: string;
-        readonly holder?: string | undefined;
-    };
-    GetHotRegions: Nothing;
-}
-interface ScheduleResponses {
-    GetScheduling: SchedulingStatus;
-    ChangeScheduling: Nothing;
-    /** Unfinished operators, then finished ones, newest first. */
-    GetOperators: {
-        readonly operators: readonly OperatorRecord[];
-    };
-    Explain: Explanation;
-    ScatterRegions: {
-        readonly refused: readonly Rejection[];
-    };
-    GetHotRegions: {
-        readonly regions: readonly HotRegion[];
-    };
 }
 
 /** Staged files, and their ingestion into a region. schemas/ingest.fbs describes the fields. */
@@ -1405,421 +2992,6 @@ interface LogBackupResponses {
     };
 }
 
-/** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
-
-interface Mutation {
-    /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */
-    readonly op: 'Put' | 'Del' | 'Lock' | 'Insert' | 'CheckNotExists';
-    readonly key: Uint8Array;
-    /** The value, for Put and Insert. */
-    readonly value: Uint8Array;
-    readonly assertion: Assertion;
-    /**
-     * For pessimistic transactions. DoPessimisticCheck: the key is locked already. DoConstraintCheck: it is not, so check for conflicts
-     * now (lazy uniqueness check). SkipPessimisticCheck: it is not, and the lock of another key protects it.
-     */
-    readonly pessimisticAction: 'SkipPessimisticCheck' | 'DoPessimisticCheck' | 'DoConstraintCheck';
-    /** The pessimistic lock must have this timestamp; another one may come from a delayed duplicate request. undefined: any. */
-    readonly expectedForUpdateTs: Ts | undefined;
-}
-/** What all keys of a prewrite share. */
-interface PrewriteTxn {
-    readonly startTs: Ts;
-    readonly primary: Uint8Array;
-    /** 0 for an optimistic transaction. */
-    readonly forUpdateTs: Ts;
-    /** For optimistic transactions: the caller knows that no newer version exists. */
-    readonly skipConstraintCheck: boolean;
-    readonly isRetryRequest: boolean;
-    readonly assertionLevel: 'Off' | 'Fast' | 'Strict';
-    /** The generation of a flush; 0 for an ordinary prewrite. */
-    readonly generation: bigint;
-}
-interface PrewriteRequest extends PrewriteTxn {
-    readonly mutations: readonly Mutation[];
-    readonly lockTtl: bigint;
-    readonly txnSize: bigint;
-    readonly minCommitTs: Ts;
-    /** Async commit and 1PC may not choose a higher commit timestamp; 0: no bound. */
-    readonly maxCommitTs: Ts;
-    /** Set for async commit: all other keys of the transaction in the request that has the primary key, and empty in the others. */
-    readonly secondaries: readonly Uint8Array[] | undefined;
-    readonly tryOnePc: boolean;
-    readonly txnSource: bigint;
-}
-/** A prewrite's result. If both timestamps are 0, the transaction uses plain two-phase commit, whatever the request asked for. */
-interface PrewriteResult {
-    /** For async commit: once all keys are prewritten, the commit timestamp is the greatest `minCommitTs` of all prewrite results. */
-    readonly minCommitTs: Ts;
-    /** The transaction is committed at this timestamp. */
-    readonly onePcCommitTs: Ts;
-}
-interface FlushRequest {
-    readonly mutations: readonly Mutation[];
-    readonly primary: Uint8Array;
-    readonly startTs: Ts;
-    /** Grows from 1 with each flush of the transaction. A later flush overwrites a key; a delayed earlier one does not. */
-    readonly generation: bigint;
-    readonly lockTtl: bigint;
-    readonly assertionLevel: PrewriteTxn['assertionLevel'];
-    readonly txnSource: bigint;
-}
-interface CommitRequest {
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-}
-interface AcquirePessimisticLockRequest {
-    readonly keys: readonly {
-        readonly key: Uint8Array;
-        readonly shouldNotExist: boolean;
-    }[];
-    readonly primary: Uint8Array;
-    readonly startTs: Ts;
-    /** The statement reads at this timestamp, so a later commit is a conflict. */
-    readonly forUpdateTs: Ts;
-    readonly lockTtl: bigint;
-    readonly minCommitTs: Ts;
-    readonly returnValues: boolean;
-    readonly checkExistence: boolean;
-    /** Absent keys are not locked. Requires returnValues. */
-    readonly lockOnlyIfExists: boolean;
-    /** Fair locking, one key per request: the key is locked despite a conflict, and the conflict is reported. Also for a woken waiter. */
-    readonly allowLockWithConflict: boolean;
-}
-interface PessimisticRollbackRequest {
-    /** The client's keys. If it names none, the keys that a LockScan with this startTs and forUpdateTsMax has found. */
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-    /** Pessimistic locks with a higher forUpdateTs belong to later statements, and are kept. */
-    readonly forUpdateTs: Ts;
-}
-interface BatchRollbackRequest {
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-}
-interface CleanupRequest {
-    readonly key: Uint8Array;
-    readonly startTs: Ts;
-    /** The time for the TTL check: an unexpired lock is kept. 0: the lock is removed regardless of its TTL. */
-    readonly currentTs: Ts;
-}
-interface TxnHeartBeatRequest {
-    readonly primary: Uint8Array;
-    readonly startTs: Ts;
-    readonly adviseLockTtl: bigint;
-    /** Raises the minCommitTs of a flushed primary lock, so that older reads can ignore the transaction's locks. 0: unchanged. */
-    readonly minCommitTs: Ts;
-}
-interface CheckTxnStatusRequest {
-    readonly primary: Uint8Array;
-    /** The start timestamp of the transaction to check. */
-    readonly lockTs: Ts;
-    /** The caller's read timestamp. tsMax: it reads the latest version; 0: it does not read. */
-    readonly callerStartTs: Ts;
-    /** The time against which the TTL is checked; tsMax: treat the lock as expired. */
-    readonly currentTs: Ts;
-    /**
-     * Roll back a transaction that has no lock or record on its primary key. Otherwise the result is TxnNotFound, because its prewrite may
-     * still arrive.
-     */
-    readonly rollbackIfNotExist: boolean;
-    /** The transaction is known to have fallen back from async commit. */
-    readonly forceSyncCommit: boolean;
-    /** The caller met a pessimistic lock, so the transaction may be in any stage. */
-    readonly resolvingPessimisticLock: boolean;
-    readonly verifyIsPrimary: boolean;
-}
-type CheckTxnAction = 'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing';
-/** A transaction is alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
-interface TxnStatus {
-    readonly action: CheckTxnAction;
-    readonly lockTtl: bigint;
-    readonly commitTs: Ts;
-    readonly lock: LockInfo | undefined;
-}
-interface CheckSecondaryLocksRequest {
-    readonly keys: readonly Uint8Array[];
-    readonly startTs: Ts;
-}
-/**
- * If all keys are prewritten: their locks, and commitTs 0. Otherwise no locks, and the commit timestamp, which is 0 if the transaction
- * is rolled back. The missing keys can then no longer be prewritten.
- */
-interface SecondaryLocks {
-    readonly locks: readonly LockInfo[];
-    readonly commitTs: Ts;
-}
-
-/**
- * Transactional requests: the commands of txn/actions, each with its region. A KeyError is part of a normal response, and a command
- * that returns one has changed nothing. Keys are wire keys unless a field says engine keys.
- */
-interface InRegion {
-    readonly context: RequestContext;
-}
-interface WithKeyErrors {
-    readonly errors: readonly KeyError[];
-}
-/** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
-interface ObtainsTs {
-    readonly obtainsTs?: boolean | undefined;
-}
-/** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
-interface WithReadTs {
-    readonly readTs?: Ts | undefined;
-}
-/** commitTs 0: the transaction was rolled back. */
-interface TxnFate$1 {
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-}
-interface LockedKeyAnswer {
-    readonly exists: boolean;
-    readonly value: Uint8Array | undefined;
-    /** Fair locking: the commit timestamp of the newer version despite which the key was locked; 0 if there was none. */
-    readonly lockedWithConflictTs: Ts;
-}
-/** A read that a follower or learner serves, as reported to the leader. */
-interface ReplicaRead {
-    readonly at: ReadAt$1;
-    /** The engine keys that are read. For a range: its start and its end, which may be empty. */
-    readonly keys: readonly Uint8Array[];
-    readonly isRange: boolean;
-}
-/** All commits of the region at or below `ts` are in its log at or below `index`. */
-interface SafeTsChange {
-    readonly regionId: RegionId;
-    /** The term in which the sender leads the region. */
-    readonly term: number;
-    /** The region's epoch version. The change applies to the region's range at that version. */
-    readonly version: number;
-    readonly index: number;
-    readonly ts: Ts;
-    /** `ts` is the `closedTs` of the same message, and advances with later ones. */
-    readonly isOpen: boolean;
-}
-/** The queue for one key. `waiting` is its length, and `waiters` are its first entries, next lock holder first. */
-interface LockQueue {
-    readonly key: Uint8Array;
-    readonly waiting: number;
-    readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & {
-        readonly waitedMs: number;
-        readonly waitForTxn?: Ts | undefined;
-    })[];
-}
-interface TxnRequests {
-    KvGet: InRegion & ObtainsTs & {
-        readonly at: ReadAt$1;
-        readonly keys: readonly Uint8Array[];
-    };
-    /** [start, end) in engine keys. An empty end means the end of the region. */
-    KvScan: InRegion & ObtainsTs & {
-        readonly at: ReadAt$1;
-        readonly start: Uint8Array;
-        readonly end: Uint8Array;
-        readonly isReverse: boolean;
-        readonly rowsMax: number;
-        readonly keysOnly: boolean;
-        readonly sampleStep: number;
-    };
-    /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
-    KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & {
-        readonly waitMs?: number | undefined;
-    };
-    /** Only the gateway sets `tag`, and it is not part of the frame. */
-    KvPessimisticLock: InRegion & AcquirePessimisticLockRequest & Pick<WaitForEntry, 'tag'> & {
-        readonly waitMs: number;
-        /** The transaction holds no lock, so its wait cannot be part of a deadlock. Only the gateway sets it: it is not in the schema. */
-        readonly isFirstLock?: boolean;
-    };
-    /** Releases pessimistic locks. Without keys: all that the transaction has in this region. */
-    KvPessimisticRollback: InRegion & PessimisticRollbackRequest;
-    KvTxnHeartBeat: InRegion & TxnHeartBeatRequest;
-    KvCheckTxnStatus: InRegion & CheckTxnStatusRequest;
-    KvCheckSecondaryLocks: InRegion & CheckSecondaryLocksRequest;
-    KvCommit: InRegion & CommitRequest;
-    KvCleanup: InRegion & CleanupRequest;
-    KvBatchRollback: InRegion & BatchRollbackRequest;
-    /** Scans the locks in [start, end) of engine keys. */
-    KvScanLock: InRegion & {
-        readonly start: Uint8Array;
-        readonly end: Uint8Array;
-        readonly maxTs: Ts;
-        readonly locksMax: number;
-    };
-    /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
-    KvResolveLock: InRegion & {
-        readonly fates: readonly TxnFate$1[];
-        readonly keys: readonly Uint8Array[];
-    };
-    KvFlush: InRegion & FlushRequest & {
-        readonly waitMs?: number | undefined;
-    };
-    /** Deletes [start, end) of engine keys with all versions, including raw keys. An empty end means the end of the region. */
-    KvDeleteRange: InRegion & {
-        readonly start: Uint8Array;
-        readonly end: Uint8Array;
-    };
-    KvBufferGet: InRegion & {
-        readonly keys: readonly Uint8Array[];
-        readonly startTs: Ts;
-    };
-    /**
-     * Returns a key's MVCC records. Only the gateway in the store's process sets the optional fields: `latestTs` continues at older records,
-     * and `span`, a range of engine keys, returns the commit records of all keys in that range instead.
-     */
-    KvInspect: InRegion & {
-        readonly key: Uint8Array;
-        readonly versionsMax: number;
-        readonly latestTs?: Ts;
-        readonly span?: {
-            readonly start: Uint8Array;
-            readonly end: Uint8Array;
-        };
-    };
-    /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
-    SurveyLocks: {
-        readonly maxTs: Ts;
-    };
-    /** Between stores: the log index that a replica must have applied to serve these reads. */
-    KvReadIndex: InRegion & ObtainsTs & {
-        readonly reads: readonly ReplicaRead[];
-    };
-    /**
-     * Polls for the changes in [start, end) of engine keys after a cursor (mvcc/changes.ts). An empty end means the end of the region.
-     * The store responds when there are changes, when the region is resolved up to `wanted`, or after `waitMs`.
-     */
-    KvWatch: InRegion & {
-        readonly start: Uint8Array;
-        readonly end: Uint8Array;
-        readonly after: Ts;
-        readonly afterKey: Uint8Array;
-        readonly wanted: Ts;
-        readonly waitMs: number;
-        /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
-        readonly bounds?: readonly Ts[] | undefined;
-        readonly withOldValues?: boolean | undefined;
-    };
-    /** [start, end) in engine keys. An empty end is unbounded. */
-    GetSafeTs: {
-        readonly start: Uint8Array;
-        readonly end: Uint8Array;
-    };
-    /** Between stores: changes to the safe timestamps of the regions that the sender leads. */
-    TellSafeTs: {
-        readonly sequence: number;
-        readonly isAll: boolean;
-        readonly closedTs: Ts;
-        readonly changes: readonly SafeTsChange[];
-    };
-    /** Between stores: lock waits, for the deadlock detector on the first region's leader. `isAll`: replaces all earlier reports. */
-    ReportWaits: {
-        readonly regionId: RegionId;
-        readonly isAll: boolean;
-        readonly began: readonly WaitForEntry[];
-        readonly ended: readonly WaitForEntry[];
-    };
-    /** Lists the lock queues of all regions that the store leads, with at most `waitersMax` waiters each. */
-    ListLockWaits: {
-        readonly queuesMax: number;
-        readonly waitersMax: number;
-    };
-}
-interface TxnResponses {
-    /** The start and end of each range, in engine keys. */
-    SurveyLocks: {
-        readonly clean: readonly Uint8Array[];
-    };
-    /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
-    KvGet: WithKeyErrors & WithReadTs & Explainable & {
-        readonly rows: PackedRows;
-        readonly commitTs: readonly Ts[];
-        readonly keysRead: number;
-        readonly statistics: ReadStatistics;
-    };
-    /** `resume`: the engine key to continue from, or undefined at the end of the range or region. */
-    KvScan: WithKeyErrors & WithReadTs & {
-        readonly rows: PackedRows;
-        readonly commitTs: readonly Ts[];
-        readonly resume: Uint8Array | undefined;
-        readonly statistics: ReadStatistics;
-    };
-    KvPrewrite: WithKeyErrors & PrewriteResult;
-    KvPessimisticLock: WithKeyErrors & {
-        readonly locked: readonly LockedKeyAnswer[];
-    };
-    KvPessimisticRollback: WithKeyErrors;
-    KvTxnHeartBeat: WithKeyErrors & {
-        readonly lockTtl: bigint;
-    };
-    KvCheckTxnStatus: WithKeyErrors & TxnStatus;
-    KvCheckSecondaryLocks: WithKeyErrors & SecondaryLocks;
-    KvCommit: WithKeyErrors;
-    KvCleanup: WithKeyErrors;
-    KvBatchRollback: WithKeyErrors;
-    KvScanLock: WithKeyErrors & {
-        readonly locks: readonly LockInfo[];
-        readonly resume: Uint8Array | undefined;
-    };
-    KvResolveLock: WithKeyErrors;
-    KvFlush: WithKeyErrors;
-    KvDeleteRange: {
-        readonly kind?: undefined;
-    };
-    /** The transaction's flushed writes. A deleted key has an empty value. */
-    KvBufferGet: {
-        readonly rows: PackedRows /** Keys examined. */;
-        readonly keysRead: number;
-    };
-    /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */
-    ReportWaits: {
-        readonly deadlocks: readonly {
-            readonly at: number;
-            readonly chain: readonly WaitForEntry[];
-        }[];
-    };
-    /** The lock queues, longest first. */
-    ListLockWaits: {
-        readonly queues: readonly LockQueue[];
-    };
-    /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
-    KvReadIndex: WithReadTs & {
-        readonly index: number;
-        readonly blocked: readonly {
-            readonly at: number;
-            readonly errors: readonly KeyError[];
-        }[];
-    };
-    /** `next`, `nextKey`: the cursor to continue from. */
-    KvWatch: {
-        readonly changes: PackedRows;
-        readonly next: Ts;
-        readonly nextKey: Uint8Array;
-        readonly heldBy: LockInfo | undefined;
-        readonly alsoHeldBy?: readonly LockInfo[] | undefined;
-        /** The time of the last ingest into the range, if that is after the request's cursor. */
-        readonly ingestedTs?: Ts | undefined;
-        /** With `withOldValues`: a row for each change. Its key is empty if the change has no old value. */
-        readonly oldValues?: PackedRows | undefined;
-    };
-    /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
-    GetSafeTs: {
-        readonly safeTs: Ts;
-    };
-    /** Regions that the sender no longer leads, or of which the receiver has no replica. */
-    TellSafeTs: {
-        readonly doubted: readonly number[];
-    };
-    /** Records as they are stored (mvcc/LAYOUT.md): keys end with the timestamp. */
-    KvInspect: {
-        readonly lock: Uint8Array | undefined;
-        readonly writes: PackedRows;
-        readonly values: PackedRows;
-        readonly more: boolean;
-    };
-}
-
 /** Administrative requests about the replicas of a region. schemas/upkeep.fbs describes each field. */
 
 interface ReplicaVerdict {
@@ -1866,11 +3038,6 @@ interface MaintenanceRequests {
         readonly context: RequestContext;
         readonly safePoint: Ts;
     };
-    CompactRange: {
-        readonly start: Uint8Array;
-        readonly end: Uint8Array;
-        readonly isPoll: boolean;
-    };
     Configure: {
         readonly changes: string;
         readonly encryption?: string | undefined;
@@ -1893,11 +3060,6 @@ interface MaintenanceResponses {
         readonly region: Region;
         readonly index: LogIndex;
         readonly replicas: readonly ReplicaVerdict[];
-    };
-    CompactRange: {
-        readonly pending: number;
-        readonly failed: number;
-        readonly diskBytes: number;
     };
     Configure: {
         readonly values: string;
@@ -2259,8 +3421,8 @@ interface StoreSurvey {
     /** Ingests before this time may be missing from the regions' histories. Absent if PD has not responded since this store started. */
     readonly historySinceMs?: number | undefined;
 }
-/** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-interface Requests extends TxnRequests, BulkRequests, LogBackupRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
+/** The requests whose types say more than their schemas can, such as that a number is a region's id. */
+interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
     RawGet: {
         readonly context: RequestContext;
         readonly key: Uint8Array;
@@ -2311,12 +3473,9 @@ interface Requests extends TxnRequests, BulkRequests, LogBackupRequests, MemberR
     ListPeers: {
         readonly regionId: RegionId;
     };
-    /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
-    ListSubscriptions: {
-        readonly subscriptionsMax: number;
-    };
     GetEvents: EventQuery;
     ReportEvents: EventReport;
+    /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
     StoreVitals: {
         readonly slowMax: number;
         readonly slowWithinMs: number;
@@ -2426,7 +3585,7 @@ interface RouteAnswer {
     readonly heardStoreId: StoreId | 0;
     readonly heardMsAgo: number;
 }
-interface Responses extends TxnResponses, BulkResponses, LogBackupResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
+interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses, SnapshotResponses {
     RawGet: Explainable & {
         readonly value: Uint8Array | undefined;
     };
@@ -2465,7 +3624,7 @@ interface Responses extends TxnResponses, BulkResponses, LogBackupResponses, Mem
     };
     ListSubscriptions: SubscriptionList;
     GetEvents: EventList;
-    ReportEvents: Responses['ReportSplit'];
+    ReportEvents: Empty;
     StoreVitals: StoreVitals;
     /** `generation` increases each time PD is rebuilt from the stores. */
     GetMembers: {
@@ -2567,7 +3726,12 @@ interface Responses extends TxnResponses, BulkResponses, LogBackupResponses, Mem
         readonly pdRoundTripMs?: number | undefined;
     };
 }
-type RpcName = keyof Requests & keyof Responses;
+/** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
+interface Requests extends NarrowedRequests, Omit<SchemaRequests, keyof NarrowedRequests> {
+}
+interface Responses extends NarrowedResponses, Omit<SchemaResponses, keyof NarrowedResponses> {
+}
+type RpcName = keyof SchemaRequests;
 type RpcResult<N extends RpcName> = Result<Responses[N], ServerError>;
 
 /** Why a call got no response. With `sent: false` it never reached the server. With `sent: true` the server may have executed it. */
@@ -2763,6 +3927,107 @@ declare class Counts {
     metrics(): Record<string, number>;
 }
 
+/**
+ * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
+ *
+ * - false: the write was not applied and never will be. (PartialWriteError says how much of a batch was applied.)
+ * - true: the write may have been applied, or may still be. Read the key to find out.
+ */
+type KarstErrorCode = 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite' | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed' | 'TooOld' | 'MissedIngest' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded';
+/** The base class of the errors that the client throws. */
+declare class KarstError extends Error {
+    readonly code: KarstErrorCode;
+    readonly name: string;
+    readonly isUndetermined: boolean;
+    constructor(code: KarstErrorCode, message: string, options?: ErrorOptions);
+}
+/** A write was sent, but its outcome is unknown. The client does not retry it unless `retryUndetermined` is set. */
+declare class UndeterminedError extends KarstError {
+    readonly name: string;
+    readonly isUndetermined = true;
+    constructor(reason: string, options?: ErrorOptions);
+}
+/** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
+declare class TimeoutError extends KarstError {
+    readonly timeoutMs: number;
+    readonly waitedFor: string;
+    readonly name = "TimeoutError";
+    constructor(timeoutMs: number, waitedFor: string);
+}
+/** The caller's signal was aborted. A write that fails with this error was not applied. */
+declare class AbortedError extends KarstError {
+    readonly name = "AbortedError";
+    constructor(options?: ErrorOptions);
+}
+/** A size or count exceeds a limit. `limit` is the limit's name, such as `keyBytesMax` (see `limits`). */
+declare class LimitExceededError extends KarstError {
+    readonly limit: string;
+    readonly actual: number;
+    readonly max: number;
+    readonly name = "LimitExceededError";
+    /** @param key  the key that is too long or whose value is too large; the message shows its beginning */
+    constructor(limit: string, actual: number, max: number, key?: Uint8Array);
+}
+/** An argument is invalid. Nothing was written. */
+declare class InvalidArgumentError extends KarstError {
+    readonly name = "InvalidArgumentError";
+    constructor(reason: string, options?: ErrorOptions);
+}
+/**
+ * A watch cannot continue, because an import or a restore added versions to its range that it may have missed. Read the range again,
+ * for example with a new watch that has `withState`.
+ */
+declare class MissedIngestError extends KarstError {
+    readonly name = "MissedIngestError";
+    constructor(reason: string);
+}
+/** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
+declare class PartialWriteError extends KarstError {
+    readonly written: number;
+    readonly failed: number;
+    readonly unit: 'keys' | 'regions';
+    readonly name = "PartialWriteError";
+    constructor(written: number, failed: number, unit: 'keys' | 'regions', options: ErrorOptions);
+}
+/** PD did not respond in time to a request for a region, a timestamp or the list of stores. */
+declare class PdUnreachableError extends KarstError {
+    readonly name = "PdUnreachableError";
+    constructor(reason: string, options?: ErrorOptions);
+}
+/** The timestamp is below the GC safe point, so its versions may have been deleted. Reads at `safeTs` or later are possible. */
+declare class TooOldError extends KarstError {
+    readonly safeTs: bigint;
+    readonly name = "TooOldError";
+    constructor(safeTs: bigint);
+}
+/** The server at this address belongs to a different cluster. */
+declare class ClusterMismatchError extends KarstError {
+    readonly requested: string;
+    readonly actual: string;
+    readonly name = "ClusterMismatchError";
+    constructor(requested: string, actual: string);
+}
+/** The server is older than the client and does not support this request. */
+declare class UnsupportedError extends KarstError {
+    readonly name = "UnsupportedError";
+    constructor(what: string);
+}
+/** The client is not allowed to make this request. */
+declare class PermissionDeniedError extends KarstError {
+    readonly name = "PermissionDeniedError";
+    constructor(reason: string);
+}
+/** The request failed on the server and changed nothing. Also stands for errors of a newer server that this client does not know. */
+declare class RefusedError extends KarstError {
+    readonly name = "RefusedError";
+    constructor(reason: string);
+}
+/** The client was closed. A write that fails with this error was not applied. */
+declare class ClosedError extends KarstError {
+    readonly name = "ClosedError";
+    constructor();
+}
+
 /** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
 declare class Route {
     #private;
@@ -2935,107 +4200,6 @@ declare class LocalStores {
     time(): Promise<Ts | undefined>;
 }
 
-/**
- * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
- *
- * - false: the write was not applied and never will be. (PartialWriteError says how much of a batch was applied.)
- * - true: the write may have been applied, or may still be. Read the key to find out.
- */
-type KarstErrorCode = 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite' | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed' | 'TooOld' | 'MissedIngest' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded';
-/** The base class of the errors that the client throws. */
-declare class KarstError extends Error {
-    readonly code: KarstErrorCode;
-    readonly name: string;
-    readonly isUndetermined: boolean;
-    constructor(code: KarstErrorCode, message: string, options?: ErrorOptions);
-}
-/** A write was sent, but its outcome is unknown. The client does not retry it unless `retryUndetermined` is set. */
-declare class UndeterminedError extends KarstError {
-    readonly name: string;
-    readonly isUndetermined = true;
-    constructor(reason: string, options?: ErrorOptions);
-}
-/** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
-declare class TimeoutError extends KarstError {
-    readonly timeoutMs: number;
-    readonly waitedFor: string;
-    readonly name = "TimeoutError";
-    constructor(timeoutMs: number, waitedFor: string);
-}
-/** The caller's signal was aborted. A write that fails with this error was not applied. */
-declare class AbortedError extends KarstError {
-    readonly name = "AbortedError";
-    constructor(options?: ErrorOptions);
-}
-/** A size or count exceeds a limit. `limit` is the limit's name, such as `keyBytesMax` (see `limits`). */
-declare class LimitExceededError extends KarstError {
-    readonly limit: string;
-    readonly actual: number;
-    readonly max: number;
-    readonly name = "LimitExceededError";
-    /** @param key  the key that is too long or whose value is too large; the message shows its beginning */
-    constructor(limit: string, actual: number, max: number, key?: Uint8Array);
-}
-/** An argument is invalid. Nothing was written. */
-declare class InvalidArgumentError extends KarstError {
-    readonly name = "InvalidArgumentError";
-    constructor(reason: string, options?: ErrorOptions);
-}
-/**
- * A watch cannot continue, because an import or a restore added versions to its range that it may have missed. Read the range again,
- * for example with a new watch that has `withState`.
- */
-declare class MissedIngestError extends KarstError {
-    readonly name = "MissedIngestError";
-    constructor(reason: string);
-}
-/** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
-declare class PartialWriteError extends KarstError {
-    readonly written: number;
-    readonly failed: number;
-    readonly unit: 'keys' | 'regions';
-    readonly name = "PartialWriteError";
-    constructor(written: number, failed: number, unit: 'keys' | 'regions', options: ErrorOptions);
-}
-/** PD did not respond in time to a request for a region, a timestamp or the list of stores. */
-declare class PdUnreachableError extends KarstError {
-    readonly name = "PdUnreachableError";
-    constructor(reason: string, options?: ErrorOptions);
-}
-/** The timestamp is below the GC safe point, so its versions may have been deleted. Reads at `safeTs` or later are possible. */
-declare class TooOldError extends KarstError {
-    readonly safeTs: bigint;
-    readonly name = "TooOldError";
-    constructor(safeTs: bigint);
-}
-/** The server at this address belongs to a different cluster. */
-declare class ClusterMismatchError extends KarstError {
-    readonly requested: string;
-    readonly actual: string;
-    readonly name = "ClusterMismatchError";
-    constructor(requested: string, actual: string);
-}
-/** The server is older than the client and does not support this request. */
-declare class UnsupportedError extends KarstError {
-    readonly name = "UnsupportedError";
-    constructor(what: string);
-}
-/** The client is not allowed to make this request. */
-declare class PermissionDeniedError extends KarstError {
-    readonly name = "PermissionDeniedError";
-    constructor(reason: string);
-}
-/** The request failed on the server and changed nothing. Also stands for errors of a newer server that this client does not know. */
-declare class RefusedError extends KarstError {
-    readonly name = "RefusedError";
-    constructor(reason: string);
-}
-/** The client was closed. A write that fails with this error was not applied. */
-declare class ClosedError extends KarstError {
-    readonly name = "ClosedError";
-    constructor();
-}
-
 /** A histogram of one client's back-off delays for each cause of a retry. */
 declare class RetryPauses {
     #private;
@@ -3092,12 +4256,25 @@ interface CallParts {
     readonly counts: Counts;
 }
 
+/** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
+declare class Gate {
+    #private;
+    isOpen: boolean;
+    constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>);
+    /** Rejects with the error of the check. */
+    open(): Promise<void>;
+    /** Like `open`, within the limits of a request. @returns its settings, with the time that is left */
+    pass(settings: CallSettings): Promise<CallSettings>;
+}
+
 /** Sends each request to the region that contains its key. */
 declare class Router {
     #private;
-    constructor(parts: CallParts, isClosed?: () => boolean);
+    constructor(parts: CallParts, isClosed?: () => boolean, gate?: Gate);
     /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
     until(isClosed: () => boolean): Router;
+    /** A router with the same routes and connections, whose requests wait for the gate, and fail with its error. */
+    behind(gate: Gate): Router;
     get retries(): RetryPauses;
     get counts(): Counts;
     get pool(): StorePool;
@@ -3121,6 +4298,12 @@ interface EngineRange {
     readonly start: Uint8Array;
     readonly end: Uint8Array;
 }
+interface DestroyOptions {
+    /** Delete only this kind of keys. Default: both. */
+    readonly only?: 'raw' | 'txn';
+    /** The time limit for all regions together. Default: the client's timeout. */
+    readonly timeoutMs?: number;
+}
 
 interface ExplainOption {
     /** Return the result together with a breakdown of the time that the store spent on the request. */
@@ -3130,6 +4313,26 @@ interface Explained<T> {
     readonly value: T;
     /** The timing of the successful attempt. undefined if no request was sent, or if the store does not time requests. */
     readonly waterfall: Waterfall | undefined;
+}
+
+type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE';
+type WarningSink = (code: WarningCode, text: string) => void;
+/** The fields that an options object may have. */
+interface OptionNames {
+    /** What takes the options, for the warning: `raw.put`. */
+    readonly owner: string;
+    readonly names: ReadonlySet<string>;
+}
+declare class Warnings {
+    #private;
+    constructor(sink?: WarningSink);
+    has(code: WarningCode): boolean;
+    /** Reports a warning, unless the same text was reported before. */
+    readonly warn: WarningSink;
+    /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. */
+    checkOptions(known: OptionNames, options: unknown): void;
+    /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields, so that no other call reports them */
+    knownOptions<T extends object | undefined>(known: OptionNames, options: T): T;
 }
 
 interface ScanShape {
@@ -3151,7 +4354,7 @@ interface ScanShape {
  */
 declare class RawScan implements AsyncIterable<Row> {
     #private;
-    constructor(router: Router, shape: ScanShape, settings: CallSettings);
+    constructor(router: Router, shape: ScanShape, settings: CallSettings, warnings: Warnings);
     /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
     toArray(): Promise<Row[]>;
     [Symbol.asyncIterator](): AsyncIterableIterator<Row>;
@@ -3211,7 +4414,7 @@ type PutPair = readonly [key: RawKeyInput, value: Bytes] | {
  */
 declare class RawClient {
     #private;
-    constructor(router: Router, keyspace: number, timeoutMs: number);
+    constructor(router: Router, keyspace: number, timeoutMs: number, warnings?: Warnings);
     /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
     static overSharedSpace(raw: RawClient): RawClient;
     /** @returns undefined if the key does not exist or has expired */
@@ -3266,7 +4469,7 @@ interface TxnScanOptions {
 declare class TxnScan implements AsyncIterable<Row> {
     #private;
     /** @param onRow  called for each row that an iterator returns */
-    constructor(open: () => AsyncGenerator<Row[], void, undefined>, limit?: number, onRow?: () => void);
+    constructor(open: () => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, limit?: number, onRow?: () => void);
     /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
     toArray(): Promise<Row[]>;
     [Symbol.asyncIterator](): AsyncIterableIterator<Row>;
@@ -3543,6 +4746,23 @@ interface OwnWrite {
     readonly value: Uint8Array | undefined;
 }
 
+/** All keys are wire keys. */
+declare class PlainReads {
+    #private;
+    /** @param isOwn  whether the transaction has written or locked the key, so that no read of it is stale */
+    constructor(warnings: Warnings, isOwn: (key: Uint8Array) => boolean);
+    onRead(key: Uint8Array): void;
+    /** Records the first `limit` rows of a scan, whose keys are the program's own. */
+    recording(pages: AsyncIterable<Row[]>, keyspace: number, limit: number): AsyncGenerator<Row[], void>;
+    /** Records a read of unknown keys of a range. @param own  the keys that it took from the transaction's write buffer */
+    onRangeRead(start: Uint8Array, end: Uint8Array, own: readonly {
+        readonly key: Uint8Array;
+    }[]): void;
+    /** The program has read the key again, under a lock. */
+    onLockedRead(key: Uint8Array): void;
+    onWrite(key: Uint8Array): void;
+}
+
 interface PageRange {
     /** The range's bounds, as engine keys. `end` is never empty. */
     readonly start: Uint8Array;
@@ -3559,6 +4779,9 @@ interface SnapshotSource {
 /** What tables need from a transaction or a snapshot. */
 interface ReadAccess {
     readonly keyspace: number;
+    readonly warnings: Warnings;
+    /** Undefined except in a pessimistic transaction. */
+    readonly plainReads: PlainReads | undefined;
     reads(options: ReadOptions): Promise<SnapshotReads>;
     deadline(options: ReadOptions): Deadline;
     /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */
@@ -3605,6 +4828,7 @@ interface TxnContext {
     readonly calls: TxnCalls;
     readonly resolver: LockResolver;
     readonly staleTime: StaleTime;
+    readonly warnings: Warnings;
     readonly keyspace: number;
     readonly timeoutMs: number;
     readonly readFrom?: ReadFrom | undefined;
@@ -3768,7 +4992,7 @@ interface TxnServices extends TxnContext {
 }
 /**
  * A transaction with snapshot isolation. Reads see the snapshot plus the transaction's own writes, and the writes commit atomically.
- * The first read takes the snapshot. Only reads may run concurrently.
+ * The first read takes the snapshot. Only reads may run concurrently. The commit waits for calls that were not awaited.
  *
  * Snapshot isolation allows write skew: two transactions each read what the other writes, and both commit. To prevent it, call
  * `getForUpdate` or `lock` on the keys that must not change.
@@ -3780,6 +5004,10 @@ declare class Transaction {
     /** @param options  validated, and not shared with the caller */
     constructor(services: TxnServices, options: TxnOptions, attempt?: Attempt);
     static accessOf(txn: Transaction): ReadAccess;
+    /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
+    static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T>;
+    /** @internal Waits for the calls that were not awaited, as `commit` does. @returns undefined if there is nothing to wait for */
+    static finishWork(txn: Transaction): Promise<void> | undefined;
     /** The start timestamp. undefined before the first read, lock or commit. */
     get startTs(): bigint | undefined;
     get isOpen(): boolean;
@@ -3814,6 +5042,9 @@ declare class Transaction {
     /**
      * Commits all writes atomically. After a RetryableTxnError, run the transaction again. After CommitUndeterminedError, call `fateOf`.
      * After any other error, nothing was written.
+     *
+     * It first waits for the transaction's calls that are still running, and for those that they lead to. If one of them fails, or an
+     * earlier one has failed without being awaited, it rejects with that error.
      *
      * The transaction ends in every case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
      *
@@ -4016,6 +5247,8 @@ type TxnFate = {
 interface ClientOptions {
     /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
     readonly keyspace?: number;
+    /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
+    readonly allowV1Keys?: boolean;
     /** The timeout of operations that do not set their own. Default 10 s. */
     readonly timeoutMs?: number;
     /** The default replica for reads of transactions and snapshots. Default `leader`. */
@@ -4037,6 +5270,10 @@ interface ClientParts {
     readonly aborts?: AbortWatch;
     /** Called once, as the last step of `close`, to release resources that were opened for this client. */
     readonly onClose?: () => void;
+    /** Receives each warning about the program's mistakes once. Default: they are dropped. */
+    readonly onWarning?: WarningSink | undefined;
+    /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
+    readonly hasV1Ttl?: () => Promise<boolean>;
 }
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 declare class KarstClient {
@@ -4046,6 +5283,8 @@ declare class KarstClient {
     /** Direct access to PD: timestamps, region routes and administration. */
     readonly pd: PdClient;
     constructor(parts: ClientParts, options?: ClientOptions);
+    /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
+    static destroyUnchecked(client: KarstClient, range: EngineRange, timeoutMs: number): Promise<void>;
     /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
     begin(options?: TxnOptions): Transaction;
     /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
@@ -4053,7 +5292,8 @@ declare class KarstClient {
     /**
      * Runs `body` in a transaction and commits it. After a retryable error `body` runs again from the start, so it must be safe to
      * repeat. An exception from `body` rolls back. A commit with an unknown outcome (CommitUndeterminedError) is never retried.
-     * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself.
+     * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself. The commit waits for calls
+     * that `body` did not await, and fails if one of them fails.
      */
     transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T>;
     /**
@@ -4072,15 +5312,26 @@ declare class KarstClient {
      */
     fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate>;
     /**
+     * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
+     * transactions, and concurrent writes to the range may partly survive. The range needs a prefix or at least one non-empty bound.
+     *
+     * Rejects with PartialWriteError if only some regions were emptied.
+     */
+    destroyKeys(range: KeyRangeInput, options?: DestroyOptions): Promise<void>;
+    /**
      * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
      * bypasses transactions, and concurrent writes to the range may partly survive.
      *
-     * Rejects with PartialWriteError if only some regions were emptied.
+     * A bound is empty, a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
+     * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.
      */
     destroyRange(range: EngineRange, timeoutMs?: number): Promise<void>;
     /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
     metrics(): Readonly<Record<string, number>>;
-    /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
+    /**
+     * Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient, and with
+     * InvalidArgumentError if the keyspace is refused.
+     */
     warmUp(): Promise<void>;
     /**
      * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
@@ -4089,5 +5340,5 @@ declare class KarstClient {
     close(): void;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, InvalidArgumentError, KarstClient, KarstError, KeyExistsError, LargeTransaction, LimitExceededError, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError, UnsupportedError, Watch, WriteConflictError };
-export type { Bytes, CasOptions, Change, ClientOptions, DeadlockEdge, Entry, Env, ExplainOption, Explained, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, LockOptions, LogFields, LogIndex, LogLevel, Network, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RpcChannel, ScanOptions, SnapshotOptions, Swap, Term, TransactOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, WatchOptions, Waterfall, WriteOptions };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, InvalidArgumentError, KarstClient, KarstError, KeyExistsError, LargeTransaction, LimitExceededError, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError };
+export type { Bytes, CasOptions, Change, ClientOptions, DeadlockEdge, DestroyOptions, EngineRange, Entry, Env, ExplainOption, Explained, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, LockOptions, LogFields, LogIndex, LogLevel, Network, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RpcChannel, ScanOptions, SnapshotOptions, Swap, Term, TransactOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, WatchOptions, Waterfall, WriteOptions };

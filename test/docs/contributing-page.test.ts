@@ -10,7 +10,7 @@ t.test('every line of the examples in CONTRIBUTING.md is in the file that the ex
     t.same(
       lines.filter(line => !source.includes(line.trim())),
       [],
-      path,
+      path!,
     )
   }
 })
