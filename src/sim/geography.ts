@@ -29,7 +29,7 @@ export interface Sender {
   sent(bytes: number, arrivesAt: number): void
 }
 
-const packetBytes = 1_460
+export const packetBytes = 1_460
 const queueMsDefault = 100
 /** A segment stands for the packets of this much time, which bounds the number of events. */
 const segmentMs = 10

@@ -3,7 +3,7 @@ import { copyBytes } from '../common/encoding/bytes.js'
 import type { Connection, ConnectionHandler, Listener, Network } from '../common/env.js'
 import { knobValue } from '../common/knobs.js'
 import { senderKnobs } from '../transport/limits.js'
-import { sendBufferBytesMin } from './geography.js'
+import { packetBytes, sendBufferBytesMin } from './geography.js'
 import type { Pipe, Sender } from './geography.js'
 import type { Links } from './links.js'
 import type { SimRandom } from './random.js'
@@ -17,7 +17,6 @@ const dialMs = 3_000
 const retransmitMs = 200
 /** How often a blocked stream checks whether its link is open again. */
 const blockedCheckMs = 40
-/** Like the real network, this one cuts what a dialler sends into pieces, though only between zones. */
 /** Overwrites a borrowed message after delivery, to expose handlers that keep it. */
 const poison = 0xcc
 
@@ -164,6 +163,9 @@ interface Segment {
   readonly at: number
 }
 
+const cut = (bytes: Uint8Array, size: number): Uint8Array[] =>
+  Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) => bytes.subarray(at * size, (at + 1) * size))
+
 /** One end of a stream, as its node sees it. */
 class End implements Connection, Sender {
   handler: ConnectionHandler | undefined
@@ -195,6 +197,10 @@ class End implements Connection, Sender {
     this.pieceBytes = knobValue(senderKnobs.pieceBytes, env.knobs)
   }
 
+  /** Like the real network, this one cuts what a dialler sends into pieces, though only between zones. */
+  get sendsPieces(): boolean {
+    return this.pipe !== undefined && this === this.stream.left && !this.isWhole
+  }
   /** The size of the kernel's send buffer. `bufferedBytes` counts only the excess. */
   get kernelBytes(): number {
     return this.pipe?.sendBufferBytes ?? sendBufferBytesMin
@@ -286,10 +292,12 @@ class Stream {
     from.inFlightBytes += bytes.length
     if (from.inFlightBytes > from.kernelBytes) from.wasFull = true
     if (from.pipe === undefined) this.transmit(from, bytes.length, bytes, from.env.node.world.scheduler.now)
-    else if (from !== this.left || from.isWhole) from.sendThrough(from.pipe, bytes)
-    else
-      for (let at = 0; at < bytes.length; at += from.pieceBytes)
-        from.sendThrough(from.pipe, bytes.subarray(at, at + from.pieceBytes))
+    else if (!from.sendsPieces) from.sendThrough(from.pipe, bytes)
+    else {
+      // As in TCP, small pieces share a packet, and so its delay and its risk of loss. They are separated on delivery.
+      const sharedBytes = from.pieceBytes * Math.max(1, Math.floor(packetBytes / from.pieceBytes))
+      for (const part of cut(bytes, sharedBytes)) from.sendThrough(from.pipe, part)
+    }
     return true
   }
 
@@ -364,10 +372,13 @@ class Stream {
       return
     }
     node.world.trace.mix(message.length * 31 + (message[message.length >> 1] ?? 0))
+    const pieces = from.sendsPieces ? cut(message, from.pieceBytes) : [message]
     node.enter(to.env, () => {
-      if (to.isClosed) return
-      to.handler?.onMessage(message)
-      message.fill(poison)
+      for (const piece of pieces) {
+        if (to.isClosed) return
+        to.handler?.onMessage(piece)
+        piece.fill(poison)
+      }
     })
   }
 
