@@ -16,7 +16,7 @@ import type { Timestamps } from '../timestamps.js'
 /** The interval between rounds. A round's result is sent with the next one, so followers lag by less than two intervals. */
 export const advanceMsDefault = 900
 const responseMsMax = 500
-/** The most changes in one message. While more are queued, the store-wide timestamp does not advance. */
+/** The most changes in one message. A round with more sends several, each after the response to the one before. */
 const messageChanges = knob('txn.safe-ts.changes', { usual: 8_192, least: 1 })
 
 export interface SafeTsPorts {
@@ -35,8 +35,10 @@ interface Stream {
   sequence: number
   /** The next message must be a full one, because the store has no state yet or may have missed a message. */
   isNew: boolean
-  /** Whether the store responded to the last message. */
+  /** Whether the store responded to all messages of its last round. */
   hasResponded: boolean
+  /** The messages of that round that wait for their turn. */
+  unsent: Requests['TellSafeTs'][]
   readonly changes: Map<RegionId, SafeTsChange>
 }
 
@@ -59,7 +61,7 @@ interface Measured {
 }
 
 /**
- * Sends safe timestamps to the followers of all regions that this store leads. Each round sends one message per store, with
+ * Sends safe timestamps to the followers of all regions that this store leads. Each round sends each store
  * only the regions that changed. Idle regions cost nothing: they are *open*, and follow one store-wide timestamp.
  *
  *   timestamp from PD ─► resolve the changed regions ─► a message to each store ─► responses: who has seen no newer term
@@ -145,8 +147,10 @@ export class SafeTsRounds implements RegionObserver {
   #announce(peers: readonly PeerRef[], change: SafeTsChange): void {
     for (const { storeId } of peers) {
       let stream = this.#streams.get(storeId)
-      if (stream === undefined)
-        this.#streams.set(storeId, (stream = { sequence: 0, isNew: true, hasResponded: true, changes: new Map() }))
+      if (stream === undefined) {
+        stream = { sequence: 0, isNew: true, hasResponded: true, unsent: [], changes: new Map() }
+        this.#streams.set(storeId, stream)
+      }
       stream.changes.set(change.regionId, change)
     }
   }
@@ -203,6 +207,8 @@ export class SafeTsRounds implements RegionObserver {
       if (waiting.delete(storeId) && waiting.size === 0) done(responded)
     }
     for (const [storeId, stream] of this.#streams) {
+      // An earlier round did not wait for this store, and is still sending to it.
+      if (stream.unsent.length > 0) continue
       const channel = storeId === own ? undefined : channelTo(storeId)
       if (channel === undefined) {
         if (storeId !== own) stream.isNew = true
@@ -211,20 +217,28 @@ export class SafeTsRounds implements RegionObserver {
       // Do not wait for a store that did not respond last time.
       if (stream.hasResponded) waiting.add(storeId)
       stream.hasResponded = false
-      channel.send('TellSafeTs', this.#next(storeId, stream), attemptOf(responseMsMax), result => {
-        if (!result.answered || !result.result.ok) stream.isNew = true
-        else {
-          stream.hasResponded = true
-          responded.add(storeId)
-          for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
-        }
-        end(storeId)
-      })
+      const unsent = (stream.unsent = this.#takeMessages(storeId, stream))
+      const sendNext = (): void => {
+        channel.send('TellSafeTs', unsent.shift()!, attemptOf(responseMsMax), result => {
+          if (!result.answered || !result.result.ok) {
+            stream.isNew = true
+            unsent.length = 0
+          } else {
+            for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
+            if (unsent.length > 0) return sendNext()
+            stream.hasResponded = true
+            responded.add(storeId)
+          }
+          end(storeId)
+        })
+      }
+      sendNext()
     }
     end(own)
   }
 
-  #next(storeId: StoreId, stream: Stream): Requests['TellSafeTs'] {
+  /** Takes all queued changes. Only the last message has the store-wide timestamp, because any change may exempt a region from it. */
+  #takeMessages(storeId: StoreId, stream: Stream): Requests['TellSafeTs'][] {
     const isAll = stream.isNew
     if (isAll) {
       stream.isNew = false
@@ -233,20 +247,16 @@ export class SafeTsRounds implements RegionObserver {
         if (peerOnStore(led.region, storeId) !== undefined) stream.changes.set(change.regionId, change)
       }
     }
-    const changes =
-      stream.changes.size <= this.#changesMax
-        ? [...stream.changes.values()]
-        : [...stream.changes.values()].slice(0, this.#changesMax)
-    for (const { regionId } of changes) {
-      stream.changes.delete(regionId)
-      this.#announced.get(regionId)?.doubts?.delete(storeId)
-    }
-    return {
+    const changes = [...stream.changes.values()]
+    stream.changes.clear()
+    for (const { regionId } of changes) this.#announced.get(regionId)?.doubts?.delete(storeId)
+    const count = Math.max(1, Math.ceil(changes.length / this.#changesMax))
+    return Array.from({ length: count }, (_, at) => ({
       sequence: ++stream.sequence,
-      isAll,
-      closedTs: stream.changes.size === 0 ? this.#closedTs : tsZero,
-      changes,
-    }
+      isAll: isAll && at === 0,
+      closedTs: at === count - 1 ? this.#closedTs : tsZero,
+      changes: changes.slice(at * this.#changesMax, (at + 1) * this.#changesMax),
+    }))
   }
 
   /** Records that a store did not confirm this leader. The region is resent each round, because its replica may not exist there yet. */
@@ -299,7 +309,8 @@ export class SafeTsRounds implements RegionObserver {
     }
     this.#closedTs = now
     const stream = this.#streams.get(own)
-    if (stream !== undefined && !safe.learn(this.#next(own, stream), own).ok) stream.isNew = true
+    if (stream === undefined) return
+    for (const message of this.#takeMessages(own, stream)) if (!safe.learn(message, own).ok) stream.isNew = true
   }
 
   #advance(announced: Announced, { led, version, index, ts, isLocked }: Measured, now: Ts): void {

@@ -13,8 +13,7 @@ import { key, put, TxnStores } from '../stores.js'
 import type { Asked } from '../stores.js'
 import { useDrawnKnobs } from '../../knobs.js'
 
-// The tests count rounds, and a change that does not fit a message takes one more.
-useDrawnKnobs(t, { 'txn.safe-ts.changes': 'usual' })
+useDrawnKnobs(t)
 
 const stale: RequestExtras = { ...noExtras, readMode: 'stale' }
 const get = (stores: TxnStores, name: string, ts: Ts, machine: Machine): Asked<'KvGet'> =>
