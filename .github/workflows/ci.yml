@@ -19,6 +19,9 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
+      # The container runs as root, and the runner's user owns the checkout. Git then refuses it, which fails `go build`.
+      - name: Let git use the checkout
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v5
         with:
           go-version: stable
