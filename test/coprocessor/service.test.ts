@@ -161,14 +161,15 @@ void t.test('batched tasks get their own results and region errors (81)', async 
 
 void t.test("TiDB's cache hits only if nothing is newer than the reader (77)", async t => {
   const old = await timestamp()
-  await writeRows(client, 1, [1_000])
+  // Other tests read the rows below 1,000, and all even rows.
+  await writeRows(client, 1, [1_001])
   const cached = (fields: Sent<Request>): Promise<Response> =>
-    send({ isCacheEnabled: true, ranges: [spanOf(1, 999, 1_002)], ...fields })
+    send({ isCacheEnabled: true, ranges: [spanOf(1, 999, 1_004)], ...fields })
   const fresh = await eventually(async () => await cached({}).then(response => response.canBeCached && response))
   const before = await cached({ startTs: old })
-  t.same([numbersOf(before), before.canBeCached, numbersOf(fresh)], [[999], false, [999, 1_000]])
+  t.same([numbersOf(before), before.canBeCached, numbersOf(fresh)], [[999], false, [999, 1_001]])
   t.match(await cached({ cacheIfMatchVersion: fresh.cacheLastVersion }), { isCacheHit: true, data: { length: 0 } })
-  const [startVersion, key] = [await timestamp(), keyOf(1, 1_001)]
+  const [startVersion, key] = [await timestamp(), keyOf(1, 1_003)]
   await tikv.call('KvPrewrite', {
     context,
     mutations: [{ op: 1, key }],
@@ -180,7 +181,7 @@ void t.test("TiDB's cache hits only if nothing is newer than the reader (77)", a
     cacheIfMatchVersion: fresh.cacheLastVersion,
     context: { ...context, resolvedLocks: [startVersion] },
   })
-  t.same([passed.isCacheHit, passed.canBeCached, numbersOf(passed)], [false, false, [999, 1_000]])
+  t.same([passed.isCacheHit, passed.canBeCached, numbersOf(passed)], [false, false, [999, 1_001]])
   await tikv.call('KvBatchRollback', { context, keys: [key], startVersion })
 })
 

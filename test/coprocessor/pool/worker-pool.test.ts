@@ -29,7 +29,12 @@ const env = {
   },
 } as unknown as Env
 const settings = { workers: 1, tasksMax: 20, cacheBytes: 0, taskMemoryBytesMax: 1 << 20, oversizedBytesMax: 16 << 20 }
-const pool = new WorkerPool(env, settings, new URL('./programs.js', import.meta.url).href)
+const newPool = (): WorkerPool => new WorkerPool(env, settings, new URL('./programs.js', import.meta.url).href)
+let pool = newPool()
+async function replacePool(): Promise<void> {
+  await pool.close()
+  pool = newPool()
+}
 t.teardown(async () => {
   await pool.close()
   await bed.close()
@@ -71,6 +76,7 @@ const tasks = (short: number, long: number): Promise<true> =>
   )
 
 void t.test('workers start on first use, and a long scan moves to the long lane', async t => {
+  await replacePool()
   t.equal(figure('workers{lane="short"}'), 0)
   t.equal(await start(TestProgram.count).outcome, '10')
   const before = figure('long_tasks_total')
@@ -126,6 +132,7 @@ void t.test('a crash fails only the task that caused it', async t => {
 })
 
 void t.test('closing in the middle of tasks detaches every worker from the engine', async t => {
+  t.teardown(replacePool)
   start(TestProgram.spin)
   await tasks(0, 1)
   start(TestProgram.hang)
