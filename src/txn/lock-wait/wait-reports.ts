@@ -131,8 +131,10 @@ export class WaitReports {
   #sendReport(say: Say): void {
     if (say !== this.#lastDetector) this.#startOver()
     this.#lastDetector = say
-    const reports = this.#began.splice(0, this.#limits.waitsPerReport).filter(report => this.#open.has(report))
     const [isAll, ended] = [this.#isAll, this.#ended.splice(0, this.#limits.waitsPerReport)]
+    // New waits follow all ends, because the detector would see a cycle through a wait that is already over.
+    const beganMax = this.#ended.length === 0 ? this.#limits.waitsPerReport : 0
+    const reports = this.#began.splice(0, beganMax).filter(report => this.#open.has(report))
     this.#isAll = false
     for (const report of reports) this.#known.add(report)
     say({ isAll, began: reports.map(({ wait }) => wait), ended }, response => {

@@ -137,3 +137,25 @@ t.test('a store sends one report at a time, and a full one when a response is lo
   await env.advance(250)
   t.match(said[3], { isAll: false, began: [], ended: [] }, 'it says now and then that it is there')
 })
+
+t.test('waits that are over cause no deadlock, even if their ends do not fit in one report', async t => {
+  const { env, detector } = new Setup()
+  const reports = new WaitReports(env, detector, () => t.fail('this store is the detector'))
+  const victims: number[] = []
+  const begin = (txn: number, waitForTxn: number): Parameters<WaitReports['begin']>[0] => {
+    const report = { wait: wait(txn, waitForTxn), onDeadlock: () => void victims.push(txn) }
+    reports.begin(report)
+    return report
+  }
+  // One wait stays, so that the store does not start over with a full report.
+  begin(2, 3)
+  const waiters = Array.from({ length: 5_000 }, (_, at) => begin(10 + at, 1))
+  await env.advance(10)
+  for (const waiter of waiters) reports.end(waiter)
+  begin(1, 5_009)
+  await env.advance(10)
+  t.same(victims, [])
+  begin(5_009, 1)
+  await env.advance(10)
+  t.same(victims, [5_009], 'the new wait has reached the detector')
+})
