@@ -63,6 +63,8 @@ export class ResolvedTs implements RegionObserver {
   readonly moving = new Set<LedRegion>()
   readonly #unread: LedRegion[] = []
   #reading = 0
+  /** The large transactions whose scan has gone past its first page. It may outlast a round. */
+  readonly #checking = new WeakSet<OpenTxn>()
 
   constructor(env: Env, store: RegionStore, concurrency: ConcurrencyManager) {
     this.#env = env
@@ -270,7 +272,8 @@ export class ResolvedTs implements RegionObserver {
 
   /** Scans for the locks of large transactions, to find those that have finished. Call it periodically. */
   checkLarge(): void {
-    for (const led of this.moving) for (const txn of led.locks.large) this.#scanLocks(led, txn, led.region.startKey)
+    for (const led of this.moving)
+      for (const txn of led.locks.large) if (!this.#checking.has(txn)) this.#scanLocks(led, txn, led.region.startKey)
   }
 
   #scanLocks(led: LedRegion, txn: OpenTxn, start: Uint8Array, more = txn.more): void {
@@ -286,9 +289,15 @@ export class ResolvedTs implements RegionObserver {
       led,
       source => scanLocks(source, scan, this.#limits),
       found => {
+        this.#checking.delete(txn)
         if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
-        if (found.value.resume === undefined) led.locks.isOver(txn)
-        else this.#scanLocks(led, txn, found.value.resume, more)
+        const { resume } = found.value
+        if (resume === undefined) return led.locks.isOver(txn)
+        // One page per iteration, because a cached page ends during its call, and other transactions may hold millions of locks.
+        this.#checking.add(txn)
+        this.#env.defer(() => {
+          this.#scanLocks(led, txn, resume, more)
+        })
       },
     )
   }
