@@ -15,13 +15,15 @@ import { regionKey } from '../../src/store/apply/state-records.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { CliSession } from '../cli/cli-session.js'
-import { expected, planNodes, ttlSeconds, unpack } from './data-folders.js'
+import { unpack } from './archive.js'
+import { expected, planNodes, ttlSeconds } from './data-folders.js'
 import type { RecordedPhases } from './data-folders.js'
 import { ingestStagedFile, readStagedRows, stagedRows } from './data-staged.js'
 import type { Nodes } from './nodes.js'
-import { currentRoot, isSince, releases } from './releases.js'
+import { setClock } from './recorded-time.js'
+import { currentRoot, isSince, releases, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
-import { contentsOf, karstContentsOf, rowsOfScan } from './stored-contents.js'
+import { asBackedUp, contentsOf, karstContentsOf, rowsOfScan } from './stored-contents.js'
 import type { Contents } from './stored-contents.js'
 
 async function unpacked(t: Test, release: ReleaseName): Promise<{ home: string; nodes: Nodes }> {
@@ -90,7 +92,7 @@ for (const release of releases) {
   })
 }
 
-for (const release of releases.filter(one => isSince(one, 'f6f19e09'))) {
+for (const release of releasesSince('f6f19e09')) {
   t.test(`a node of ${release} starts with its identity, its rows and its staged files`, async t => {
     const { home, nodes } = await unpacked(t, release)
     const recorded = (path: string): Record<string, unknown> =>
@@ -115,21 +117,9 @@ for (const release of releases.filter(one => isSince(one, 'f6f19e09'))) {
 /** Also sets this test's clock to a minute after the recording, when the last backup still held GC. */
 function recordedPhases(t: Test, home: string): RecordedPhases {
   const phases = JSON.parse(readFileSync(join(home, 'contents.json'), 'utf8')) as RecordedPhases
-  const [now, offsetMs] = [Date.now, phases.second.atMs + 60_000 - Date.now()]
-  Date.now = () => now() + offsetMs
-  t.teardown(() => {
-    Date.now = now
-  })
+  setClock(t, phases.second.atMs + 60_000)
   return phases
 }
-
-/** A backup leaves out leased etcd keys and those of running servers, and a restore gives keys new revisions. */
-const asBackedUp = ({ etcd, ...rest }: Contents): object => ({
-  ...rest,
-  etcd: etcd
-    .filter(({ key, lease }) => lease === 0 && !/^\/(tidb|topology)\//.test(key))
-    .map(({ key, value }) => [key, value]),
-})
 
 /** @param source  has changed since the release's last backup */
 async function checkBackups(t: Test, home: string, source: Cluster, { first, second }: RecordedPhases): Promise<void> {

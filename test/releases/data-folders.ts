@@ -1,53 +1,17 @@
-/** Data folders of released versions: what is written into them, and how they are packed into data/RELEASE.json.gz. */
+/** Data folders of released versions: what is written into them and packed into data/RELEASE.json.gz. */
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { gunzipSync, gzipSync } from 'node:zlib'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
+import { pack } from './archive.js'
 import { stageFiles } from './data-staged.js'
 import { writeEtcdKeys, writeTidbDatabase } from './data-tikv.js'
 import { Nodes } from './nodes.js'
-import { isSince, libraryOf, recordedFolder, releases } from './releases.js'
+import { isSince, libraryOf, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { contentsOf, otherKeyspace } from './stored-contents.js'
 import type { Contents, Rows } from './stored-contents.js'
-
-/** Raft log segments are preallocated, so trailing zeroes are stored as a length. */
-type Archive = Record<string, { readonly size: number; readonly base64: string }>
-
-const archivePath = (release: ReleaseName): string => join(recordedFolder, 'data', `${release}.json.gz`)
-/** RocksDB's text log, lock files and preallocated space: no data, and they name the recording machine. */
-const isDisposable = (path: string): boolean =>
-  /\/(LOCK|LOG(\.old\.\d+)?|space_placeholder_file|spare-\d+\.tmp)$/.test(path)
-
-function pack(home: string, release: ReleaseName): void {
-  const archive: Archive = {}
-  for (const path of readdirSync(home, { recursive: true, encoding: 'utf8' }).sort()) {
-    if (
-      !/^(pd-|store-|node-|backups\/|(contents|staged)\.json$)/.test(path) ||
-      isDisposable(path) ||
-      !statSync(join(home, path)).isFile()
-    )
-      continue
-    const bytes = readFileSync(join(home, path))
-    archive[path] = {
-      size: bytes.length,
-      base64: bytes.toString('base64', 0, bytes.findLastIndex(byte => byte !== 0) + 1),
-    }
-  }
-  writeFileSync(archivePath(release), gzipSync(JSON.stringify(archive), { level: 9 }))
-}
-
-export function unpack(release: ReleaseName, home: string): void {
-  for (const [path, { size, base64 }] of Object.entries(
-    JSON.parse(gunzipSync(readFileSync(archivePath(release))).toString()) as Archive,
-  )) {
-    mkdirSync(dirname(join(home, path)), { recursive: true })
-    writeFileSync(join(home, path), Buffer.from(base64, 'base64'))
-    truncateSync(join(home, path), size)
-  }
-}
 
 /** One PD member and one store, at the ports that the folders remember. They lie below the range that other tests draw from. */
 export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> =>
@@ -87,7 +51,7 @@ export const expected = {
   txn: [['long', 'y'.repeat(5_000)], ...rowsOf('t', 10, 'second').slice(1)] as Rows,
 }
 
-async function write(root: string, nodes: Nodes, phase: Phase): Promise<void> {
+export async function writeRows(root: string, nodes: Nodes, phase: Phase): Promise<void> {
   const { connect } = await libraryOf(root)
   const options = { pd: [...nodes.pdAddresses], timeoutMs: patienceMs }
   const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
@@ -134,7 +98,7 @@ export async function recordDataFolders(release: ReleaseName, root: string, home
   try {
     const [, ready] = await nodes.start(root)
     const [store] = (ready!.stores as Record<string, unknown>[] | undefined) ?? [ready]
-    await write(root, nodes, 'first')
+    await writeRows(root, nodes, 'first')
     await karst('ctl', 'region', 'split', '--key', 'm')
     if (isSince(release, '290b2f5')) {
       await karst('ctl', 'store', 'label', String(store!.storeId), 'rack=r1')
@@ -147,11 +111,11 @@ export async function recordDataFolders(release: ReleaseName, root: string, home
     for (const node of [...nodes.stores, ...nodes.pd]) await node.stop()
     await nodes.start(root)
     await karst('ctl', 'region', 'split', '--key', 'z')
-    await write(root, nodes, 'second')
+    await writeRows(root, nodes, 'second')
     await endPhase('second', '--incremental')
     if (isSince(release, 'f6f19e09')) await stageFiles(nodes.pdAddresses[0]!, home)
   } finally {
     await Promise.all([nodes.kill(), cli.close()])
   }
-  pack(home, release)
+  pack(release, home, /^(pd-|store-|node-|backups\/|(contents|staged)\.json$)/)
 }

@@ -1,4 +1,6 @@
 /** PD and store processes of any release, started through its command line. */
+import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -80,6 +82,24 @@ export class Node {
     await waitFor(`${this.name} is ready`, patienceMs, async () => (await this.fetch('/ready')).ok || undefined, 100)
   }
 }
+
+export const masterKeyPath = (home: string): string => join(home, 'master.key')
+
+/** @returns its path */
+export function writeMasterKey(home: string): string {
+  writeFileSync(masterKeyPath(home), `${randomBytes(32).toString('hex')}\n`, { mode: 0o600 })
+  return masterKeyPath(home)
+}
+
+/** Encryption at rest, from 30611a33 on. */
+export const encryptionSettings = (keyPath: string): Record<string, string> => ({
+  'security.encryption.data-encryption-method': 'aes256-ctr',
+  'security.encryption.master-key.type': 'file',
+  'security.encryption.master-key.path': keyPath,
+})
+
+export const setFlags = (settings: Readonly<Record<string, string>>): string[] =>
+  Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`])
 
 export interface Layout {
   readonly pd: number

@@ -1,10 +1,15 @@
-/** npm run compat -- record-release surface|data NAME: records a release for the tests of this folder (README.md). */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+/** npm run compat -- record-release surface|data NAME [PART...]: records a release for the tests of this folder (README.md). */
+import { spawnSync } from 'node:child_process'
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { tidbProgram } from '../../src/server/tidb/tidb-process.js'
 import { sleep } from '../../src/verify/waiting.js'
+import { recordClusterFolder } from './data-cluster.js'
 import { recordDataFolders } from './data-folders.js'
-import { buildRelease, currentRoot, recordedFolder, releases } from './releases.js'
+import { loggedKinds, recordLoggedCluster } from './data-logged.js'
+import { buildRelease, currentRoot, isSince, recordedFolder, releases } from './releases.js'
+import type { ReleaseName } from './releases.js'
 import { transient } from './superseded.js'
 import { SurfaceProbe } from './surface.js'
 import { firstReleasePdPaths, pdPaths } from './surface-requests.js'
@@ -45,16 +50,63 @@ async function recordSurface(name: string, root: string, earlier: readonly strin
   console.log(`${surfacePath(name)}: ${lines.length} lines`)
 }
 
-const [what, name] = process.argv.slice(2)
+/** The recordings of a release, by the name of the part. */
+const recordersOf = (release: ReleaseName): [string, (root: string, home: string) => Promise<void>][] =>
+  Object.entries({
+    folders: (root: string, home: string) => recordDataFolders(release, root, home),
+    ...(isSince(release, '30611a33') && {
+      ...Object.fromEntries(
+        loggedKinds.map(kind => [kind, (root: string, home: string) => recordLoggedCluster(kind, release, root, home)]),
+      ),
+      cluster: (root: string, home: string) => recordClusterFolder(release, root, home),
+    }),
+  })
+
+const neutral = { host: 'karst-recorder', folder: '/srv' } as const
+
+/**
+ * Nodes, RocksDB and TiDB store the host's name and their own paths, also in compressed and encrypted files. So the recorder runs itself
+ * again in namespaces of its own, with a neutral host name and a temporary folder mounted at a neutral path.
+ */
+async function recordInNamespaces(release: ReleaseName, needsTidb: boolean): Promise<void> {
+  buildRelease(release)
+  await inTemporaryFolder(async folder => {
+    if (needsTidb) copyFileSync(await tidbProgram(), join(folder, 'tidb-server'))
+    const script = `hostname ${neutral.host} && mount --bind "$0" ${neutral.folder} && exec "$@"`
+    const { status, error } = spawnSync('unshare', ['-rmu', 'sh', '-c', script, folder, ...process.argv], {
+      stdio: 'inherit',
+      env: { ...process.env, KARST_TIDB: join(neutral.folder, 'tidb-server') },
+    })
+    if (error !== undefined) throw new Error('the recorder needs unshare and user namespaces', { cause: error })
+    process.exitCode = status ?? 1
+  })
+}
+
+async function recordData(release: ReleaseName, parts: readonly string[]): Promise<void> {
+  const recorders = recordersOf(release).filter(([part]) => parts.length === 0 || parts.includes(part))
+  if (recorders.length < parts.length)
+    throw new Error(
+      `the parts of ${release} are: ${recordersOf(release)
+        .map(([part]) => part)
+        .join(', ')}`,
+    )
+  if (hostname() !== neutral.host) return await recordInNamespaces(release, recorders[0]![0] === 'folders')
+  for (const [part, record] of recorders) {
+    const home = join(neutral.folder, part)
+    mkdirSync(home)
+    await record(buildRelease(release), home)
+  }
+}
+
+const [what, name, ...parts] = process.argv.slice(2)
 const release = releases.find(one => one === name)
 if (what === 'surface' && name === 'unreleased') await recordSurface(name, currentRoot, releases)
 else if (what === 'surface' && release !== undefined)
   await recordSurface(release, buildRelease(release), releases.slice(0, releases.indexOf(release)))
-else if (what === 'data' && release !== undefined)
-  await inTemporaryFolder(home => recordDataFolders(release, buildRelease(release), home))
+else if (what === 'data' && release !== undefined) await recordData(release, parts)
 else {
   console.error(
-    `usage: npm run compat -- record-release surface|data ${releases.join('|')}\n       npm run compat -- record-release surface unreleased`,
+    `usage: npm run compat -- record-release surface|data ${releases.join('|')} [PART...]\n       npm run compat -- record-release surface unreleased`,
   )
   process.exitCode = 2
 }

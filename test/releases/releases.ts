@@ -7,11 +7,13 @@ import { packageRoot } from '#package'
 import type * as karst from '../../src/index.js'
 
 /** Commit ids, oldest first. README.md has their versions. */
-export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09'] as const
+export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09', '30611a33'] as const
 export type ReleaseName = (typeof releases)[number]
 
 export const isSince = (release: ReleaseName, first: ReleaseName): boolean =>
   releases.indexOf(release) >= releases.indexOf(first)
+
+export const releasesSince = (first: ReleaseName): ReleaseName[] => releases.slice(releases.indexOf(first))
 
 /** The root folder of this tree. Any release is addressed by its root folder, through the entry points in its package.json. */
 export const currentRoot = packageRoot

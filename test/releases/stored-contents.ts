@@ -59,12 +59,15 @@ export async function karstContentsOf(
   }
 }
 
-/** All transactional keys of API V1, which is what TiDB uses. The cluster has one store. */
-export async function scanTidb(pdAddress: string): Promise<KvPair[]> {
+/** The transactional keys of API V1, which is what TiDB uses; by default all. The cluster has one store. */
+export async function scanTidb(
+  pdAddress: string,
+  { startKey: from = bytes(''), endKey = bytes(''), keyOnly = false } = {},
+): Promise<KvPair[]> {
   const endpoint = await OpenEndpoint.at(pdAddress)
   try {
     const [all, version] = [[] as KvPair[], await endpoint.timestamp()]
-    for (let startKey: Uint8Array = bytes(''); ; ) {
+    for (let startKey: Uint8Array = from; ; ) {
       const { region, leader: peer } = await endpoint.pd.call('GetRegion', {
         header: endpoint.members.header,
         regionKey: encodeBytes(startKey),
@@ -73,6 +76,8 @@ export async function scanTidb(pdAddress: string): Promise<KvPair[]> {
       const { pairs, regionError, error } = await endpoint.tikv.call('KvScan', {
         context,
         startKey,
+        endKey,
+        keyOnly,
         version,
         limit: 1 << 20,
       })
@@ -81,6 +86,7 @@ export async function scanTidb(pdAddress: string): Promise<KvPair[]> {
       all.push(...pairs)
       if (region!.endKey.length === 0) return all
       startKey = decodeBytes(region!.endKey)!.plain
+      if (endKey.length > 0 && endKey.compare(startKey) <= 0) return all
     }
   } finally {
     endpoint.close()
@@ -129,3 +135,11 @@ export async function contentsOf(library: Pick<typeof karst, 'connect'>, pd: rea
     etcd: await waitFor('the etcd keys', patienceMs, () => etcdKeysOf(pd[0]!), 100),
   }
 }
+
+/** A backup leaves out leased etcd keys and those of running servers, and a restore gives keys new revisions. */
+export const asBackedUp = ({ etcd, ...rest }: Contents): object => ({
+  ...rest,
+  etcd: etcd
+    .filter(({ key, lease }) => lease === 0 && !/^\/(tidb|topology)\//.test(key))
+    .map(({ key, value }) => [key, value]),
+})

@@ -37,6 +37,19 @@ export const backupCommands = {
   restore: ['restore backups'],
 } as const
 
+/** For a continuous backup. Each runs once. */
+export const continuousRequests = {
+  start: ['create log --continuous', 'status'],
+  /** While the task runs. */
+  ctl: ['feed'],
+  stop: ['stop'],
+  read: ['list log', 'verify log', 'prune log --keep 1d --dry-run'],
+  restore: ['restore log --to latest'],
+} as const
+
+/** Those of `karst cluster` that contact no host. */
+export const clusterCommands: readonly string[] = ['init 192.0.2.1', 'render rendered']
+
 /** Of `karst ctl`. Runs once. */
 export const splitCommand = 'region split --key m'
 
@@ -79,6 +92,10 @@ export const ctlCommands: readonly string[] = [
   'gc reset',
   'config show store',
   'config show pd',
+  'events',
+  'encryption',
+  'encryption rotate',
+  'encryption stop',
 ]
 
 const everyNode = ['/', '/status', '/ready', '/ready?verbose', '/live', '/config', '/metrics']
@@ -195,6 +212,7 @@ const dashboardApi = [
   'locate?kind=raw&key=a',
   'node?role=store&name=STORE',
   'member-sample',
+  'events',
   'playground',
 ]
 

@@ -10,11 +10,13 @@ import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
-import { Nodes, startService } from './nodes.js'
+import { encryptionSettings, Nodes, setFlags, startService, writeMasterKey } from './nodes.js'
 import { libraryOf } from './releases.js'
 import {
   backupCommands,
   clientPortPaths,
+  clusterCommands,
+  continuousRequests,
   ctlCommands,
   kvCommands,
   nodeRequests,
@@ -62,6 +64,7 @@ function metricLines(role: string, text: string): string[] {
 
 const topCommands = [
   'playground',
+  'cluster',
   'kv',
   'ctl',
   'top',
@@ -113,7 +116,11 @@ export class SurfaceProbe {
     this.#add(shapeOfLines('json setup $', await this.#output(['setup', '--json'])))
     for (const role of ['pd', 'store']) await this.#configKeys(role)
     this.#add(shapeOfLines('json usage error $', (await this.#cli.run(['--no-such-flag', '--json'])).out))
+    await this.#commands('cluster', clusterCommands, [])
 
+    const encryptionArgs = this.found.has('cli karst ctl encryption')
+      ? setFlags(encryptionSettings(writeMasterKey(home)))
+      : []
     const grpcArgs = this.found.has('cli karst pd --grpc-addr VALUE') ? ['--grpc-addr', '127.0.0.1:0'] : []
     const nodes = (this.#nodes = await Nodes.plan(home, {
       pd: 1,
@@ -121,6 +128,7 @@ export class SurfaceProbe {
       pdArgs: [...grpcArgs, '--set', 'replication.max-replicas=2'],
       storeArgs: [
         ...grpcArgs,
+        ...encryptionArgs,
         '--labels',
         'zone=a',
         '--set',
@@ -142,6 +150,7 @@ export class SurfaceProbe {
     await nodes.untilReplicated(2)
     await this.#grpc(pd, store!)
     await this.#backupAndPlayground()
+    if (this.#hasContinuousBackup) await this.#continuousBackup()
     if (this.found.has('cli karst node --stores VALUE')) await this.#node()
   }
 
@@ -189,6 +198,10 @@ export class SurfaceProbe {
     return this.found.has('json store $.standardGrpcAddress: string')
   }
 
+  get #hasContinuousBackup(): boolean {
+    return this.found.has('cli karst backup create --continuous')
+  }
+
   /** Empty if the command printed an error. */
   async #output(args: readonly string[]): Promise<string> {
     const { out } = await this.#cli.run(args)
@@ -232,7 +245,14 @@ export class SurfaceProbe {
     }
   }
 
-  /** `karst node`, in a cluster of its own. */
+  async #continuousBackup(): Promise<void> {
+    await this.#commands('backup', continuousRequests.start)
+    await this.#commands('ctl', continuousRequests.ctl)
+    await this.#commands('backup', continuousRequests.stop)
+    await this.#commands('backup', continuousRequests.read, [])
+  }
+
+  /** `karst node`, in a cluster of its own, which is also the empty cluster for the restore to a point. */
   async #node(): Promise<void> {
     await this.#configKeys('node')
     const home = join(this.#home, 'with-node')
@@ -252,6 +272,7 @@ export class SurfaceProbe {
       await this.#commands('ctl', nodeRequests.ctl, nodes.pdAddresses)
       for (const path of nodeRequests.pd) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
       for (const path of nodeRequests.node) await this.#http('node', nodes.stores[0]!.statusAddress, path)
+      if (this.#hasContinuousBackup) await this.#commands('backup', continuousRequests.restore, nodes.pdAddresses)
     } finally {
       await nodes.kill()
     }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import type { KarstClient } from '../../src/index.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
+import { rowsOfScan } from './stored-contents.js'
 
 const [writers, tellers, accounts, openingBalance] = [8, 3, 10, 1_000]
 const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString()
@@ -83,10 +84,16 @@ export class UpgradeLoad {
   /** Every acknowledged write is there, and every transfer was applied exactly once. */
   async check(client: KarstClient): Promise<void> {
     await checkRawRows(client, 'load/', this.rows)
+    await this.checkTransfers(client)
+  }
+
+  async checkTransfers(client: KarstClient): Promise<void> {
     const balances = await client.transact(txn =>
       Promise.all(this.#balances.map(async (_, at) => Number(text(await txn.get(`account/${at}`))))),
     )
     assert.deepEqual(balances, this.#balances)
+    const transfers = await client.transact(txn => rowsOfScan(txn.scan({ prefix: 'transfer/' })))
+    assert.equal(transfers.length, this.#transfers)
   }
 
   async #watch(): Promise<void> {

@@ -1,16 +1,17 @@
 /**
  * npm run upgrade [-- COMMIT]: a rolling upgrade of three PD members and three stores from a release (default: the newest) to this tree,
  * under load from that release's client. The stores end up in nodes. Then old clients and command lines run against the result.
- * Exits 1 on any error or lost write.
+ * From 0.5.0 on, all folders are encrypted, and a continuous backup runs throughout. Exits 1 on any error or lost write.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { startCluster } from '../../src/index.js'
 import type { KarstClient } from '../../src/index.js'
-import { Nodes, runCli } from './nodes.js'
+import { encryptionSettings, Nodes, runCli, setFlags, writeMasterKey } from './nodes.js'
 import type { Node } from './nodes.js'
-import { buildRelease, currentRoot, libraryOf, manifestOf, releases } from './releases.js'
+import { buildRelease, currentRoot, isSince, libraryOf, manifestOf, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { upgradeGateway } from './upgrade-gateway.js'
 import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
@@ -18,7 +19,7 @@ import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
 const timeoutMs = 60_000
 const splitKeys = ['load/2', 'load/4', 'load/6']
 
-async function cli(root: string, home: string, nodes: Nodes, ...args: string[]): Promise<void> {
+async function cli(root: string, home: string, nodes: Pick<Nodes, 'pdAddresses'>, ...args: string[]): Promise<void> {
   const { code, out, err } = await runCli(root, home, [...args, '--pd', nodes.pdAddresses.join()])
   assert.equal(code, 0, `karst ${args.join(' ')} of ${root}: ${out}${err}`)
 }
@@ -41,6 +42,7 @@ const asNode = (nodes: Nodes, store: Node): string[] => [
   nodes.pdAddresses.join(),
   '--data-dir',
   store.dataDir,
+  ...store.args.flatMap((arg, at) => (arg === '--set' ? [arg, store.args[at + 1]!] : [])),
 ]
 
 async function storesInPd(nodes: Nodes): Promise<string[]> {
@@ -95,11 +97,26 @@ async function writeInBursts({ raw }: KarstClient): Promise<Map<string, string>>
   return written
 }
 
+/** The old release took the base, and both releases wrote the log. */
+async function checkContinuousBackup(home: string, nodes: Nodes, load: UpgradeLoad): Promise<void> {
+  await cli(currentRoot, home, nodes, 'backup', 'stop')
+  const target = await startCluster({ stores: 1, timeoutMs })
+  try {
+    await cli(currentRoot, home, target, 'backup', 'restore', 'backups', '--to', 'latest')
+    await load.checkTransfers(target.client({ timeoutMs }))
+  } finally {
+    await target.close()
+  }
+  console.log('the continuous backup that ran during the upgrade has every transaction')
+}
+
 async function run(from: ReleaseName, home: string): Promise<void> {
   // No rolling upgrade starts from e87673d, so its client is checked with the release after it.
   const oldestClient = from === '290b2f5' ? 'e87673d' : from
   const [first, previous] = [buildRelease(oldestClient), buildRelease(from)]
-  const nodes = await Nodes.plan(home, { pd: 3, stores: 3 })
+  const isLoggedAndEncrypted = isSince(from, '30611a33')
+  const flags = isLoggedAndEncrypted ? setFlags(encryptionSettings(writeMasterKey(home))) : []
+  const nodes = await Nodes.plan(home, { pd: 3, stores: 3, pdArgs: flags, storeArgs: flags })
   const connect = async (root: string): Promise<KarstClient> =>
     await (await libraryOf(root)).connect({ pd: [...nodes.pdAddresses], timeoutMs })
   try {
@@ -109,6 +126,7 @@ async function run(from: ReleaseName, home: string): Promise<void> {
     const client = await connect(previous)
     const load = await UpgradeLoad.start(client)
     await load.progress()
+    if (isLoggedAndEncrypted) await cli(previous, home, nodes, 'backup', 'create', 'backups', '--continuous')
     await upgrade(nodes, previous, load)
     await cli(currentRoot, home, nodes, 'ctl', 'region', 'split', '--key', 'load/7')
     await load.progress()
@@ -116,6 +134,7 @@ async function run(from: ReleaseName, home: string): Promise<void> {
     await load.check(client)
     await client.close()
     console.log(`${from}'s client: ${load.summary}, no error, nothing lost`)
+    if (isLoggedAndEncrypted) await checkContinuousBackup(home, nodes, load)
 
     const oldest = await connect(first)
     await checkRawRows(oldest, 'load/', load.rows)

@@ -1,0 +1,13 @@
+import type { Test } from 'tap'
+
+/**
+ * Sets this process's wall clock until the test ends. Leases, GC barriers and certificates in a recording expire, so a test that needs
+ * them runs at the time of the recording, whatever the year is.
+ */
+export function setClock(t: Test, atMs: number): void {
+  const [now, offsetMs] = [Date.now, atMs - Date.now()]
+  Date.now = () => now() + offsetMs
+  t.teardown(() => {
+    Date.now = now
+  })
+}
