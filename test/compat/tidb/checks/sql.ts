@@ -86,6 +86,15 @@ const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
     await sql.query('set tidb_replica_read = "leader"')
     assert.equal(await scalar(sql, `select length(max(v)) from r as of timestamp '${before}'`), '5000000')
   },
+  'repeated scans of small and large rows return each row once': async sql => {
+    await sql.query(`create table big (id int primary key, body longblob); create table big_copy (id int, bytes int);
+      insert into big values (1, 'a'), (2, 'b'), (3, 'c')`)
+    for (const id of [4, 5, 6]) await sql.query(`insert into big values (${id}, repeat('d', 1100000))`)
+    for (let scan = 1; scan <= 3; scan++)
+      assert.equal(await scalar(sql, 'select count(body) from big'), '6', `scan ${scan}`)
+    await sql.query('insert into big_copy select id, length(body) from big')
+    assert.equal(await scalar(sql, 'select group_concat(id order by id) from big_copy'), '1,2,3,4,5,6')
+  },
   'bulk DML': async sql => {
     await sql.query(`create table bulk (id int primary key); set tidb_dml_type = 'bulk'; insert into bulk ${countUp(1_000)} select i from n;
       set tidb_dml_type = 'standard'`)
