@@ -72,14 +72,15 @@ export class Testbed {
 
   /** TiDB on the cluster, which is started first if there is none. */
   async startTidb(flags: readonly string[] = []): Promise<TidbProcess> {
-    return await this.#start((this.cluster ?? (await this.startCluster())).pdAddresses, flags)
+    return await this.startTidbOn((this.cluster ?? (await this.startCluster())).pdAddresses, flags)
   }
 
   startUnistore(flags: readonly string[] = []): Promise<TidbProcess> {
-    return this.#start(undefined, flags)
+    return this.startTidbOn(undefined, flags)
   }
 
-  async #start(pd: readonly string[] | undefined, flags: readonly string[]): Promise<TidbProcess> {
+  /** @param pd  undefined for unistore */
+  async startTidbOn(pd: readonly string[] | undefined, flags: readonly string[]): Promise<TidbProcess> {
     const folder = mkdtempSync(join(this.folder, 'tidb-'))
     const tidb = await TidbProcess.spawn({ program: await tidbProgram(), folder, flags, ...(pd && { pd }) })
     this.servers.push(tidb)
