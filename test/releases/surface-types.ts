@@ -116,10 +116,35 @@ function cliErrorCodes(root: string): string[] {
     )
 }
 
+/** The npm scripts that users run. Those of maintainers are not a released interface. */
+const userScripts = [
+  'bench',
+  'bench:encryption',
+  'bench:first-put',
+  'bench:tables',
+  'bootstrap',
+  'build',
+  'check',
+  'check:cluster',
+  'check:deb',
+  'compat',
+  'pack:client',
+  'pack:deb',
+  'sim',
+  'start',
+  'test',
+  'test:all',
+  'test:backup',
+  'test:long',
+  'test:model',
+  'test:s3',
+  'upgrade',
+]
+
 /** @param recorded  the lines to look for; undefined for a new recording */
 export async function librarySurface(root: string, recorded: readonly string[] | undefined): Promise<string[]> {
   const lines = [
-    ...Object.keys(manifestOf(root).scripts).map(name => `npm ${name}`),
+    ...userScripts.filter(name => name in manifestOf(root).scripts).map(name => `npm ${name}`),
     ...cliErrorCodes(root),
     ...typeLines(root, recorded),
   ]
