@@ -24,10 +24,16 @@ function integerOf(flag: string, text: string, least: number): number {
 }
 
 /** @returns whether the seed has passed */
-async function runSeed(site: Site, seed: number, clusterSeed: number, counts: Counts): Promise<boolean> {
+async function runSeed(
+  site: Site,
+  seed: number,
+  clusterSeed: number,
+  counts: Counts,
+  isAfterFailure: boolean,
+): Promise<boolean> {
   const run = new SeedRun(site, counts)
   const problems = await site
-    .restartStore(seed)
+    .prepareStore(seed, isAfterFailure)
     .then(() => run.run(drawScript(seed)))
     .then(
       () => [],
@@ -66,7 +72,7 @@ export const check: Check = {
       Site.run(testbed, clusterSeed, async site => {
         for (let seed = from; seed < from + seeds && failed.length < failuresMax; seed++) {
           const before = site.cpuSeconds
-          if (await runSeed(site, seed, clusterSeed, counts))
+          if (await runSeed(site, seed, clusterSeed, counts, failed.includes(seed - 1)))
             console.log(`  ok - seed ${seed} (${(site.cpuSeconds - before).toFixed(1)} s of CPU)`)
           else failed.push(seed)
         }

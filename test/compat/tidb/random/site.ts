@@ -1,6 +1,6 @@
 /**
  * The servers of `tidb random`. karst runs in this process, because a server process cannot be given knobs (src/common/knobs.ts).
- * TiDB's bootstrap is slow, so all seeds share the cluster, and each restarts its one store with other knobs.
+ * TiDB's bootstrap is slow, so all seeds share the cluster, and its one store restarts with other knobs for each group of seeds.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,6 +23,9 @@ const prepared = `set global tidb_gc_enable = off, global tidb_enable_auto_analy
   create table numbers (i bigint primary key);
   insert into numbers with recursive n(i) as (select 0 union all select i + 1 from n where i + 1 < ${numberCount}) select i from n;
   create table copies (copy bigint, position bigint auto_increment, line varbinary(99), primary key (copy, position) clustered)`
+
+/** A restart costs seconds: TiDB has to reconnect, and new coprocessor workers compile their code again. */
+const seedsPerDraw = 10
 
 export class Site {
   /** Why a node has stopped by itself. */
@@ -94,9 +97,15 @@ export class Site {
     this.servers = { plain, reference, cached: await testbed.startTidbOn(pdAddresses, flags('cached', 100)) }
   }
 
-  async restartStore(seed: number): Promise<void> {
+  /**
+   * Gives the store the knobs of the seed's group, so that a replay of one seed has the same.
+   * @param mustRestart  even if it has them already
+   */
+  async prepareStore(seed: number, mustRestart: boolean): Promise<void> {
+    const group = Math.floor(seed / seedsPerDraw)
+    if (this.#storeKnobs?.seed === group && !mustRestart) return
     await this.cluster.killStore(0)
-    this.#storeKnobs = new DrawnKnobs(seed)
+    this.#storeKnobs = new DrawnKnobs(group)
     await this.cluster.startStore(0)
   }
 
