@@ -18,6 +18,8 @@ import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
 
 const timeoutMs = 60_000
 const splitKeys = ['load/2', 'load/4', 'load/6']
+/** The oldest release to which docs/upgrading.md allows a rollback at any time. A new stored or replicated format ends that. */
+const sameFormatsSince: ReleaseName = '30611a33'
 
 async function cli(root: string, home: string, nodes: Pick<Nodes, 'pdAddresses'>, ...args: string[]): Promise<void> {
   const { code, out, err } = await runCli(root, home, [...args, '--pd', nodes.pdAddresses.join()])
@@ -56,8 +58,9 @@ async function storesInPd(nodes: Nodes): Promise<string[]> {
 /**
  * In the order of docs/upgrading.md: PD's followers, PD's leader, the stores. The first store is adopted by a node straight from the old
  * release, and the second after it has run as `karst store`. Before the last store, a member and the adopted folder go back and forth.
+ * @param hasSameFormats  they also do so after the last store
  */
-async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promise<void> {
+async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad, hasSameFormats: boolean): Promise<void> {
   const { name: leader } = (await (await nodes.pd[0]!.fetch('/pd/api/v1/leader')).json()) as { name: string }
   const members = [...nodes.pd].sort((left, right) => Number(left.name === leader) - Number(right.name === leader))
   const [first, second] = nodes.stores as [Node, Node]
@@ -68,6 +71,11 @@ async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promi
   for (const root of [previous, currentRoot]) await restart(members[0]!, root, load)
   await restart(first, previous, load)
   for (const store of nodes.stores) await restart(store, currentRoot, load, asNode(nodes, store))
+  if (hasSameFormats) {
+    for (const root of [previous, currentRoot]) await restart(members[0]!, root, load)
+    await restart(first, previous, load)
+    await restart(first, currentRoot, load, asNode(nodes, first))
+  }
   assert.deepEqual(await storesInPd(nodes), before, 'the nodes have the same stores at the same addresses')
   await restart(second, currentRoot, load, [...asNode(nodes, second), '--stores', '2'])
 }
@@ -127,7 +135,7 @@ async function run(from: ReleaseName, home: string): Promise<void> {
     const load = await UpgradeLoad.start(client)
     await load.progress()
     if (isLoggedAndEncrypted) await cli(previous, home, nodes, 'backup', 'create', 'backups', '--continuous')
-    await upgrade(nodes, previous, load)
+    await upgrade(nodes, previous, load, isSince(from, sameFormatsSince))
     await cli(currentRoot, home, nodes, 'ctl', 'region', 'split', '--key', 'load/7')
     await load.progress()
     await load.stop()
