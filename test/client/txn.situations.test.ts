@@ -62,6 +62,10 @@ test('commits under way on one key of many hide none of the others, whichever wa
   }
   isOver = true
   await writer
+  // Other tests scan across the boundary too.
+  await client.transact(txn => {
+    for (const key of keys) txn.delete(key)
+  })
 })
 
 test('locks of a dead client on many keys cost one wait, not one each, and no reader notices', async t => {

@@ -23,7 +23,8 @@ import type { Requests } from '../../src/wire/messages.js'
 import { drawKnobs } from '../knobs.js'
 import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
-import { put as putMutation, TxnStores } from '../txn/stores.js'
+import { put as putMutation } from '../txn/stores.js'
+import { prewriteOf } from '../txn/test-client.js'
 import { SimLog } from './kit.js'
 
 function withLog(t: Test, shape: Partial<Shape>, script: (c: Cluster, log: SimLog) => Promise<void>): Promise<void> {
@@ -171,7 +172,7 @@ t.test('a commit below the checkpoint fails the task visibly', t =>
     const [startTs, commitTs] = [await c.pd.tso(1), await c.pd.tso(1)]
     await log.catchUp(c)
     const [late, at] = [putMutation('late', 'v'), engineKey('late', 'x')]
-    t.equal(await toLeader(c, at, 'KvPrewrite', TxnStores.prototype.prewriteOf(startTs, [late])), '')
+    t.equal(await toLeader(c, at, 'KvPrewrite', prewriteOf(startTs, [late])), '')
     t.equal(await toLeader(c, at, 'KvCommit', { keys: [late.key], startTs, commitTs }), '')
     await c.until('the pause', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
     t.match((await c.pd.controlLogBackup({})).failures.map(describeFailure), [/the log has a gap.*already resolved/])
@@ -255,7 +256,7 @@ t.test('a key that no backup holds, and no restore accepts, is not logged', t =>
     await log.start(c)
     const [stray, startTs] = [{ ...putMutation('', 'v'), key: utf8('other') }, await c.pd.tso(1)]
     const at = encodeBytes(stray.key)
-    t.equal(await toLeader(c, at, 'KvPrewrite', TxnStores.prototype.prewriteOf(startTs, [stray])), '')
+    t.equal(await toLeader(c, at, 'KvPrewrite', prewriteOf(startTs, [stray])), '')
     t.equal(await toLeader(c, at, 'KvCommit', { keys: [stray.key], startTs, commitTs: await c.pd.tso(1) }), '')
     await log.catchUp(c)
     t.same(await log.rows(), {})
