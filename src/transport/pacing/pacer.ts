@@ -5,8 +5,11 @@ import { segmentBytesMax } from '../../wire/segments.js'
 import { SendWindow } from './send-window.js'
 
 const knobs = {
-  /** The bytes that are sent, and perhaps compressed, in one event-loop iteration. */
-  turnBytesMax: knob('transport.pacer.turn-bytes', { usual: 256 << 10, least: 1 }),
+  /**
+   * The bytes that are sent, and perhaps compressed, in one event-loop iteration. This caps the bandwidth of a node with a slow loop. The
+   * least value must carry the appends that a leader repeats with every heartbeat, or its queue grows and nothing commits.
+   */
+  turnBytesMax: knob('transport.pacer.turn-bytes', { usual: 256 << 10, least: 4 << 10 }),
   /** The largest segment that this node sends. */
   segmentBytes: knob('transport.segment-bytes', { usual: segmentBytesMax, least: 128 }),
 }
