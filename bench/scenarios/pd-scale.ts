@@ -7,7 +7,6 @@ import { noLog } from '../../src/server/process/logging.js'
 import { openNodeEnv } from '../../src/server/process/node-env.js'
 import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
 import { firstSuccess } from './failover.js'
-import { BenchError } from '../harness/figures.js'
 import { figureOf } from '../systems/karst-cluster.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import { modelledBeat, ModelledStore, type ModelledCluster } from '../systems/modelled-stores.js'
@@ -60,11 +59,15 @@ export async function runPdScale(options: BenchOptions, context: RunContext): Pr
   }
 }
 
+/** Waits through an election, since PD's leader moves when it is short of CPU. */
 async function leaderOf({ members }: ProcessCluster, pd: PdClient): Promise<NodeProcess> {
-  const urls = (await pd.getMembers()).find(member => member.isLeader)?.clientUrls ?? []
-  const leader = members.find(member => urls.some(url => url.endsWith(member.address)))
-  if (leader === undefined) throw new BenchError('no member of PD leads')
-  return leader
+  let leader: NodeProcess | undefined
+  await until('a member of PD leads', async () => {
+    const urls = (await pd.getMembers()).find(member => member.isLeader)?.clientUrls ?? []
+    leader = members.find(member => urls.some(url => url.endsWith(member.address)))
+    return leader !== undefined
+  })
+  return leader!
 }
 
 async function hearAll(
