@@ -1,4 +1,3 @@
-/* eslint-disable @typescript-eslint/no-unnecessary-condition -- the tests make this mistake on purpose */
 import t from 'tap'
 import { count, openTable } from '../../../src/index.js'
 import type { Condition, Fields } from '../../../src/index.js'
