@@ -82,9 +82,7 @@ async function observe(
     await runUntil(scheduler.now + stepMs)
     // A service manager restarts a process that exits because of its disk.
     for (const { node } of degraded) if (scheduler.now > (node.endedAt ?? Infinity) + restartMs) world.restart(node)
-    // The fault phase may have left schedulers that move leaders for ever.
-    const pd = world.pdHosts.find(host => host.node === world.leadingPd())?.pd
-    if (pd !== undefined) world.schedulers.mistake(pd.state.scheduling)
+    world.resetSchedulers()
     // A membership change that the fault phase began can need a degraded machine. Settling then starts again.
     if (!holdsQuorums(world, degraded)) {
       client.settledAt = scheduler.now + settlingMs

@@ -357,6 +357,12 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.nemesis.heal()
   }
 
+  /** Asks PD for its default schedulers, because the fault phase may have left some that move leaders for ever. */
+  resetSchedulers(): void {
+    const pd = this.pdHosts.find(host => host.node === this.leadingPd())?.pd
+    if (pd !== undefined) this.schedulers.mistake(pd.state.scheduling)
+  }
+
   #checkLater(): void {
     this.scheduler.after(checkMs, () => {
       this.check()

@@ -112,6 +112,7 @@ class Drill {
     this.#spawn(async () => wanted.push(await this.#workload.now()))
     for (let waitedMs = 0; waitedMs < catchUpMsMax; waitedMs += stepMs) {
       await this.#pass(stepMs)
+      if (this.#world.isHealed) this.#world.resetSchedulers()
       const log = this.#logs().at(-1)?.()
       if (log !== undefined && wanted.some(ts => log.checkpoint.checkpointTs >= ts)) return log
     }
