@@ -7,6 +7,7 @@ import { MessageType } from '../../src/raft/types.js'
 import type { RegionStore, StoreConfig } from '../../src/store/api.js'
 import type { CallOptions, CallResult, RpcChannel, RpcHandler, RpcHandlers } from '../../src/transport/api.js'
 import { defaultLeaderLockLimits } from '../../src/txn/leader-locks.js'
+import { advanceMsDefault } from '../../src/txn/resolved-ts/safe-ts-rounds.js'
 import { openTxns } from '../../src/txn/txn-service.js'
 import type { Txns } from '../../src/txn/txn-service.js'
 import type { RequestExtras, Requests, Responses, RpcName, RpcResult } from '../../src/wire/messages.js'
@@ -45,6 +46,10 @@ export class TxnStores {
   readonly #txns = new Map<StoreId, { readonly store: unknown; readonly txns: Txns }>()
   /** All that leaders said of safe timestamps. */
   readonly safeTsUpdates: Requests['TellSafeTs'][] = []
+  /** The store that each of them was sent to. */
+  readonly safeTsTargets: StoreId[] = []
+  /** The interval between rounds of safe timestamps. */
+  advanceMs = advanceMsDefault
   #logical = 0
 
   /** @param between  what transactions take for their store */
@@ -109,6 +114,7 @@ export class TxnStores {
           done(undefined)
         })
       },
+      advanceMs: () => this.advanceMs,
       isSaturated: () => this.isSaturated,
       historySinceMs: () => this.historySinceMs,
       leaderLocks: this.leaderLocks,
@@ -127,7 +133,10 @@ export class TxnStores {
       { timeoutMs }: CallOptions,
       done: (result: CallResult<N>) => void,
     ): void => {
-      if (name === 'TellSafeTs') this.safeTsUpdates.push(request as Requests['TellSafeTs'])
+      if (name === 'TellSafeTs') {
+        this.safeTsUpdates.push(request as Requests['TellSafeTs'])
+        this.safeTsTargets.push(to.id)
+      }
       let isDone = false
       const end = (result: CallResult<N>): void => {
         if (isDone) return

@@ -37,8 +37,11 @@ interface Stream {
   isNew: boolean
   /** Whether the store responded to all messages of its last round. */
   hasResponded: boolean
-  /** The messages of that round that wait for their turn. */
-  unsent: Requests['TellSafeTs'][]
+  /**
+   * A message is in flight. No other is sent until it ends, because a store reports each doubt once: if that response is lost, a later
+   * response must not confirm the leader before a full update has been sent.
+   */
+  isSending: boolean
   readonly changes: Map<RegionId, SafeTsChange>
 }
 
@@ -148,7 +151,7 @@ export class SafeTsRounds implements RegionObserver {
     for (const { storeId } of peers) {
       let stream = this.#streams.get(storeId)
       if (stream === undefined) {
-        stream = { sequence: 0, isNew: true, hasResponded: true, unsent: [], changes: new Map() }
+        stream = { sequence: 0, isNew: true, hasResponded: true, isSending: false, changes: new Map() }
         this.#streams.set(storeId, stream)
       }
       stream.changes.set(change.regionId, change)
@@ -208,7 +211,7 @@ export class SafeTsRounds implements RegionObserver {
     }
     for (const [storeId, stream] of this.#streams) {
       // An earlier round did not wait for this store, and is still sending to it.
-      if (stream.unsent.length > 0) continue
+      if (stream.isSending) continue
       const channel = storeId === own ? undefined : channelTo(storeId)
       if (channel === undefined) {
         if (storeId !== own) stream.isNew = true
@@ -217,18 +220,18 @@ export class SafeTsRounds implements RegionObserver {
       // Do not wait for a store that did not respond last time.
       if (stream.hasResponded) waiting.add(storeId)
       stream.hasResponded = false
-      const unsent = (stream.unsent = this.#takeMessages(storeId, stream))
+      stream.isSending = true
+      const unsent = this.#takeMessages(storeId, stream)
       const sendNext = (): void => {
         channel.send('TellSafeTs', unsent.shift()!, attemptOf(responseMsMax), result => {
-          if (!result.answered || !result.result.ok) {
-            stream.isNew = true
-            unsent.length = 0
-          } else {
+          if (!result.answered || !result.result.ok) stream.isNew = true
+          else {
             for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
             if (unsent.length > 0) return sendNext()
             stream.hasResponded = true
             responded.add(storeId)
           }
+          stream.isSending = false
           end(storeId)
         })
       }

@@ -82,3 +82,18 @@ t.test('a store that is cut off between two messages of a round catches up', t =
   t.same(behind(ts), [])
   t.end()
 })
+
+// A store reports each doubt once. If that response is lost, the response to an overlapping message would confirm a deposed leader.
+t.test('a store gets no message while an earlier one may still be answered', t => {
+  const { stores, cluster, leader } = start()
+  stores.advanceMs = 100
+  const silent = cluster.machines.find(machine => machine !== leader)!
+  cluster.isolate(silent.id)
+  cluster.world.runFor(2_000)
+  stores.safeTsTargets.length = 0
+  cluster.world.runFor(2_000)
+  const toSilent = stores.safeTsTargets.filter(id => id === silent.id).length
+  t.ok(toSilent >= 3 && toSilent <= 5, `${toSilent} messages, which each time out after 500 ms`)
+  t.ok(stores.safeTsTargets.length - toSilent >= 15, 'the other follower gets every round')
+  t.end()
+})
