@@ -85,7 +85,10 @@ t.test('a store that is cut off between two messages of a round catches up', t =
 
 // A store reports each doubt once. If that response is lost, the response to an overlapping message would confirm a deposed leader.
 t.test('a store gets no message while an earlier one may still be answered', t => {
-  const { stores, cluster, leader } = start()
+  // With one region, every round has a single message.
+  const stores = new TxnStores()
+  const { cluster } = stores
+  const leader = cluster.leader(cluster.region(cluster.at(engineKey(idle))).regionId)!
   stores.advanceMs = 100
   const silent = cluster.machines.find(machine => machine !== leader)!
   cluster.isolate(silent.id)
