@@ -3,7 +3,7 @@
  *
  * Some mistakes, such as a misspelt option, cannot be errors, because released programs contain them and must keep running. The client
  * reports each of them once. It does not emit process warnings itself: it also runs in the simulator, which must see no real I/O, so
- * whoever assembles it supplies the sink.
+ * the code that creates the client supplies the function that emits them.
  */
 import { nearestName } from '../common/did-you-mean.js'
 
