@@ -37,6 +37,7 @@ import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
 import { spoken } from '../../wire/features.js'
+import type { Feature } from '../../wire/features.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
 import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
@@ -282,7 +283,9 @@ export class StoreAssembly {
       ...this.#v1.watching(this.txns.handlers),
       ...this.#openLogBackup(serviceEnv, store, this.txns, pd),
       ...checks.handlers,
-      KvReplay: this.#afterFirstHeartbeat(
+      KvReplay: this.#knowing(
+        serviceEnv,
+        'logReplay',
         replayHandler({ env: serviceEnv, store, ...this.txns.ingestGuards, ...replayPdOf(env, pd) }),
       ),
       StoreVitals: this.latencies.handler,
@@ -322,14 +325,20 @@ export class StoreAssembly {
       link?.close()
     })
     const guard = { env, store, pd, log, dropped, isV1: host.isV1 }
-    return { KvDeleteRange: this.#afterFirstHeartbeat(guardDestructions(guard, handlers.KvDeleteRange)) }
+    return { KvDeleteRange: this.#knowing(env, 'logBackup', guardDestructions(guard, handlers.KvDeleteRange)) }
   }
 
-  /** Until PD has responded to a heartbeat, a restarted store takes every feature of the cluster for disabled. */
-  #afterFirstHeartbeat<N extends 'KvDeleteRange' | 'KvReplay'>(handler: RpcHandler<N>): RpcHandler<N> {
+  /**
+   * For a handler that acts on whether a feature is enabled. A store learns the features from its heartbeats, so it knows none after a
+   * restart, and learns up to one interval late that PD has enabled one. Before it takes the feature for disabled, it asks PD again.
+   */
+  #knowing<N extends 'KvDeleteRange' | 'KvReplay'>(env: Env, feature: Feature, handler: RpcHandler<N>): RpcHandler<N> {
     return (request, respond, context) => {
-      if (this.historySinceMs !== undefined) handler(request, respond, context)
-      else respond(err({ kind: 'ServerIsBusy', reason: 'the store has only just started', backoffMs: 100 }))
+      if (this.store!.supports(feature)) return handler(request, respond, context)
+      this.adapter!.refresh(isFresh => {
+        if (isFresh) env.defer(() => handler(request, respond, context))
+        else respond(err({ kind: 'ServerIsBusy', reason: "PD has not sent the cluster's features", backoffMs: 100 }))
+      })
     }
   }
 

@@ -29,6 +29,7 @@ const againMs = 30_000
 /** Bounds on the polling interval that PD requests. */
 const pollMsMin = 50
 const pollMsMax = 10_000
+const refreshingMax = 1_024
 
 export interface StorePdOptions {
   readonly env: Env
@@ -81,6 +82,8 @@ export class StorePdAdapter implements StorePd {
   #storeIds: readonly StoreId[] = []
   #bornAtMs: number | undefined
   #isReporting = false
+  /** The callers of `refresh` that wait for the next heartbeat. */
+  #refreshing: ((isFresh: boolean) => void)[] = []
   #isPolling = false
   #isClosed = false
   #awaySinceMs: number | undefined
@@ -191,6 +194,13 @@ export class StorePdAdapter implements StorePd {
     if (this.#lastStats !== undefined) this.storeHeartbeat(this.#lastStats)
   }
 
+  /** Sends a store heartbeat. @param done  called after the response to one that was sent after this call, or its failure */
+  refresh(done: (isFresh: boolean) => void): void {
+    if (this.#lastStats === undefined || this.#refreshing.length === refreshingMax) return done(false)
+    this.#refreshing.push(done)
+    this.repeatHeartbeat()
+  }
+
   storeHeartbeat(stats: StoreStats): void {
     this.#stats = this.#lastStats = stats
     if (this.#bornAtMs === undefined) {
@@ -200,6 +210,7 @@ export class StorePdAdapter implements StorePd {
     if (this.#isReporting || this.#isClosed) return
     this.#isReporting = true
     this.#stats = undefined
+    const waiting = this.#refreshing.splice(0)
     const { incarnation = 0, raftLog, v1Transactions } = this.#options
     v1Transactions?.probe()
     const report = {
@@ -232,6 +243,7 @@ export class StorePdAdapter implements StorePd {
           if (v1Transactions !== undefined) v1Transactions.isInCluster = response.hasV1Transactions === true
           this.#poll(response.pollMs)
         }
+        for (const done of waiting) done(response !== undefined)
         const newer = this.#stats
         if (newer !== undefined) this.storeHeartbeat(newer)
       },
