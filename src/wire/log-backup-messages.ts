@@ -29,6 +29,8 @@ export interface LogTask {
   readonly storedTs: Ts
   /** For `karst backup`: the last `.meta` file of each store, as of the checkpoint. */
   readonly heads: readonly string[]
+  /** Why the task has ended for good. It is then paused too, and stores do not get it. */
+  readonly endReason?: string | undefined
 }
 
 export interface LogBackupRequests {
@@ -49,10 +51,14 @@ export interface LogBackupRequests {
     readonly problem: string
     /** `brpb.StreamBackupError`, if the store has given up. PD then pauses the task. */
     readonly failure: Uint8Array
+    /** Why the log must never be continued. PD then ends the task. */
+    readonly endReason?: string | undefined
+    /** How often the store flushes this task. */
+    readonly flushIntervalMs?: number | undefined
   }
   /** Shows or changes the task. */
   ControlLogBackup: {
-    /** `status`, `start`, `resume` or `stop`. `resume` also replaces the task's `info`. */
+    /** `status`, `start`, `resume`, `stop` or `recover`. `resume` also replaces the task's `info`. `recover` announces an unsafe recovery. */
     readonly action: string
     /** For `resume` and `stop`: the task's revision. */
     readonly revision: bigint
@@ -76,9 +82,13 @@ export interface LogBackupResponses {
   }
   ControlLogBackup: {
     readonly task: LogTask | undefined
-    /** Each store's current problem. */
+    /** Why the log does not advance. Without a task: that one was lost with PD's data. */
     readonly problems: readonly string[]
     /** The `brpb.StreamBackupError` of each store that has paused the task. */
     readonly failures: readonly Uint8Array[]
+    /** PD's time of the last step of an unsafe recovery. */
+    readonly recoveredMs?: number | undefined
+    /** As in the response to StoreHeartbeat. */
+    readonly tsoGapsMs?: readonly number[] | undefined
   }
 }

@@ -300,6 +300,10 @@ export interface StoreSurvey {
   readonly features: bigint
   /** Ingests before this time may be missing from the regions' histories. Absent if PD has not responded since this store started. */
   readonly historySinceMs?: number | undefined
+  /** These three are from PD's last response to a heartbeat, also across restarts. */
+  readonly tsoGapsMs?: readonly number[] | undefined
+  readonly hadLogTask?: boolean | undefined
+  readonly tsoBoundMs?: number | undefined
 }
 
 /** The requests whose types say more than their schemas can, such as that a number is a region's id. */
@@ -458,6 +462,10 @@ interface NarrowedResponses
     readonly hostParents?: readonly string[] | undefined
     /** The cluster has a log backup task, which the store gets with SyncLogBackup. */
     readonly hasLogTask?: boolean | undefined
+    /** A log backup task has ended or was lost, and no operator has acted on that yet. */
+    readonly hasEndedLogTask?: boolean | undefined
+    /** Times whose timestamps this history of the cluster has skipped (common/cluster/tso-gaps.ts): from, to, from, to … */
+    readonly tsoGapsMs?: readonly number[] | undefined
     /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
     readonly historySinceMs?: number | undefined
     readonly position?: PdPosition | undefined

@@ -1481,11 +1481,13 @@ export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBa
     const list = w.offsetVector(t + 44, v.ranges.length)
     for (let i = 0; i < v.ranges.length; i++) w.link(list + i * 4, writeKeySpan(w, v.ranges[i]!))
   }
-  w.setU8(t + 52, v.isPaused ? 1 : 0)
+  w.setU8(t + 56, v.isPaused ? 1 : 0)
   w.setBig(t + 12, v.checkpointTs)
   w.setBig(t + 20, v.fromTs)
   w.setBig(t + 28, v.storedTs)
   w.strings(t + 48, v.heads)
+  if (v.endReason === undefined) w.absent(t, 22)
+  else w.string(t + 52, v.endReason)
   return t
 }
 
@@ -1501,6 +1503,7 @@ export function readLogTask(r: BodyReader, t: number): NonNullable<Responses['Sy
     fromTs: r.fieldBig(t, vt, 16) as never,
     storedTs: r.fieldBig(t, vt, 18) as never,
     heads: r.strings(t, vt, 20),
+    endReason: r.stringOrNone(t, vt, 22),
   }
 }
 
@@ -1511,14 +1514,18 @@ export function writeSyncLogBackupRequest(w: FrameWriter, v: Requests['SyncLogBa
   w.setBig(t + 20, v.startTs)
   w.setU64(t + 28, v.flush)
   {
-    const list = w.offsetVector(t + 52, v.spans.length)
+    const list = w.offsetVector(t + 60, v.spans.length)
     for (let i = 0; i < v.spans.length; i++) w.link(list + i * 4, writeCheckpointSpan(w, v.spans[i]!))
   }
-  w.string(t + 56, v.head)
+  w.string(t + 64, v.head)
   w.setBig(t + 36, v.storedTs)
   w.setBig(t + 44, v.wantedTs)
-  w.string(t + 60, v.problem)
-  w.bytes(t + 64, v.failure)
+  w.string(t + 68, v.problem)
+  w.bytes(t + 72, v.failure)
+  if (v.endReason === undefined) w.absent(t, 24)
+  else w.string(t + 76, v.endReason)
+  if (v.flushIntervalMs === undefined) w.absent(t, 26)
+  else w.setU64(t + 52, v.flushIntervalMs)
   return t
 }
 
@@ -1535,6 +1542,8 @@ export function readSyncLogBackupRequest(r: BodyReader, t: number): Requests['Sy
     wantedTs: r.fieldBig(t, vt, 18) as never,
     problem: r.string(t, vt, 20),
     failure: r.bytes(t, vt, 22),
+    endReason: r.stringOrNone(t, vt, 24),
+    flushIntervalMs: r.fieldU64OrNone(t, vt, 26) as never,
   }
 }
 
@@ -1588,9 +1597,13 @@ export function writeControlLogBackupResponse(w: FrameWriter, v: Responses['Cont
   const t = w.table(layouts.controlLogBackupResponseLayout)
   w.absent(t, 4)
   if (v.task === undefined) w.absent(t, 6)
-  else w.link(t + 8, writeLogTask(w, v.task))
-  w.strings(t + 12, v.problems)
-  blocks.writeKeys(w, t + 16, v.failures)
+  else w.link(t + 16, writeLogTask(w, v.task))
+  w.strings(t + 20, v.problems)
+  blocks.writeKeys(w, t + 24, v.failures)
+  if (v.recoveredMs === undefined) w.absent(t, 12)
+  else w.setU64(t + 4, v.recoveredMs)
+  if (v.tsoGapsMs === undefined) w.absent(t, 14)
+  else w.u64s(t + 28, v.tsoGapsMs)
   return t
 }
 
@@ -1600,6 +1613,8 @@ export function readControlLogBackupResponse(r: BodyReader, t: number): Response
     task: r.tableOrNone(t, vt, 6, readLogTask),
     problems: r.strings(t, vt, 8),
     failures: blocks.readKeys(r, r.target(t, vt, 10))!,
+    recoveredMs: r.fieldU64OrNone(t, vt, 12) as never,
+    tsoGapsMs: r.u64sOrNone(t, vt, 14) as never,
   }
 }
 
@@ -2185,7 +2200,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 52, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 56, writePdPosition(w, v.position))
-  w.setU8(t + 72, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 76, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 60, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2193,9 +2208,13 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 68, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 73, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 77, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
+  if (v.tsoGapsMs === undefined) w.absent(t, 34)
+  else w.u64s(t + 72, v.tsoGapsMs)
+  if (v.hasEndedLogTask === undefined) w.absent(t, 36)
+  else w.setU8(t + 78, v.hasEndedLogTask ? 1 : 0)
   return t
 }
 
@@ -2216,6 +2235,8 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     hostParents: r.strings(t, vt, 28),
     hasLogTask: r.fieldU8(t, vt, 30) !== 0,
     historySinceMs: r.fieldU64OrNone(t, vt, 32) as never,
+    tsoGapsMs: r.u64sOrNone(t, vt, 34) as never,
+    hasEndedLogTask: r.fieldU8(t, vt, 36) !== 0,
   }
 }
 
@@ -3722,22 +3743,28 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   const t = w.table(layouts.surveyStoreResponseLayout)
   w.absent(t, 4)
   w.setBig(t + 4, v.clusterId)
-  w.link(t + 72, writeStoreMeta(w, v.store))
+  w.link(t + 80, writeStoreMeta(w, v.store))
   w.setU64(t + 12, v.incarnation)
   w.setU64(t + 20, v.generation)
-  w.strings(t + 76, v.pdAnswers)
+  w.strings(t + 84, v.pdAnswers)
   {
-    const list = w.offsetVector(t + 80, v.knownStores.length)
+    const list = w.offsetVector(t + 88, v.knownStores.length)
     for (let i = 0; i < v.knownStores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.knownStores[i]!))
   }
   w.setU64(t + 28, v.idMax)
   w.setU64(t + 36, v.timestampMs)
-  blocks.writeRegions(w, t + 84, v.regions)
-  w.setU8(t + 88, v.more ? 1 : 0)
+  blocks.writeRegions(w, t + 92, v.regions)
+  w.setU8(t + 100, v.more ? 1 : 0)
   w.setBig(t + 44, v.features)
   w.setBig(t + 52, v.safePoint)
   if (v.historySinceMs === undefined) w.absent(t, 30)
   else w.setU64(t + 60, v.historySinceMs)
+  if (v.tsoGapsMs === undefined) w.absent(t, 32)
+  else w.u64s(t + 96, v.tsoGapsMs)
+  if (v.hadLogTask === undefined) w.absent(t, 34)
+  else w.setU8(t + 101, v.hadLogTask ? 1 : 0)
+  if (v.tsoBoundMs === undefined) w.absent(t, 36)
+  else w.setU64(t + 68, v.tsoBoundMs)
   return t
 }
 
@@ -3757,6 +3784,9 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     features: r.fieldBig(t, vt, 26) as never,
     safePoint: r.fieldBig(t, vt, 28) as never,
     historySinceMs: r.fieldU64OrNone(t, vt, 30) as never,
+    tsoGapsMs: r.u64sOrNone(t, vt, 32) as never,
+    hadLogTask: r.fieldU8(t, vt, 34) !== 0,
+    tsoBoundMs: r.fieldU64OrNone(t, vt, 36) as never,
   }
 }
 

@@ -940,7 +940,7 @@ export const checkpointSpanLayout: Layout = {
 }
 
 export const logTaskLayout: Layout = {
-  name: 'LogTask', isResponse: false, tableBytes: 56, vtable: [22, 56, 4, 36, 40, 44, 52, 12, 20, 28, 48],
+  name: 'LogTask', isResponse: false, tableBytes: 60, vtable: [24, 60, 4, 36, 40, 44, 56, 12, 20, 28, 48, 52],
   fields: [
     { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -951,11 +951,12 @@ export const logTaskLayout: Layout = {
     { path: 'fromTs', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'storedTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'heads', slot: 20, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'endReason', slot: 22, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const syncLogBackupRequestLayout: Layout = {
-  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 68, vtable: [24, 68, 4, 12, 20, 28, 52, 56, 36, 44, 60, 64],
+  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 80, vtable: [28, 80, 4, 12, 20, 28, 60, 64, 36, 44, 68, 72, 76, 52],
   fields: [
     { path: 'incarnation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -967,6 +968,8 @@ export const syncLogBackupRequestLayout: Layout = {
     { path: 'wantedTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'problem', slot: 20, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'failure', slot: 22, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'endReason', slot: 24, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'flushIntervalMs', slot: 26, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -995,12 +998,14 @@ export const controlLogBackupRequestLayout: Layout = {
 }
 
 export const controlLogBackupResponseLayout: Layout = {
-  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 24, 4, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'task', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logTaskLayout },
     { path: 'problems', slot: 8, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'failures', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'recoveredMs', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tsoGapsMs', slot: 14, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1270,7 +1275,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 76, vtable: [34, 76, 36, 40, 44, 48, 4, 12, 20, 52, 56, 72, 60, 64, 68, 73, 28],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 80, vtable: [38, 80, 36, 40, 44, 48, 4, 12, 20, 52, 56, 76, 60, 64, 68, 77, 28, 72, 78],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1287,6 +1292,8 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'hostParents', slot: 28, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'hasLogTask', slot: 30, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'historySinceMs', slot: 32, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tsoGapsMs', slot: 34, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'hasEndedLogTask', slot: 36, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2035,7 +2042,7 @@ export const surveyStoreRequestLayout: Layout = {
 }
 
 export const surveyStoreResponseLayout: Layout = {
-  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 92, vtable: [32, 92, 68, 4, 72, 12, 20, 76, 80, 28, 36, 84, 88, 44, 52, 60],
+  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 104, vtable: [38, 104, 76, 4, 80, 12, 20, 84, 88, 28, 36, 92, 100, 44, 52, 60, 96, 101, 68],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2051,6 +2058,9 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'features', slot: 26, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'safePoint', slot: 28, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'historySinceMs', slot: 30, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tsoGapsMs', slot: 32, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'hadLogTask', slot: 34, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tsoBoundMs', slot: 36, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

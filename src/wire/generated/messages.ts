@@ -591,6 +591,8 @@ export interface SyncLogBackupRequest {
   readonly wantedTs: bigint
   readonly problem: string
   readonly failure: Uint8Array
+  readonly endReason?: string | undefined
+  readonly flushIntervalMs?: number | undefined
 }
 export interface SyncLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
@@ -611,6 +613,8 @@ export interface ControlLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
   readonly problems: readonly string[]
   readonly failures: readonly Uint8Array[]
+  readonly recoveredMs?: number | undefined
+  readonly tsoGapsMs?: readonly number[] | undefined
 }
 export interface GetMembersResponse {
   readonly clusterId: bigint
@@ -658,6 +662,8 @@ export interface StoreHeartbeatResponse {
   readonly hostParents?: readonly string[] | undefined
   readonly hasLogTask?: boolean | undefined
   readonly historySinceMs?: number | undefined
+  readonly tsoGapsMs?: readonly number[] | undefined
+  readonly hasEndedLogTask?: boolean | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -956,6 +962,9 @@ export interface SurveyStoreResponse {
   readonly features: bigint
   readonly safePoint: bigint
   readonly historySinceMs?: number | undefined
+  readonly tsoGapsMs?: readonly number[] | undefined
+  readonly hadLogTask?: boolean | undefined
+  readonly tsoBoundMs?: number | undefined
 }
 export interface KvGetRequest {
   readonly context: RequestContext
