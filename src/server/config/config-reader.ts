@@ -16,6 +16,8 @@ export interface ConfigMistake {
 export interface Given {
   readonly value: Value
   readonly where: string
+  /** What the operator wrote, if a node has derived `value` for its store; null: nothing. */
+  readonly stated?: Value | null
 }
 
 export interface Machine {

@@ -68,6 +68,25 @@ export class ConfigValues {
     return this.#given.has(key)
   }
 
+  /** What the operator wrote for a key; null: nothing. It differs from `value` if a node has derived that for its store. */
+  stated(key: string): Value | null {
+    const given = this.#given.get(key)
+    return given?.stated === undefined ? (given?.value ?? null) : given.stated
+  }
+
+  /** The values that a node passes to a store. @param stated  the node's own file and flags */
+  static derived(
+    schema: Schema,
+    values: Readonly<Record<string, Value>>,
+    stated: Readonly<Record<string, Value>>,
+    files: readonly string[],
+  ): ConfigValues {
+    const given = Object.entries(values).map(
+      ([key, value]) => [key, { value, where: key, stated: stated[key] ?? null }] as const,
+    )
+    return new ConfigValues(schema, new Map(given), [], files)
+  }
+
   withAll(values: Readonly<Record<string, Value>>): ConfigValues {
     const added = Object.entries(values).map(([key, value]) => [key, { value, where: key }] as const)
     return new ConfigValues(this.schema, new Map([...this.#given, ...added]), [], this.files)

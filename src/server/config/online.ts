@@ -1,4 +1,5 @@
 /** Settings that are changed while a store runs, and saved in its data folder. */
+import { isDeepStrictEqual } from 'node:util'
 import { invalid } from '../../common/http/api-error.js'
 import { isObject } from '../../common/encoding/json.js'
 import { ConfigReader } from './config-reader.js'
@@ -21,6 +22,8 @@ export type Changes = Readonly<Record<string, Value | null>>
 interface Entry {
   readonly value: Value
   /** What the file or a flag said when the value was set; null: nothing. */
+  readonly stated: Value | null
+  /** What the store had got from them, or from its node. Releases up to 0.5.0 save and compare only this. */
   readonly replaced: Value | null
 }
 
@@ -89,19 +92,25 @@ export class OnlineSettings {
   ): { readonly settings: OnlineSettings; readonly warnings: readonly string[] } {
     let settings = new OnlineSettings()
     try {
-      const saved = JSON.parse(file.read() ?? '{}') as Readonly<Record<string, Entry>>
+      const saved = JSON.parse(file.read() ?? '{}') as Readonly<Record<string, Omit<Entry, 'stated'> & Partial<Entry>>>
       const entries = Object.entries(saved)
         .filter(([key]) => base.schema.fields.some(field => field.key === key && isOnline(field)))
-        .map(([key, { value, replaced }]) => {
-          const raw = written(base.schema.fields.find(field => field.key === key)!, value)
-          return [key, { value: parseChanges({ [key]: raw }, base.schema, true)[key]!, replaced }] as const
-        })
+        .map(
+          ([
+            key,
+            { value, replaced, stated = isDeepStrictEqual(base.value(key), replaced) ? base.stated(key) : replaced },
+          ]) => {
+            const raw = written(base.schema.fields.find(field => field.key === key)!, value)
+            return [key, { value: parseChanges({ [key]: raw }, base.schema, true)[key]!, stated, replaced }] as const
+          },
+        )
       const valid = new OnlineSettings(Object.fromEntries(entries)).stillValidOver(base)
       mustFit(base.withAll(valid.values))
       settings = valid
       const dropped = Object.keys(saved).filter(key => !Object.hasOwn(valid.values, key))
+      if (dropped.length > 0 || Object.values(saved).some(({ stated }) => stated === undefined))
+        file.write(settings.text)
       if (dropped.length === 0) return { settings, warnings: [] }
-      file.write(settings.text)
       return {
         settings,
         warnings: [`the online values of ${dropped.join(', ')} are dropped: the file or the flags have newer ones`],
@@ -125,7 +134,9 @@ export class OnlineSettings {
   with(changes: Changes, base: ConfigValues): OnlineSettings {
     const kept = Object.entries(this.#entries).filter(([key]) => !(key in changes))
     const added = Object.entries(changes).flatMap(([key, value]) =>
-      value === null ? [] : [[key, { value, replaced: base.isGiven(key) ? base.value(key) : null }] as const],
+      value === null
+        ? []
+        : [[key, { value, stated: base.stated(key), replaced: base.isGiven(key) ? base.value(key) : null }] as const],
     )
     return new OnlineSettings(Object.fromEntries([...kept, ...added]))
   }
@@ -133,7 +144,7 @@ export class OnlineSettings {
   /** @returns this object if nothing is dropped */
   stillValidOver(base: ConfigValues): OnlineSettings {
     const kept = Object.entries(this.#entries).filter(
-      ([key, { replaced }]) => !base.isGiven(key) || base.value(key) === replaced,
+      ([key, { stated }]) => base.stated(key) === null || isDeepStrictEqual(base.stated(key), stated),
     )
     return kept.length === Object.keys(this.#entries).length ? this : new OnlineSettings(Object.fromEntries(kept))
   }

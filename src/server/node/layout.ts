@@ -30,11 +30,12 @@ import {
   isMissing,
   mayHaveRegistered,
   missingText,
+  runsElsewhereText,
 } from './store-folder.js'
 
 export interface LayoutOptions {
   readonly values: ConfigValues
-  readonly pd: Pick<NodePd, 'cluster' | 'peek' | 'addresses'>
+  readonly pd: Pick<NodePd, 'cluster' | 'peek' | 'runningAt' | 'addresses'>
   readonly log: Env['log']
   readonly failpoint?: ((name: string) => void) | undefined
   /** How long a disk may take to respond. Default: 15 s. */
@@ -143,12 +144,22 @@ export class Layout {
     this.#summarise()
     if (!this.isNew && this.lost.length === this.usable.length) {
       const problems = this.disks.flatMap(({ problem }) => problem || [])
-      const stores = this.lost.map(store => missingText(this.folderOf(store), store.storeId))
+      const stores = await Promise.all(
+        this.lost.map(
+          async store => (await this.elsewhereText(store)) ?? missingText(this.folderOf(store), store.storeId),
+        ),
+      )
       throw new StartupError('dataDirMissing', [...problems, ...stores].join('\n'))
     }
     if (existing.length > 0) await this.#adopt(existing)
     this.#beforeStart = this.record
     this.record = await assignAddresses(this.record, basesOf(this.#options.values, this.record.bases), portFinder())
+  }
+
+  /** For a store that does not run here: the advice if another host runs it, as the original of a cloned machine does. */
+  async elsewhereText({ storeId }: StoreRecord): Promise<string | undefined> {
+    const address = storeId === 0 ? undefined : await this.#options.pd.runningAt(this.record.clusterId, storeId)
+    return address === undefined ? undefined : runsElsewhereText(storeId, address)
   }
 
   /** Records the settings of this start, now that its stores serve. */
@@ -414,6 +425,12 @@ export class Layout {
       other => other.state === 'up' && stores.some(store => advertisedAddress(store, bases) === other.address),
     )
     if (owner !== undefined) {
+      if ((await this.#options.pd.runningAt(cluster.clusterId, owner.storeId)) !== undefined) {
+        throw new StartupError(
+          'addressInUse',
+          `address ${owner.address} belongs to store ${owner.storeId}, which is running. Give this node its own --addr and --advertise-addr.`,
+        )
+      }
       throw new StartupError(
         'dataDirMissing',
         `address ${owner.address} belongs to store ${owner.storeId}, whose data is not in ` +

@@ -5,10 +5,15 @@ import type { ReadyCheck } from '../http/status-http.js'
 /** A store's settings by key, validated by the node and in internal units. */
 export type StoreValues = Readonly<Record<string, Value>>
 
-export interface StartMessage {
+export interface StoreSettings {
+  readonly values: StoreValues
+  /** What the node's file and flags say, before it is divided. Only a change of these overrides a value that was set online. */
+  readonly stated: StoreValues
+}
+
+export interface StartMessage extends StoreSettings {
   readonly kind: 'start'
   readonly nodePid: number
-  readonly values: StoreValues
   /** The node's configuration files, which backups must not reach. */
   readonly files: readonly string[]
   /** The store that the folder must hold; 0: a new one. */
@@ -27,7 +32,7 @@ export interface Pages {
 
 export type ToStore =
   | StartMessage
-  | { readonly kind: 'reload'; readonly values: StoreValues }
+  | ({ readonly kind: 'reload' } & StoreSettings)
   | { readonly kind: 'reopenLog' }
   | { readonly kind: 'stop'; readonly handOverMs?: number | undefined }
   | { readonly kind: 'get'; readonly page: keyof Pages }

@@ -9,12 +9,12 @@ import type { NodeControls } from '../process/run-node.js'
 import { StartupError } from '../process/startup-error.js'
 import type { StoreNode } from '../store/store-node.js'
 import { aliveMs } from './messages.js'
-import type { Pages, StartMessage, StoreValues, ToNode, ToStore } from './messages.js'
+import type { Pages, StartMessage, StoreSettings, ToNode, ToStore } from './messages.js'
 import { storeFailureOf } from './store-failure.js'
 import { checkStoreFolder } from './store-folder.js'
 
-const valuesOf = (values: StoreValues, files: readonly string[]): ConfigValues =>
-  new ConfigValues(storeSchema, new Map(), [], files).withAll(values)
+const valuesOf = ({ values, stated }: StoreSettings, files: readonly string[]): ConfigValues =>
+  ConfigValues.derived(storeSchema, values, stated, files)
 
 function send(message: ToNode): void {
   process.send!(message, (error: Error | null) => {
@@ -25,7 +25,7 @@ function send(message: ToNode): void {
 export class NodeLink {
   readonly start: StartMessage
   readonly config: LiveConfig
-  #latest: StoreValues
+  #latest: StoreSettings
   /** Messages that came before `attach`. */
   readonly #early: ToStore[]
   #controls: NodeControls | undefined
@@ -34,9 +34,9 @@ export class NodeLink {
 
   private constructor(start: StartMessage, early: ToStore[]) {
     this.start = start
-    this.#latest = start.values
+    this.#latest = start
     this.#early = early
-    this.config = new LiveConfig(valuesOf(start.values, start.files), () =>
+    this.config = new LiveConfig(valuesOf(start, start.files), () =>
       Promise.resolve(valuesOf(this.#latest, start.files)),
     )
   }
@@ -102,7 +102,7 @@ export class NodeLink {
     if (message.kind === 'reopenLog') controls.reopenLog()
     if (message.kind === 'get') void this.#sendPage(message.page)
     if (message.kind !== 'reload') return
-    this.#latest = message.values
+    this.#latest = message
     controls.reload()
   }
 

@@ -1,9 +1,11 @@
 /** A node's connection to PD. The stores have their own, so this one is open only while the node changes its stores. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ignore } from '../../common/assert.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
-import type { StoreMeta } from '../../wire/messages.js'
+import { protocolVersion } from '../../wire/messages.js'
+import type { Hello, StoreMeta } from '../../wire/messages.js'
 import type { Connection, ConnectionOptions } from '../connection.js'
 import { StartupError } from '../process/startup-error.js'
 
@@ -53,6 +55,26 @@ export class NodePd {
       if (error instanceof PdUnavailableError) return undefined
       throw error
     })
+  }
+
+  /**
+   * Finds a store that this node does not run, so that nobody is advised to give up a store that serves.
+   * @returns the address at which it responds; undefined if it does not, or PD cannot tell where it is
+   */
+  async runningAt(clusterId: string, storeId: number): Promise<string | undefined> {
+    const cluster = await this.peek().catch((error: unknown) => {
+      ignore(error, "the caller reports the store's own failure")
+    })
+    const address = cluster?.stores.find(one => one.storeId === storeId)?.address
+    if (cluster?.clusterId !== clusterId || address === undefined) return undefined
+    const [{ openClientEnv }, { probeIdentity }] = await Promise.all([
+      import('../process/client-env.js'),
+      import('../../transport/auth/identity-probe.js'),
+    ])
+    const { env, close } = openClientEnv(this.#options)
+    const hello = (): Hello => ({ protocolVersion, clusterId: BigInt(clusterId), role: 'store', nodeId: 0 })
+    const found = await probeIdentity({ env, address, secret: this.#options.secret, hello }).finally(close)
+    return found?.role === 'store' && found.nodeId === storeId ? address : undefined
   }
 
   /** Waits for PD without a time limit. @throws StartupError('stopped') */

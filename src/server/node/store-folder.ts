@@ -8,6 +8,7 @@ import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere } from '../data/files.js'
 import { LockFile } from '../data/lock-file.js'
 import { StartupError } from '../process/startup-error.js'
+import { recordFile } from './record.js'
 
 const [identityFile, ...dataEntries] = folderNames.store
 /** What a store writes beside its data. */
@@ -49,9 +50,15 @@ export function missingText(folder: string, storeId: number): string {
     return `the folder ${folder} of a new store is missing. Mount its disk, or create the folder if it never held data`
   return (
     `the data of store ${storeId} is missing from ${folder}. Mount its disk, and pass every --data-dir of this node. If the data is ` +
-    `lost, run \`karst ctl store offline ${storeId}\`: the node then continues without that store`
+    `lost, run \`karst ctl store offline ${storeId}\`: the node then continues without that store. If this host is a ` +
+    `clone of the store's, delete ${recordFile} in each --data-dir instead`
   )
 }
+
+/** For a recorded store that another host runs. */
+export const runsElsewhereText = (storeId: number, address: string): string =>
+  `store ${storeId} is running at ${address}, so this node's ${recordFile} is a copy of another node's. Leave that store in the ` +
+  `cluster. To start a new node here, delete ${recordFile} in each --data-dir, and the copied store folders`
 
 /** For a store whose disk is missing or has failed. */
 export const lostText = (storeId: number): string =>

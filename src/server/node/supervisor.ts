@@ -21,7 +21,7 @@ import { Drainer } from './drainer.js'
 import { Layout, removedError } from './layout.js'
 import type { DiskSummary } from './layout.js'
 import { aliveMs } from './messages.js'
-import type { StoreFailure, StoreValues } from './messages.js'
+import type { StoreFailure, StoreSettings } from './messages.js'
 import { nodePages, storeName } from './node-pages.js'
 import type { NodeFace, StoreSummary } from './node-pages.js'
 import { NodePd } from './node-pd.js'
@@ -313,17 +313,19 @@ export class Supervisor implements NodeFace {
     return Math.max(1, this.#count, this.#layout.usable.length)
   }
 
-  #valuesOf(store: StoreRecord): StoreValues {
+  #settingsOf(store: StoreRecord): StoreSettings {
     const [{ values }, { record }] = [this.config, this.#layout]
     const given = values.schema.fields.filter(({ key }) => values.isGiven(key) && key !== storesKey)
-    return {
-      ...Object.fromEntries(given.map(({ key }) => [key, values.value(key)])),
+    const stated = Object.fromEntries(given.map(({ key }) => [key, values.value(key)]))
+    const own = {
+      ...stated,
       ...dividedValues(values, this.#resources, this.#sharers),
       ...addressValues(store, record.bases),
       'storage.data-dir': this.#layout.folderOf(store),
       'server.node-id': record.nodeId,
       'server.labels': { ...record.labels, ...store.labels, ...values.labels('server.labels') },
     }
+    return { values: own, stated }
   }
 
   #launchNew(): void {
@@ -342,7 +344,7 @@ export class Supervisor implements NodeFace {
             return {
               kind: 'start',
               nodePid: process.pid,
-              values: this.#valuesOf(current),
+              ...this.#settingsOf(current),
               files: this.config.values.files,
               storeId: current.storeId,
               cores: shareOf(this.#resources, this.#sharers).cores,
@@ -371,7 +373,9 @@ export class Supervisor implements NodeFace {
       return { code: 'portsMoved', message: 'one of its ports is taken by another program, so it gets another one' }
     if (!localFailures.includes(failure.code)) return failure
     await this.#checkDisks()
-    return { ...failure, message: this.#reasonOf(store, failure) }
+    const recorded = this.#recordOf(store.number) ?? store
+    const elsewhere = dataFailures.includes(failure.code) ? await this.#layout.elsewhereText(recorded) : undefined
+    return { ...failure, message: elsewhere ?? this.#reasonOf(store, failure) }
   }
 
   /** A store that the operator removed is not replaced, and its folder is kept: only a drain of this node's deletes data. */
@@ -412,7 +416,7 @@ export class Supervisor implements NodeFace {
 
   #reloadStores(): void {
     for (const store of this.#layout.usable)
-      this.#processes.get(store.number)?.send({ kind: 'reload', values: this.#valuesOf(store) })
+      this.#processes.get(store.number)?.send({ kind: 'reload', ...this.#settingsOf(store) })
   }
 
   #applyCount(): void {

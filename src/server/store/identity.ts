@@ -252,8 +252,8 @@ export class IdentityKeeper {
 const restoreFile = 'Delete STORE.json: the store restores it from its Raft log.'
 
 export const howToReplace = (id: number): string =>
-  `If the data cannot be restored, take store ${id} offline (\`karst ctl store offline ${id}\`) and start this node on an ` +
-  'empty --data-dir; it then joins under a new id.'
+  `If the data cannot be restored, take store ${id} offline (\`karst ctl store offline ${id}\`), unless this folder is a copy ` +
+  'and the store runs elsewhere, and start this node on an empty --data-dir; it then joins under a new id.'
 
 function parse(text: string, what: string, advice = ''): IdentityFile {
   refuseNewerIdentity(text, what)

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { startCluster } from '../../../src/server/cluster.js'
 import { LiveConfig } from '../../../src/server/config/live.js'
-import { mustLoadConfig } from '../../../src/server/config/load.js'
+import { ConfigValues, mustLoadConfig } from '../../../src/server/config/load.js'
 import { storeSchema, storeSettings, updateStoreSettings } from '../../../src/server/config/store-schema.js'
 import { trustOf } from '../../../src/server/http/http-trust.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
@@ -49,6 +49,35 @@ t.test('a request with one bad key changes nothing, and says what to do', async 
     config.set({ [qps]: 7 })
   }, /ENOSPC/)
   t.same([config.all()[qps], config.onlineKeys, disk.text], [3_000, [], undefined])
+})
+
+t.test("a node's store keeps its online values when only its share of the node changes", async t => {
+  const key = 'backup.max-bytes-per-sec'
+  const mib = 1 << 20
+  const inNode = (total: number | undefined, count: number): ConfigValues =>
+    ConfigValues.derived(storeSchema, { [key]: ((total ?? 96) * mib) / count }, total ? { [key]: total * mib } : {}, [])
+  const open = (disk: { text?: string }, first: ConfigValues, next = first): LiveConfig => {
+    const config = new LiveConfig(first, () => Promise.resolve(next))
+    config.restore({
+      read: () => disk.text,
+      write: text => {
+        disk.text = text
+      },
+    })
+    return config
+  }
+  for (const total of [undefined, 48]) {
+    const disk = {}
+    const config = open(disk, inNode(total, 2), inNode(total, 3))
+    config.set({ [key]: '7MiB' })
+    await config.reload()
+    t.equal(config.all()[key], '7MiB', 'after a reload with another count')
+    t.equal(open(disk, inNode(total, 4)).all()[key], '7MiB', 'after a restart with another count')
+    t.equal(open(disk, inNode(60, 4)).all()[key], '15MiB', 'a new value in the file still wins')
+
+    const old = { text: JSON.stringify({ [key]: { value: 7 * mib, replaced: inNode(total, 2).value(key) } }) }
+    for (const count of [2, 3]) t.equal(open(old, inNode(total, count)).all()[key], '7MiB', 'saved by release 0.5.0')
+  }
 })
 
 t.test('the latest change wins, across restarts and reloads', async t => {

@@ -317,6 +317,23 @@ t.test('a node: taken ports', async t => {
   }
 })
 
+t.test('a node: the clone of a running one is never told to take its stores offline', async t => {
+  const site = await Site.withCluster(t)
+  const original = await site.node('n', { addr: anyPort, stores: '1' })
+  const { storeId, address } = original.stores[0]!
+  const own = { addr: await freeAddress(), 'status-addr': anyPort, stores: '1' }
+  cpSync(site.path('n/NODE.json'), site.path('clone/NODE.json'))
+  const running = new RegExp(`store ${storeId} is running at ${address}.*delete NODE.json`)
+  t.notMatch(await site.refusal(site.node('clone', own), running), /offline/)
+  rmSync(site.path('clone/NODE.json'))
+  const sameAddress = site.node('clone', { ...own, 'advertise-addr': address })
+  t.notMatch(await site.refusal(sameAddress, /which is running. Give this node its own --addr/), /offline/)
+  const clone = await site.node('clone', own)
+  t.has(clone.stores, [{ state: 'serving' }])
+  t.not(clone.nodeId, original.nodeId)
+  t.has(original.stores, [{ storeId, state: 'serving', restarts: 0 }])
+})
+
 t.test('a node: a partly deleted store, and a damaged record', async t => {
   const site = await Site.withCluster(t)
   const first = await site.node('n', { addr: anyPort, stores: '2' })

@@ -43,6 +43,8 @@ export const metaOf = (id: number, address: string, more: Partial<StoreMeta> = {
 export class Host {
   readonly root: string
   stores: StoreMeta[] = []
+  /** The addresses of the stores that run on another host, by id. */
+  readonly elsewhere = new Map<number, string>()
   diskMsMax = 60_000
   #layout: Layout | undefined
 
@@ -61,7 +63,12 @@ export class Host {
       values: valuesOf({ 'storage.data-dir': dirs.map(dir => this.path(dir)), ...keys }),
       log: () => {},
       diskMsMax: this.diskMsMax,
-      pd: { cluster, peek: cluster, addresses: 'pd' },
+      pd: {
+        cluster,
+        peek: cluster,
+        runningAt: (_cluster, id) => Promise.resolve(this.elsewhere.get(id)),
+        addresses: 'pd',
+      },
       failpoint: name => {
         if (name === crashAt) throw new Error('crash')
       },

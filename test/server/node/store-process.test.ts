@@ -20,7 +20,16 @@ function run(t: Test, onMessage: string, more: Partial<StoreProcessOptions> = {}
     args: ['-e', `process.on('message', ({ kind }) => { if (kind === 'stop') process.exit(); ${onMessage} })`],
     onServing: () => {},
     onFailure: () => {},
-    startMessage: () => ({ kind: 'start', nodePid: 0, values: {}, files: [], storeId: 0, cores: 1, failpoints: [] }),
+    startMessage: () => ({
+      kind: 'start',
+      nodePid: 0,
+      values: {},
+      stated: {},
+      files: [],
+      storeId: 0,
+      cores: 1,
+      failpoints: [],
+    }),
     ...more,
   })
   t.teardown(() => store.stop())
