@@ -1,8 +1,9 @@
 /**
  * Restores placement rules. The voters of a region are the sum of the *voter rules*: the default rule, and those that add to it or stand
  * in for it. They make sense only together, so the target gets either the backup's or keeps its own. Overriding and learner rules are
- * always restored.
+ * restored if a store of the target matches them.
  */
+import { listText } from '../common/error-text.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { matches } from '../pd/core/rules/constraints.js'
@@ -41,14 +42,25 @@ const isPlain = ([rule, other]: readonly RuleJson[]): boolean =>
   rule.role === 'voter' &&
   rule.label_constraints === undefined
 
+function storesFor({ label_constraints: given = [] }: RuleJson, stores: readonly Store[]): number {
+  const constraints = given.map(({ key, op, values = [] }) => ({ key, op: op as ConstraintOp, values }))
+  return stores.filter(({ labels }) => matches(labels, constraints)).length
+}
+
 function hasStoresFor(rules: readonly RuleJson[], stores: readonly Store[]): boolean {
-  return rules.every(({ count, start_key: start, label_constraints: given = [] }) => {
-    const constraints = given.map(({ key, op, values = [] }) => ({ key, op: op as ConstraintOp, values }))
+  return rules.every(own => {
+    const { count, start_key: start } = own
     const together = rules.filter(rule => rule.start_key <= start && (rule.end_key === '' || start < rule.end_key))
-    return (
-      count <= stores.filter(({ labels }) => matches(labels, constraints)).length &&
-      together.reduce((sum, rule) => sum + rule.count, 0) <= stores.length
-    )
+    return count <= storesFor(own, stores) && together.reduce((sum, rule) => sum + rule.count, 0) <= stores.length
+  })
+}
+
+/** The overriding and learner rules that PD would refuse. An overriding group is of no use without one of its voter rules. */
+function unmatchedRules(groups: readonly BundleJson[], stores: readonly Store[]): readonly RuleJson[] {
+  const voters = new Set(voterRules(groups))
+  return groups.flatMap(({ group_id: id, rules }) => {
+    const unmatched = rules.filter(rule => !voters.has(rule) && storesFor(rule, stores) === 0)
+    return id !== defaultGroup && unmatched.some(({ role }) => role !== 'learner') ? rules : unmatched
   })
 }
 
@@ -66,11 +78,15 @@ export function planPlacement(
       ? undefined
       : !isPlain(present)
         ? 'the target has voter rules of its own'
-        : changesDefault && !hasStoresFor(wanted, stores)
+        : (changesDefault ? !hasStoresFor(wanted, stores) : wanted.some(rule => storesFor(rule, stores) === 0))
           ? 'the target has too few stores that match them'
           : undefined
   const setsDefault = changesDefault && obstacle === undefined
-  const skipped = new Set(obstacle !== undefined ? wanted : setsDefault ? [] : wanted.filter(isDefault))
+  const unmatched = unmatchedRules(source, stores)
+  const skipped = new Set([
+    ...unmatched,
+    ...(obstacle !== undefined ? wanted : setsDefault ? [] : wanted.filter(isDefault)),
+  ])
   // A group in a request replaces the target's group of that name, so it has to repeat the rules that stay.
   const kept = new Set(obstacle !== undefined || isPlain(wanted) ? present : [])
   const changes = source
@@ -86,7 +102,7 @@ export function planPlacement(
     group_id: defaultGroup,
     rules: [],
   }
-  if (setsDefault) changes.push({ ...settings, rules })
+  if (setsDefault) changes.push({ ...settings, rules: rules.filter(rule => !skipped.has(rule)) })
   else {
     // A default rule that is not set explicitly keeps following `max-replicas`.
     changes.push(...rules.filter(rule => !skipped.has(rule)))
@@ -99,6 +115,10 @@ export function planPlacement(
       : setsDefault
         ? [`the backup's voter rules (${names}) have replaced the target's default placement rule`]
         : []
+  if (unmatched.length > 0)
+    warnings.push(
+      `the backup's placement rules ${listText(unmatched.map(nameOf))} were not restored, because no store of the target has their labels`,
+    )
   return { changes, warnings }
 }
 

@@ -12,6 +12,7 @@ import { problemsMax, RegionCensus } from './core/region-census.js'
 import type { RegionCounts, RegionVerdict } from './core/region-census.js'
 import type { RegionRecord } from './core/region-record.js'
 import type { RegionTree } from './core/region-tree.js'
+import { matchedVoters } from './core/rules/unmatched.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { isLowSpace } from './core/store-space.js'
@@ -28,6 +29,7 @@ export interface HealthPort {
   readonly nowMs: () => number
   readonly circumstances: () => string
   readonly isSlow: (store: StoreId) => boolean
+  readonly ruleProblems: () => readonly HealthProblem[]
   readonly gcProblems: () => readonly HealthProblem[]
 }
 
@@ -105,6 +107,7 @@ export class Health {
     const rules = rulesOf(this.#port.config, peers.length)
     return {
       votersWanted: rules.at(region.start).voters,
+      votersMatched: matchedVoters(rules.at(region.start), stores.value),
       violations:
         leader === undefined
           ? ['PD knows no leader for it']
@@ -145,6 +148,7 @@ export class Health {
       ...this.#restoreProblems(),
       ...inconsistentRegions(stores),
       ...this.#storeProblems(stores),
+      ...this.#port.ruleProblems(),
       ...this.#port.gcProblems(),
       ...this.logBackupProblems(),
     ]

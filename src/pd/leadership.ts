@@ -146,6 +146,7 @@ export class Leadership {
       nowMs: () => this.#nowMs,
       circumstances: this.#circumstances,
       isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
+      ruleProblems: () => this.placement.problems(this.scheduler.storeViews()),
       gcProblems: () => this.gc.problems(),
     })
     this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)

@@ -81,3 +81,13 @@ t.test('voter rules that do not fit the target are left out together', async t =
   t.match(restored([rule('app/all', 3), noDefault], [rule('own/all', 3), noDefault]), /^own\/all 3; .*rules of its own/)
   t.match(restored([rule('app/all', 3), noDefault], [rule('app/own', 2), noDefault]), /^app\/own 2; .*rules of its own/)
 })
+
+t.test('a rule that no store of the target matches is left out, and the others are restored', async t => {
+  const learner = rule('app/learner', 1, { role: 'learner' })
+  const lost = /^app\/learner 1, pd\/default 3; .*\/b\b.* were not restored/
+  t.match(restored([learner, rule('app/b', 1, { role: 'learner', ...inZone('b') })]), lost)
+  t.match(restored([learner, rule('pd/b', 3, { index: 1, override: true, ...inZone('b') })]), lost)
+  t.match(restored([learner, rule('more/b', 1, inZone('b'))]), lost)
+  const rules = [rule('tidb/a', 2, inZone('a')), rule('tidb/b', 1, inZone('b'))]
+  t.match(restored([learner, { group_id: 'tidb', group_override: true, rules }]), lost, 'its group has too few voters')
+})

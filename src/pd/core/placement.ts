@@ -6,13 +6,14 @@ import { secondVoterRefusal } from './nodes.js'
 import { peerViewOf } from './peer-view.js'
 import type { PeerView } from './peer-view.js'
 import type { RegionRecord } from './region-record.js'
-import { constraintsText, isTogether, matches } from './rules/constraints.js'
+import { allows, constraintsText, isTogether } from './rules/constraints.js'
 import { fitRegion, labelsOf, leaderPenalty, nearnessOf, sharedBy } from './rules/fit.js'
 import type { FitCase } from './rules/fit.js'
 import { Layout } from './rules/layout.js'
 import type { KeyRules } from './rules/layout.js'
 import { defaultRule, ruleName } from './rules/rule.js'
 import type { ReplicationDefaults } from './rules/rule.js'
+import { relaxed } from './rules/unmatched.js'
 import { violationsOf } from './rules/violations.js'
 import type { SpaceConfig } from './store-space.js'
 import { nodesIn } from './store-view.js'
@@ -51,7 +52,7 @@ function caseOf(region: RegionRecord, stores: Stores, config: PlacementConfig): 
       isLeader: peer.peerId === region.leaderId,
     }),
   )
-  const rules = rulesOf(config, peers.length).at(region.start)
+  const rules = relaxed(rulesOf(config, peers.length).at(region.start), stores)
   return { peers, rules, stores, config: spaceOf(config) }
 }
 
@@ -82,7 +83,7 @@ export function moveRefusal(
   const at = served.findIndex(views => views.some(view => view === moving))
   const rule = of.rules.rules[at]
   if (moving === undefined || rule === undefined) return `no rule needs the replica on store ${from.storeId}`
-  if (!matches(labels, rule.constraints)) {
+  if (!allows(rule, labels)) {
     return `store ${storeId} is not allowed by rule ${ruleName(rule)}: ${constraintsText(rule.constraints) || 'it is reserved'}`
   }
   const others = served[at]!.filter(view => view !== moving)
@@ -149,9 +150,8 @@ export function leaderPenalties(
       isLeader: false,
     }),
   )
-  return new Map(
-    peers.map(view => [view.peer.storeId, leaderPenalty(view, { peers, rules, stores, config: { lowSpaceRatio: 1 } })]),
-  )
+  const of: FitCase = { peers, rules: relaxed(rules, stores), stores, config: { lowSpaceRatio: 1 } }
+  return new Map(peers.map(view => [view.peer.storeId, leaderPenalty(view, of)]))
 }
 
 /** How many location labels a store shares with the other replicas' stores, starting with the most general. */

@@ -23,6 +23,8 @@ export interface RegionVerdict {
   readonly votersWanted: number
   /** The violations of the placement rules, one sentence each. */
   readonly violations: readonly string[]
+  /** Set if no store matches one of its rules, which is reported once for all regions: the voters that its other rules require. */
+  readonly votersMatched?: number | undefined
   readonly learners: number
   readonly isPending: boolean
   /** The stores of replicas that are not responding to PD or to their leader. */
@@ -124,7 +126,7 @@ export class RegionCensus {
   #add(region: RegionRecord, verdict: RegionVerdict): void {
     const counts = this.#next
     const { regionId } = region
-    const { voters, votersWanted, violations } = verdict
+    const { voters, votersWanted, votersMatched, violations } = verdict
     counts.regions++
     counts.learners += verdict.learners
     if (!verdict.hasLeader) {
@@ -133,7 +135,12 @@ export class RegionCensus {
     }
     if (voters < votersWanted) {
       counts.withMissingReplicas++
-      this.#problem('region-missing-replicas', regionId, `region ${regionId} has ${voters} of ${votersWanted} replicas`)
+      if (votersMatched === undefined || votersMatched === 0 || voters < votersMatched)
+        this.#problem(
+          'region-missing-replicas',
+          regionId,
+          `region ${regionId} has ${voters} of ${votersWanted} replicas`,
+        )
     }
     if (voters > votersWanted) {
       counts.withExtraReplicas++
@@ -146,7 +153,12 @@ export class RegionCensus {
     if (violations.length > 0) {
       counts.misplaced++
       const text = `region ${regionId}: ${violations.join('; ')}`
-      if (verdict.hasLeader && voters === votersWanted && verdict.downStores.length === 0)
+      if (
+        verdict.hasLeader &&
+        voters === votersWanted &&
+        verdict.downStores.length === 0 &&
+        votersMatched === undefined
+      )
         this.#problem('region-placement', regionId, text)
       if (this.#misplaced.length < violationsMax)
         this.#misplaced.push({ kind: 'region-placement', subject: regionId, text })

@@ -6,11 +6,12 @@ import type { PeerView } from './peer-view.js'
 import { leaderText, rulesOf, sharedLabels } from './placement.js'
 import type { PlacementConfig, PlacementRules } from './placement.js'
 import type { RegionRecord } from './region-record.js'
-import { constraintsText, isTogether, matches } from './rules/constraints.js'
-import { fitRegion, labelsOf, leaderPenalty, nearnessOf, rivalsOf, serves } from './rules/fit.js'
+import { allows, constraintsText, failedConstraints, isTogether } from './rules/constraints.js'
+import { fitRegion, labelsOf, leaderPenalty, nearnessOf, rivalsOf } from './rules/fit.js'
 import type { FitCase, RegionFit } from './rules/fit.js'
 import { isVoting, ruleName } from './rules/rule.js'
 import type { PlacementRule } from './rules/rule.js'
+import { relaxed, unmatchedText } from './rules/unmatched.js'
 import type { StoreLiveness } from './store-liveness.js'
 import { hasSpaceFor, isLowSpace, spaceText } from './store-space.js'
 import type { SpaceConfig } from './store-space.js'
@@ -115,7 +116,8 @@ export function checkReplicas(
   const borders = layout.bordersIn(region.start, region.end, splitKeysMax)
   if (borders.length > 0)
     return { kind: 'splitRegion', keys: borders.map(keyBytes), reason: 'different rules apply to a part of its keys' }
-  const [peers, rules] = [views.filter(view => !view.isLost), layout.at(region.start)]
+  const given = layout.at(region.start)
+  const [peers, rules] = [views.filter(view => !view.isLost), relaxed(given, stores)]
   const voters = views.filter(({ peer }) => peer.role === 'voter')
   const fit = fitRegion({ peers, rules, stores, config }, region.leaderId)
   const site: Site = { peers, rules, stores, config, region, views, voters, layout, around, fit }
@@ -123,7 +125,12 @@ export function checkReplicas(
     ? undefined
     : (leaveUseless(site) ?? abandonLearner(site) ?? finishLearner(site) ?? removeSurplus(site) ?? addMissing(site))
   if (repair !== undefined && repair.kind !== 'none') return repair
-  return moveLeader(site) ?? repair ?? spread(site) ?? none('all replicas are in place')
+  return (
+    moveLeader(site) ??
+    repair ??
+    spread(site) ??
+    none(rules === given ? 'all replicas are in place' : `the replicas stay: ${unmatchedText(given.rules, stores)!}`)
+  )
 }
 
 /** The common case, which needs no repair: only voters, and as many as each rule requires. */
@@ -377,7 +384,7 @@ function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string
   const own = bestStore(rule, site, [...serving(site, true), ...serving(site, false)], fit.served[at]!)
   if (typeof own !== 'string') return own
   const mayServe = (view: PeerView): boolean =>
-    serves(view, rule, stores) &&
+    allows(rule, labelsOf(view, stores)) &&
     (!isVoting(rule) || rivalsOf(view.peer.storeId, serving(site, true), stores).length === 0)
   for (const [other, views] of fit.served.entries()) {
     if (seen.has(other) || !views.some(mayServe)) continue
@@ -412,7 +419,7 @@ function bestStore(
     const { storeId, labels } = store.meta
     if (store.meta.state !== 'up' || store.liveness !== 'up' || views.some(({ peer }) => peer.storeId === storeId))
       continue
-    if (!matches(labels, rule.constraints) || apart.some(other => isTogether(labels, other, rule))) continue
+    if (!allows(rule, labels) || apart.some(other => isTogether(labels, other, rule))) continue
     if (rivalsOf(storeId, voting, stores).length > 0) {
       isNodeTaken = true
       continue
@@ -421,7 +428,13 @@ function bestStore(
     refusal ??= why
     if (why !== undefined) continue
     const isSaturated = around.joiningOn(storeId) >= config.maxPendingPeers
-    const score = [sharedLabels(store, near, stores, rules), isSaturated ? 1 : 0, store.regions, storeId]
+    const score = [
+      failedConstraints(rule, labels),
+      sharedLabels(store, near, stores, rules),
+      isSaturated ? 1 : 0,
+      store.regions,
+      storeId,
+    ]
     if (best === undefined || compareScores(score, bestScore) < 0) {
       best = store
       bestScore = score
@@ -439,6 +452,7 @@ function bestStore(
 function noStoreText(rule: PlacementRule, isNodeTaken: boolean): string {
   const allowed = [
     ...(rule.constraints.length === 0 ? [] : [`with ${constraintsText(rule.constraints)}`]),
+    ...(rule.fallback === undefined ? [] : ['or that the other rules allow']),
     ...(rule.isolationLevel === '' ? [] : [`in another ${rule.isolationLevel}`]),
   ]
   const where = allowed.length === 0 ? '' : ` ${allowed.join(', ')}`

@@ -3,10 +3,11 @@ import { txnBoundaryOf } from '../../common/keys/boundary.js'
 import type { Env } from '../../common/env.js'
 import { listText, noStoreText } from '../../common/error-text.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
+import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
-import type { Requests } from '../../wire/messages.js'
+import type { HealthProblem, Requests } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
@@ -15,8 +16,10 @@ import { Layout } from '../core/rules/layout.js'
 import { bundlesJson, parsePlacement, placementDigest } from '../core/rules/placement-json.js'
 import type { PlacementChange, PlacementState } from '../core/rules/placement-state.js'
 import { defaultRule, ruleName } from '../core/rules/rule.js'
+import { unmatchedRefusal, unmatchedText } from '../core/rules/unmatched.js'
 import { settingsAt } from '../core/schedule/temporary-settings.js'
 import { changedLabels, validateLabels, validateStrictLabels } from '../core/store-labels.js'
+import type { StoreView } from '../core/store-view.js'
 import { raisedValues } from '../member-settings.js'
 
 export interface PlacementPorts {
@@ -113,14 +116,36 @@ export class PlacementKeeper {
     return this.#digests.get(rules)!
   }
 
+  /** One problem for all rules that no store matches. */
+  problems(stores: ReadonlyMap<StoreId, StoreView>): readonly HealthProblem[] {
+    const text = unmatchedText(this.rules.inForce, stores)
+    return text === undefined ? [] : [{ kind: 'rule-unmatched', subject: 0, text }]
+  }
+
   change({ rules }: Requests['SetPlacement'], done: Done): void {
     if (rules.length > textLengthMax) {
       return done(err({ kind: 'LimitExceeded', limit: 'textLengthMax', actual: rules.length, max: textLengthMax }))
     }
     const parsed = parsePlacement(rules)
-    const mistake = parsed.ok ? (this.#missing(parsed.value) ?? this.#validateKey(parsed.value)) : parsed.error
+    const mistake = parsed.ok
+      ? (this.#missing(parsed.value) ?? this.#validateKey(parsed.value) ?? this.#unmatched(parsed.value))
+      : parsed.error
     if (mistake !== undefined || !parsed.ok) return done(err(invalid(mistake ?? '')))
     this.#propose({ kind: 'changePlacement', changes: parsed.value }, done)
+  }
+
+  /** A rule whose constraints stay as they are is accepted, because a bundle repeats all rules of its group. */
+  #unmatched(changes: readonly PlacementChange[]): string | undefined {
+    const stores = [...this.#ports.state().stores.values()].filter(({ state }) => state !== 'tombstone')
+    const labels = stores.map(store => store.labels)
+    for (const change of changes) {
+      if (change.kind !== 'putRule') continue
+      const { group, id, constraints } = change.rule
+      if (JSON.stringify(this.#state.rule(group, id)?.constraints) === JSON.stringify(constraints)) continue
+      const refusal = unmatchedRefusal(change.rule, labels)
+      if (refusal !== undefined) return refusal
+    }
+    return undefined
   }
 
   #validateKey(changes: readonly PlacementChange[]): string | undefined {

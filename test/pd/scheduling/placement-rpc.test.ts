@@ -118,6 +118,38 @@ t.test('rules are set, obeyed, checked, and outlive leaders of PD; then one is t
   t.same(cluster.group.world.errors, [])
 })
 
+t.test('a rule that no store matches is refused; one whose labels vanish is one problem', async t => {
+  const cluster = new Cluster(6, 1)
+  const problems = (): readonly { kind: string; text: string }[] => mustOk(cluster.group, 'GetHealth', {}).problems
+  const before = mustOk(cluster.group, 'GetPlacement', {}).rules
+  const reason = /^rule 'x' from rule group 'pd' can not match any store: it needs a store with zone in dc9/
+  for (const role of ['voter', 'leader', 'follower', 'learner'])
+    t.match(cluster.set(inZone('x', role, 'dc9')), { kind: 'InvalidArgument', reason })
+  const withTypo = [{ group_id: 'pd', rules: [...threeZones[0]!.rules, inZone('x', 'learner', 'dc9')] }]
+  t.match(cluster.set(withTypo), { reason })
+  t.equal(mustOk(cluster.group, 'GetPlacement', {}).rules, before, 'nothing of a refused bundle is set')
+
+  t.equal(cluster.set(threeZones), 'ok')
+  cluster.beat()
+  cluster.beat()
+  t.same(problems(), [])
+  const label = (zone: string): void => {
+    for (const at of [1, 2])
+      mustOk(cluster.group, 'SetStoreLabels', {
+        storeId: storeId(cluster.stores[at]!),
+        labels: { zone: zone + (at + 1) },
+      })
+  }
+  label('typo')
+  t.equal(cluster.beat(), 'nothing', 'the replicas stay')
+  t.match(problems(), [{ kind: 'rule-unmatched', text: /pd\/second \(zone in dc2\), pd\/third \(zone in dc3\)/ }])
+  t.equal(problems().length, 1)
+  t.equal(cluster.violations.length, 1, 'a placement check still fails')
+  t.equal(cluster.set(threeZones), 'ok', 'a bundle may repeat its rules')
+  label('dc')
+  t.same(problems(), [])
+})
+
 t.test("a store's new labels apply to the rules at once", async t => {
   const cluster = new Cluster(5, 1)
   cluster.set(threeZones)

@@ -220,7 +220,7 @@ t.test('the isolation level is kept even at the cost of a replica, and a missing
   )
   const nowhere = layoutOf(stateOf(rule('default', { count: 3, ...inDc('dc9') })))
   t.match(play(new RegionModel(peersOf('1 2 3'), () => true), two, nowhere), [
-    'none: no healthy store with dc in dc9 is without a replica',
+    'none: the replicas stay: no store has the labels of placement rule pd/default (dc in dc9)',
   ])
 })
 
@@ -346,3 +346,51 @@ t.test("rules and labels are in PD's state: the same bytes everywhere, and witho
   t.ok(apply({ kind: 'changePlacement', changes: [{ kind: 'removeRule', group: 'pd', id: 'x' }] }))
   t.same(state.encode(), before)
 })
+
+t.test(
+  'a region whose rule has lost its labels keeps its replicas, and is repaired where the other rules allow',
+  async t => {
+    const dead = { liveness: 'down' } as const
+    const settle = (rules: readonly object[], views: readonly StoreView[], peers = '1 2 3'): string => {
+      const stores = storesOf(views)
+      const config = { ...defaultPdConfig, rules: layoutOf(stateOf(...rules)) }
+      const model = new RegionModel(peersOf(peers), one => stores.get(one.storeId)!.liveness === 'up')
+      for (let steps = 0; steps < 20; steps++) {
+        const step = checkReplicas(model.record(), stores, config, { ...emptyContext, mayReplace: true })
+        if (step.kind === 'none') return model.describe()
+        model.do(step)
+      }
+      return 'it does not settle'
+    }
+    const three = (first: string) => [
+      { group_id: 'pd', rules: [rule('a', { ...inDc('a'), role: first }), rule('b', inDc('b')), rule('c', inDc('c'))] },
+    ]
+    const spare = [at(4, 'far'), at(5, 'b')]
+    t.equal(settle(three('voter'), [at(1, 'a'), at(2, 'b'), at(3, 'typo'), ...spare]), '1! 2 3', 'a typo moves nothing')
+    t.equal(settle(three('leader'), [at(1, 'typo'), at(2, 'b'), at(3, 'c'), ...spare]), '1! 2 3', 'not even the leader')
+    t.equal(settle(three('voter'), [at(1, 'a'), at(2, 'b'), at(3, 'typo', dead), ...spare]), '1! 2 5')
+    t.equal(settle(three('voter'), [at(1, 'a'), at(2, 'b', dead), at(3, 'typo'), ...spare]), '1! 3 5')
+    t.equal(
+      settle(three('voter'), [at(1, 'a'), at(2, 'b'), at(3, 'typo', dead), at(4, 'far')]),
+      '1! 2 3',
+      'no rule allows 4',
+    )
+    t.equal(settle(three('voter'), [at(1, 'a'), at(2, 'b'), at(3, 'c', dead), ...spare]), '1! 2 3', 'a zone may return')
+    const givenUp = at(3, 'c', { ...dead, meta: store(3, { labels: { dc: 'c' }, state: 'offline' }) })
+    t.equal(settle(three('voter'), [at(1, 'a'), at(2, 'b'), givenUp, ...spare]), '1! 2 5', 'unless it is given up')
+
+    const oneDead = [at(1, 'a'), at(2, 'a'), at(3, 'a', dead), at(4, 'far'), at(5, 'a')]
+    const onSsd = (...more: object[]) =>
+      rule('ssd', { count: 3, index: 1, override: true, label_constraints: [{ key: 'disk', op: 'exists' }, ...more] })
+    t.equal(settle([onSsd()], oneDead), '1! 2 4', 'the only rule')
+    t.equal(
+      settle([onSsd(), rule('default', { count: 3, ...inDc('a') })], oneDead),
+      '1! 2 5',
+      'the rule that it overrides',
+    )
+    t.equal(settle([onSsd({ key: 'dc', op: 'in', values: ['a'] })], oneDead), '1! 2 5', 'its other constraints')
+    const byRack = rule('default', { count: 3, location_labels: ['rack'], isolation_level: 'rack' })
+    t.equal(settle([byRack], oneDead), '1! 2 4', 'an isolation level that no store has')
+    t.equal(settle([rule('x', { role: 'learner', ...inDc('gone') })], oneDead), '1! 2 4', 'no learner goes elsewhere')
+  },
+)

@@ -27,6 +27,14 @@ export function matches(labels: Labels, constraints: readonly LabelConstraint[])
   return constraints.every(constraint => holds(constraint, labels))
 }
 
+/** Whether a store with these labels may get a new replica of the rule. */
+export const allows = ({ constraints, fallback }: PlacementRule, labels: Labels): boolean =>
+  fallback?.some(other => matches(labels, other)) ?? matches(labels, constraints)
+
+/** The number of a rule's constraints that a store fails. Only a store that the rule's fallback allows can fail any. */
+export const failedConstraints = ({ constraints, fallback }: PlacementRule, labels: Labels): number =>
+  fallback === undefined ? 0 : constraints.filter(constraint => !holds(constraint, labels)).length
+
 /** Formats constraints as `zone in dc1 dc2, disk exists`. */
 export const constraintsText = (constraints: readonly LabelConstraint[]): string =>
   constraints.map(({ key, op, values }) => [key, op, ...values].join(' ')).join(', ')

@@ -51,7 +51,7 @@ export const labelsOf = (view: PeerView, stores: FitCase['stores']): StoreView['
   stores.get(view.peer.storeId)?.meta.labels ?? {}
 
 export const serves = (view: PeerView, rule: PlacementRule, stores: FitCase['stores']): boolean =>
-  matches(labelsOf(view, stores), rule.constraints)
+  rule.fallback !== undefined || matches(labelsOf(view, stores), rule.constraints)
 
 /** The number of location labels that two stores share. Their node counts as one more, whatever the labels are. */
 export function sharedBy(
@@ -210,7 +210,9 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
     const silent = isWhole || (isVoter(view) && view.isHealthy) ? 0 : weights.silent
     const role = isVoter(view) === isVoting(rule) ? 0 : weights.role
     const leading = isMismatch(rule, view, leaderId) ? weights.leading : 0
-    return silent + near.get(view)! * weights.near + role + leading + ranks.get(view)! * weights.rank
+    // A rule that no store matches takes any replica, so it is filled last.
+    const unmatched = rule.fallback === undefined ? 0 : weights.silent
+    return unmatched + silent + near.get(view)! * weights.near + role + leading + ranks.get(view)! * weights.rank
   }
   const unfilled = slots.map(() => weights.missing)
   const byMerit = (left: PeerView, right: PeerView): number =>

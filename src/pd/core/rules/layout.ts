@@ -12,6 +12,8 @@ import type { PlacementRule, RuleGroup } from './rule.js'
 export interface KeyRules {
   readonly start: string
   readonly rules: readonly PlacementRule[]
+  /** The rules that cover `start` too, but are overridden there. */
+  readonly overridden: readonly PlacementRule[]
   /** The location labels for the whole region: those of the first rule that has any, preferring voter rules. */
   readonly locationLabels: readonly string[]
   readonly voters: number
@@ -64,7 +66,14 @@ export class Layout {
       const mistake = mistakeOf(held)
       if (mistake !== undefined) return err(`${rangeText(start, end)} ${mistake}`)
       const last = ranges.at(-1)
-      if (last === undefined || !isSame(last.rules, held)) ranges.push(keyRules(start, held))
+      if (last === undefined || !isSame(last.rules, held))
+        ranges.push(
+          keyRules(
+            start,
+            held,
+            active.filter(rule => !held.includes(rule)),
+          ),
+        )
     }
     return ok(new Layout(ranges))
   }
@@ -85,6 +94,11 @@ export class Layout {
 
   get caresWhoLeads(): boolean {
     return this.#ranges.some(range => range.caresWhoLeads)
+  }
+
+  /** The rules that apply to at least one key. */
+  get inForce(): ReadonlySet<PlacementRule> {
+    return new Set(this.#ranges.flatMap(range => range.rules))
   }
 
   at(key: string): KeyRules {
@@ -143,7 +157,11 @@ function mistakeOf(rules: readonly PlacementRule[]): string | undefined {
   return undefined
 }
 
-function keyRules(start: string, rules: readonly PlacementRule[]): KeyRules {
+export function keyRules(
+  start: string,
+  rules: readonly PlacementRule[],
+  overridden: readonly PlacementRule[],
+): KeyRules {
   const voting = rules.filter(isVoting)
   const labelled =
     voting.find(rule => rule.locationLabels.length > 0) ?? rules.find(rule => rule.locationLabels.length > 0)
@@ -151,6 +169,7 @@ function keyRules(start: string, rules: readonly PlacementRule[]): KeyRules {
   return {
     start,
     rules,
+    overridden,
     locationLabels,
     voters: countOf(voting),
     learners: countOf(rules) - countOf(voting),

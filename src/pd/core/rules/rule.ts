@@ -30,6 +30,8 @@ export interface PlacementRule {
   readonly locationLabels: readonly string[]
   /** One of `locationLabels`, whose value this rule's replicas must never share. If empty, they may when there is no better store. */
   readonly isolationLevel: string
+  /** Never stored. While no store matches `constraints`, a new replica goes to a store that matches one of these (unmatched.ts). */
+  readonly fallback?: readonly (readonly LabelConstraint[])[]
 }
 
 /** A group that is not defined has index 0 and overrides nothing. */

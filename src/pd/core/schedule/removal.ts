@@ -2,10 +2,11 @@ import type { RegionId, StoreId } from '../../../common/ids.js'
 import { labelOf } from '../../../common/cluster/labels.js'
 import { diskLabel } from '../../../common/cluster/nodes.js'
 import { rulesOf } from '../placement.js'
-import { constraintsText, isTogether, matches } from '../rules/constraints.js'
+import { allows, constraintsText, isTogether } from '../rules/constraints.js'
 import type { KeyRules } from '../rules/layout.js'
 import { isVoting, ruleName } from '../rules/rule.js'
 import type { PlacementRule } from '../rules/rule.js'
+import { relaxed } from '../rules/unmatched.js'
 import { isLowSpace } from '../store-space.js'
 import { leaderlessRefusal } from './filters.js'
 import type { Round } from './round.js'
@@ -47,7 +48,8 @@ export function removalObstacles(round: Round, leaving: readonly StoreSums[]): r
   }
   const lacks = [
     ...new Set(
-      [...ranges].flatMap(rules => {
+      [...ranges].flatMap(given => {
+        const rules = relaxed(given, round.views)
         const ofNodes = lackOfNodes(rules, others)
         return ofNodes.length > 0 ? ofNodes : lackOfStores(rules, leaving, others)
       }),
@@ -65,17 +67,15 @@ function regionsOn({ cluster: { tree } }: Round, stores: readonly StoreSums[]): 
 }
 
 const lackText = (wanted: number, there: number): string => `and ${there} would be left: add ${wanted - there}`
-const withText = ({ constraints }: PlacementRule): string =>
-  constraints.length === 0 ? '' : ` with ${constraintsText(constraints)}`
+const withText = ({ constraints, fallback }: PlacementRule): string =>
+  constraints.length === 0 ? '' : fallback ? ' that the other rules allow' : ` with ${constraintsText(constraints)}`
 
 /** Each voter needs a node of its own. */
 function lackOfNodes({ rules, voters }: KeyRules, others: readonly StoreSums[]): readonly string[] {
   if (!others.some(({ view }) => view.node?.takesOneVoter === true)) return []
   const voting = rules.filter(isVoting)
   const nodesFor = (some: readonly PlacementRule[]): number =>
-    new Set(
-      others.filter(({ view }) => some.some(rule => matches(view.meta.labels, rule.constraints))).map(voterPlaceOf),
-    ).size
+    new Set(others.filter(({ view }) => some.some(rule => allows(rule, view.meta.labels))).map(voterPlaceOf)).size
   const lacks = voting
     .filter(rule => nodesFor([rule]) < rule.count)
     .map(
@@ -95,24 +95,17 @@ function lackOfStores(
 ): readonly string[] {
   const labels = others.map(({ view }) => view.meta.labels)
   const lacks = rules
-    .filter(rule => leaving.some(({ view }) => matches(view.meta.labels, rule.constraints)))
+    .filter(rule => leaving.some(({ view }) => rule.fallback !== undefined || allows(rule, view.meta.labels)))
     .flatMap(rule => {
       const apart: typeof labels = []
       for (const one of labels) {
-        if (
-          matches(one, rule.constraints) &&
-          !apart.some(other => isTogether(one, other, rule)) &&
-          apart.push(one) === rule.count
-        )
+        if (allows(rule, one) && !apart.some(other => isTogether(one, other, rule)) && apart.push(one) === rule.count)
           return []
       }
       const where = rule.isolationLevel === '' ? '' : `, each in another ${rule.isolationLevel}`
       return `rule ${ruleName(rule)} needs ${rule.count} stores${withText(rule)}${where}, ${lackText(rule.count, apart.length)}`
     })
-  const [wanted, usable] = [
-    voters + learners,
-    labels.filter(one => rules.some(rule => matches(one, rule.constraints))).length,
-  ]
+  const [wanted, usable] = [voters + learners, labels.filter(one => rules.some(rule => allows(rule, one))).length]
   return lacks.length > 0 || usable >= wanted
     ? lacks
     : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
