@@ -2,13 +2,22 @@ import { storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
 import { ok } from '../../common/result.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
-import type { Requests } from '../../wire/messages.js'
+import type { Requests, Responses } from '../../wire/messages.js'
 import type { MemberNode } from '../member-node.js'
 import { roundTripMsMax } from './raft-group.js'
 
 const greetMs = 1_000
 /** How long a member counts as reachable after a store's search. A store stops searching once it has a tunnel to the leader. */
 const reachedMs = 30_000
+/** A member without a leader logs that after this long, and then repeatedly. */
+const isolationMs = { first: 15_000, again: 60_000 }
+const silent = 'does not respond'
+
+function seenText(response: Responses['GreetMember'] | undefined, expectedId: number, ownId: number): string {
+  if (response === undefined) return silent
+  if (response.memberId !== expectedId) return 'has left its address to another member'
+  return response.members.some(({ memberId }) => memberId === ownId) ? 'responds' : 'does not list this member'
+}
 
 /**
  * A message that members exchange once a second outside Raft. It carries what Raft cannot: a member's new address, that a
@@ -22,6 +31,10 @@ export class Greetings {
   readonly #searching = new Set<StoreId>()
   /** When each member last reported that stores ask it for the leader. */
   readonly #reachedAtMs = new Map<number, number>()
+  /** The outcome of the last greeting to each member. */
+  readonly #lastSeen = new Map<number, string>()
+  /** Since when this member has had no leader, and when that is logged next. */
+  #isolation: { readonly sinceMs: number; dueMs: number } | undefined
   #dueMs = 0
   /** The monotonic time at which this member learned that it was removed. */
   removedAtMs: number | undefined
@@ -86,6 +99,29 @@ export class Greetings {
     const request = { peerUrls: directory.describe(memberId).peerUrls, searchingStoreIds: [...this.#searching] }
     this.#searching.clear()
     for (const id of others) this.#greet(id, request)
+    this.#reportIsolation(others)
+  }
+
+  /**
+   * A member cannot learn of its removal if all the members that it knows have left too, or have no leader. It cannot tell that from an
+   * outage either, so it keeps running and logs what it sees.
+   */
+  #reportIsolation(others: ReadonlySet<number>): void {
+    const { group, directory, env } = this.#node
+    for (const id of this.#lastSeen.keys()) if (!others.has(id)) this.#lastSeen.delete(id)
+    if (group.leaderId !== 0 || this.#isolation === undefined)
+      this.#isolation = { sinceMs: this.#nowMs, dueMs: this.#nowMs + isolationMs.first }
+    if (this.#nowMs < this.#isolation.dueMs || this.removedAtMs !== undefined) return
+    this.#isolation.dueMs = this.#nowMs + isolationMs.again
+    const members = [...others].map(
+      id =>
+        `${directory.describe(id).name} at ${directory.urlOf(id) ?? 'no address'} ${this.#lastSeen.get(id) ?? silent}`,
+    )
+    env.log('warn', 'pd.member-isolated', {
+      seconds: Math.round((this.#nowMs - this.#isolation.sinceMs) / 1_000),
+      members: members.join('; '),
+      hint: 'it has no leader. If `karst ctl member` on the running cluster does not list it, it was removed: stop it',
+    })
   }
 
   #greet(id: number, request: Requests['GreetMember']): void {
@@ -102,6 +138,7 @@ export class Greetings {
       const value = response.answered && response.result.ok ? response.result.value : undefined
       if (value?.memberId === id) preference.onResponse(id, this.#nowMs - sentAtMs, value)
       else preference.onLost(id)
+      this.#lastSeen.set(id, seenText(value, id, this.#node.memberId))
       if (!response.answered) return directory.failed(id, url)
       // The member is reachable, but it is still starting or runs an older version.
       if (!response.result.ok) return
@@ -111,7 +148,9 @@ export class Greetings {
       else directory.machineNames.set(id, response.result.value.machineNames ?? [])
       if (members.some(member => member.isLeader)) directory.listed(members)
       else directory.mentioned(members)
-      if (isRemoved) this.removedAtMs ??= this.#nowMs
+      if (!isRemoved || this.removedAtMs !== undefined) return
+      this.removedAtMs = this.#nowMs
+      env.log('warn', 'pd.member-removed', { by: directory.describe(memberId).name, hint: 'it exits in a few seconds' })
     })
   }
 

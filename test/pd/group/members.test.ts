@@ -86,6 +86,38 @@ t.test('a member removed before Raft reached it exits, also when the founders ar
   }),
 )
 
+t.test('a member that was removed while it was down logs that, or else that it finds no leader', t =>
+  play(t, { members: 3, stores: 0 }, async c => {
+    const removeWhileDown = async (name: string): Promise<void> => {
+      const id = c.memberId(name)
+      c.kill(name)
+      await c.pd.removeMember(id)
+    }
+    await removeWhileDown('pd-3')
+    await c.startMember('pd-3')
+    await c.until('the log line', () => c.logged.has('pd-3 pd.member-removed'))
+    await c.until('its exit', () => !c.members.has('pd-3'))
+    t.match(c.ended.splice(0), [/was removed from PD/])
+
+    await c.startMember('pd-4')
+    await votes(c, 'pd-4')
+    await removeWhileDown('pd-2')
+    await c.startMember('pd-5')
+    await votes(c, 'pd-5')
+    for (const name of ['pd-1', 'pd-4']) {
+      await c.pd.removeMember(c.memberId(name))
+      await c.until(`${name} exits`, () => !c.members.has(name))
+    }
+    c.ended.splice(0)
+    await c.startMember('pd-2')
+    await c.sleep(20_000)
+    t.same(
+      [...c.logged].filter(line => line.endsWith('pd.member-isolated')),
+      ['pd-2 pd.member-isolated'],
+    )
+  }),
+)
+
 t.test(
   'a member that is removed while it is down exits, also when only a new member listens at the addresses that it knows',
   t =>
