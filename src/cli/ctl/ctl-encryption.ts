@@ -33,6 +33,7 @@ Examples:
   karst ctl encryption rewrite --rate 100MiB    bring old files under the current key, and then drop the old keys
   karst ctl encryption rewrite --store 3 --wait --timeout 2h
   karst ctl encryption stop
+  karst ctl encryption reseal                   save the data of running nodes whose master key file was overwritten
 
 A rewrite continues if this command is interrupted, and ends if its node restarts. Where encryption is off, it decrypts the files.
 To change the master key, edit the node's configuration file and send it SIGHUP.`
@@ -63,6 +64,7 @@ export function addEncryption(ctl: Command): void {
       )
   add('status', 'list the bytes under each data key and in plaintext')
   add('rotate', 'start a new data key for new files')
+  add('reseal', 'save the data keys again, under the master key that its file holds now')
   add('rewrite', 'rewrite files that are not under the current data key, and drop the keys that they had')
     .option(
       '--rate <size>',
@@ -160,7 +162,10 @@ function print(nodes: readonly Outcome[], hasWaited: boolean): void {
       continue
     }
     const { state, bytes, detail } = one.rewrite
-    if (one.masterKey !== null) say(`the master key is ${one.masterKey}`)
+    if (one.masterKey !== null)
+      say(
+        `the master key is ${one.masterKey}${one.masterKeyFingerprint ? `, with the fingerprint ${one.masterKeyFingerprint}` : ''}`,
+      )
     if (one.problem !== null) say(one.problem)
     if (state !== 'none') say(`rewrite ${state}, ${bytesText(bytes)} copied${detail === '' ? '' : `: ${detail}`}`)
     else if (hasWaited) say('the node restarted during its rewrite: run the command again')

@@ -8,6 +8,7 @@ import { keysFileName } from '../data/data-folder.js'
 import { logEncryptionOf } from '../data/data-version.js'
 import { syncFolder } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
+import type { SavedKeys } from './key-watch.js'
 import { decodeKeys, readKeysFile, writeKeysFile } from './keys-file.js'
 import type { DataKey, KeysFile } from './keys-file.js'
 import { describeSource, MasterKeyError, masterKeyFor, newMasterKey, unsealWith } from './master-key.js'
@@ -26,6 +27,7 @@ export class DataKeys {
   /** Oldest first. With a cipher, the last one is current. */
   #keys: readonly DataKey[] = []
   #masterKey: MasterKey | undefined
+  #saved: SavedKeys | undefined
 
   private constructor(folder: string, method: EncryptionMethod) {
     this.#folder = folder
@@ -71,20 +73,27 @@ export class DataKeys {
   }
   /** The master key that seals the file; undefined if there is no file. */
   get sealedBy(): Pick<MasterKey, 'source' | 'arn'> | undefined {
-    return this.#keys.length === 0 ? undefined : this.#masterKey
+    return this.saved?.masterKey
+  }
+  /** What KEYS.json should be; undefined if there is no file. */
+  get saved(): SavedKeys | undefined {
+    return this.#keys.length === 0 ? undefined : this.#saved
   }
   methodOf(id: number): string {
     return `aes${(this.#keys.find(one => one.id === id)?.key.length ?? 0) * 8}-ctr`
   }
 
-  async #load({ sealed, sealedBy }: KeysFile, { masterKey, previousMasterKey }: EncryptionSettings): Promise<void> {
+  async #load(
+    { sealed, sealedBy, fingerprint, text }: KeysFile,
+    { masterKey, previousMasterKey }: EncryptionSettings,
+  ): Promise<void> {
     const problems: string[] = []
     for (const source of [masterKey, previousMasterKey]) {
       if (source === undefined) continue
       try {
         const key = await masterKeyFor(source, sealed)
         this.#keys = decodeKeys(unsealWith(key, sealed))
-        this.#masterKey = key
+        this.#adopt(key, text)
         for (const one of this.#keys) this.ring.add(one.id, one.key)
         // A process that was killed may have renamed the file without syncing the folder.
         return syncFolder(this.#folder)
@@ -96,7 +105,8 @@ export class DataKeys {
     throw new StartupError(
       'encryptionKey',
       `the data keys in ${join(this.#folder, keysFileName)} need their master key, and ${problems.join('; ') || 'none is set'}. ` +
-        `They were sealed by ${sealedBy}: set that key as security.encryption.master-key or previous-master-key. No data was changed`,
+        `They were sealed by ${sealedBy}: set that key as security.encryption.master-key or previous-master-key. ` +
+        `${fingerprint === undefined ? '' : `Its fingerprint is ${fingerprint}. `}No data was changed`,
     )
   }
 
@@ -123,12 +133,17 @@ export class DataKeys {
     const next = await newMasterKey(source)
     if (isSameKms && next.arn === old?.arn) return false
     if (old?.key.equals(next.key) === true) {
-      this.#masterKey = next
+      this.#adopt(next, this.#saved?.text ?? '')
       return false
     }
     const isRotated = this.method !== 'plaintext' && this.#keys.length < dataKeysMax
     this.#save(next, isRotated ? this.#withNewKey() : this.#keys)
     return true
+  }
+
+  /** Writes KEYS.json again, from memory. @throws if the write fails */
+  restoreFile(): void {
+    if (this.#keys.length > 0) this.#save(this.#masterKey!, this.#keys)
   }
 
   /** Starts a new data key for new files. @throws if there are too many keys, or the write fails */
@@ -158,9 +173,13 @@ export class DataKeys {
     return [...this.#keys, { id, key: randomBytes(keyBytesOf(this.method)), createdAtMs: Date.now() }]
   }
 
-  #save(masterKey: MasterKey, keys: readonly DataKey[]): void {
-    writeKeysFile(this.#folder, masterKey, keys)
+  #adopt(masterKey: MasterKey, text: string): void {
     this.#masterKey = masterKey
+    this.#saved = { path: join(this.#folder, keysFileName), text, masterKey }
+  }
+
+  #save(masterKey: MasterKey, keys: readonly DataKey[]): void {
+    this.#adopt(masterKey, writeKeysFile(this.#folder, masterKey, keys))
     this.#keys = keys
     if (this.method === 'plaintext') return
     const { id, key } = keys.at(-1)!

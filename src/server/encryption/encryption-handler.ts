@@ -12,7 +12,7 @@ function parseCommand(json: string): EncryptionCommand | undefined {
   const parsed = parseJson(json)
   const { action, bytesPerSecond } =
     parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
-  if (action === 'status' || action === 'rotate' || action === 'stop') return { action }
+  if (action === 'status' || action === 'rotate' || action === 'reseal' || action === 'stop') return { action }
   return action === 'rewrite' && typeof bytesPerSecond === 'number' && bytesPerSecond >= rewriteBytesPerSecondMin
     ? { action, bytesPerSecond }
     : undefined
@@ -36,7 +36,7 @@ export function withEncryption(
     const command = parseCommand(request.encryption)
     if (command === undefined)
       return refuse(
-        `the action must be status, rotate, stop, or rewrite with bytesPerSecond of at least ${rewriteBytesPerSecondMin}`,
+        `the action must be status, rotate, reseal, stop, or rewrite with bytesPerSecond of at least ${rewriteBytesPerSecondMin}`,
       )
     if (encryption === undefined) return refuse('this node keeps its data in memory')
     if (running >= commandsMax)

@@ -6,7 +6,7 @@ import { keysFileName } from '../data/data-folder.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere, removeFile, syncFolder, writeFileDurably } from '../data/files.js'
 import { StartupError } from '../process/startup-error.js'
-import { describeKey, seal } from './master-key.js'
+import { describeKey, fingerprintOf, seal } from './master-key.js'
 import type { MasterKey, Sealed } from './master-key.js'
 
 export interface DataKey {
@@ -19,6 +19,9 @@ export interface KeysFile {
   readonly sealed: Sealed
   /** Where the master key was, as a hint for the operator. */
   readonly sealedBy: string
+  /** Of a master key in a file. Releases up to 0.5.0 did not save it. */
+  readonly fingerprint: string | undefined
+  readonly text: string
 }
 
 const sha256Of = (value: unknown): string =>
@@ -33,7 +36,7 @@ export function readKeysFile(folder: string): KeysFile | undefined {
   if (text === undefined) return undefined
   refuseNewerIdentity(text, path)
   const parsed = parseJson(text)
-  const { sealed, sealedBy, sha256 } =
+  const { sealed, sealedBy, fingerprint, sha256 } =
     parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   // The checksum tells a damaged file from a wrong master key.
   if (!isObject(sealed) || sha256 !== sha256Of(sealed)) {
@@ -43,21 +46,30 @@ export function readKeysFile(folder: string): KeysFile | undefined {
     )
   }
   const parts = Object.entries(sealed).map(([name, base64]) => [name, Buffer.from(String(base64), 'base64')])
-  return { sealed: Object.fromEntries(parts) as Sealed, sealedBy: String(sealedBy) }
+  return {
+    sealed: Object.fromEntries(parts) as Sealed,
+    sealedBy: String(sealedBy),
+    fingerprint: typeof fingerprint === 'string' ? fingerprint : undefined,
+    text,
+  }
 }
 
-/** @param keys  oldest first. Without any, the file is removed. */
-export function writeKeysFile(folder: string, masterKey: MasterKey, keys: readonly DataKey[]): void {
+/** @param keys  oldest first. Without any, the file is removed. @returns the file's text */
+export function writeKeysFile(folder: string, masterKey: MasterKey, keys: readonly DataKey[]): string {
   const path = join(folder, keysFileName)
   if (keys.length === 0) {
     removeFile(path)
-    return syncFolder(folder)
+    syncFolder(folder)
+    return ''
   }
   const plaintext = Buffer.from(JSON.stringify(keys.map(one => ({ ...one, key: one.key.toString('base64') }))))
   const parts = Object.entries(seal(masterKey, plaintext)) as [string, Buffer][]
   const sealed = Object.fromEntries(parts.map(([name, bytes]) => [name, bytes.toString('base64')]))
-  const file = { format: 1, sealedBy: describeKey(masterKey), sealed, sha256: sha256Of(sealed) }
-  writeFileDurably(path, `${JSON.stringify(file, undefined, 2)}\n`, 0o600)
+  const fingerprint = masterKey.source.type === 'file' ? fingerprintOf(masterKey.key) : undefined
+  const file = { format: 1, sealedBy: describeKey(masterKey), fingerprint, sealed, sha256: sha256Of(sealed) }
+  const text = `${JSON.stringify(file, undefined, 2)}\n`
+  writeFileDurably(path, text, 0o600)
+  return text
 }
 
 export const decodeKeys = (plaintext: Buffer): DataKey[] =>

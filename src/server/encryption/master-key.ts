@@ -1,5 +1,5 @@
 /** The key that seals a node's data keys with AES-256-GCM. It is read from a file, or AWS KMS generates it and keeps it sealed. */
-import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
+import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { ignore } from '../../common/assert.js'
 import type { MasterKeySource } from '../config/encryption-fields.js'
@@ -40,6 +40,13 @@ export const describeSource = (source: MasterKeySource): string =>
 
 export const describeKey = ({ source, arn }: Pick<MasterKey, 'source' | 'arn'>): string =>
   arn === undefined ? describeSource(source) : `the KMS key ${arn}`
+
+/** Names a key without revealing it. `sha256sum` of a key file begins with the same digits, if the file is in lower case and ends a line. */
+export const fingerprintOf = (key: Buffer): string =>
+  createHash('sha256')
+    .update(`${key.toString('hex')}\n`)
+    .digest('hex')
+    .substring(0, 16)
 
 /** Reads a file with a 256-bit key in hex. @throws MasterKeyError */
 export async function readKeyFile(path: string): Promise<Buffer> {

@@ -1,16 +1,16 @@
 /** The encryption of a running node's folder: rotates keys, follows reloaded settings, and serves `karst ctl encryption`. */
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { keyIdText, plaintextKey, unknownKey } from '../../engine/key-ring.js'
 import type { KeyRing } from '../../engine/key-ring.js'
 import type { NativeRaftLog } from '../../engine/native-raft-log.js'
-import type { EncryptionSettings } from '../config/encryption-fields.js'
+import type { EncryptionSettings, MasterKeySource } from '../config/encryption-fields.js'
 import { diskSpace } from '../data/files.js'
 import type { DataKeys } from './data-keys.js'
-import { describeKey, describeSource } from './master-key.js'
+import { KeyWatch } from './key-watch.js'
+import { describeKey, describeSource, fingerprintOf, MasterKeyError } from './master-key.js'
 import type { EncryptionCommand, EncryptionReport } from './report.js'
 import { Rewrite } from './rewrite.js'
 
@@ -21,6 +21,16 @@ function bytesBelow(folder: string): number {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .map(name => statSync(join(folder, name), { throwIfNoEntry: false }))
     .reduce((sum, stats) => sum + (stats?.isFile() === true ? stats.size : 0), 0)
+}
+
+export interface EncryptionFindings {
+  /** Whether new files are encrypted. */
+  readonly isOn: boolean
+  /** Why the next start could not open the data keys. */
+  readonly keyLoss: string | undefined
+  readonly rotationFailure: string | undefined
+  /** The data from before encryption was turned on. */
+  readonly plaintextBytes: number
 }
 
 export class NodeEncryption {
@@ -36,7 +46,10 @@ export class NodeEncryption {
   #rewrite: Rewrite | undefined
   /** A reload has named a master key that does not seal the data keys yet. */
   #isMasterKeyDue = false
-  #problem: string | null = null
+  #rotationFailure: string | undefined
+  /** At the last count. With a cipher it never grows. */
+  #plaintextBytes: number | undefined
+  readonly #watch: KeyWatch
   #isClosed = false
 
   constructor(folder: string, keys: DataKeys, raftLog: NativeRaftLog, settings: EncryptionSettings) {
@@ -45,6 +58,25 @@ export class NodeEncryption {
     this.#raftLog = raftLog
     this.#settings = settings
     this.ring = keys.isNeeded ? keys.ring : undefined
+    this.#watch = new KeyWatch({
+      saved: () => keys.saved,
+      settings: () => this.#settings,
+      onChange: reason => {
+        if (reason === undefined) this.#log('info', 'encryption.master-key-available', {})
+        else
+          this.#log('error', 'encryption.master-key-lost', {
+            reason,
+            hint: 'do not stop this process; see `karst ctl status`',
+          })
+      },
+    })
+  }
+
+  /** The results of the latest checks. */
+  get findings(): EncryptionFindings {
+    const isOn = this.#keys.method !== 'plaintext'
+    const plaintextBytes = isOn ? (this.#plaintextBytes ?? 0) : 0
+    return { isOn, keyLoss: this.#watch.loss, rotationFailure: this.#rotationFailure, plaintextBytes }
   }
 
   /** Starts the periodic check. Call it once the engine is open. */
@@ -52,22 +84,39 @@ export class NodeEncryption {
     this.#log = log
     if (this.ring === undefined) return
     const { method, sealedBy, keys } = this.#keys
-    log('info', 'encryption.ready', { method, masterKey: sealedBy && describeKey(sealedBy), dataKeys: keys.length })
+    log('info', 'encryption.ready', {
+      method,
+      masterKey: sealedBy && describeKey(sealedBy),
+      fingerprint: this.#fingerprint,
+      dataKeys: keys.length,
+    })
     void this.#check()
+    void this.#watch.check()
+  }
+
+  get #fingerprint(): string | undefined {
+    const key = this.#keys.saved?.masterKey
+    return key?.source.type === 'file' ? fingerprintOf(key.key) : undefined
   }
 
   /** Applies reloaded settings. It resolves when they are in effect, or their failure has been logged. */
   async follow(settings: EncryptionSettings): Promise<void> {
     this.#settings = settings
     this.#isMasterKeyDue = true
-    if (this.ring !== undefined) await this.#check()
+    if (this.ring === undefined) return
+    await this.#check()
+    await this.#watch.check()
   }
 
   /** @throws an Error whose message is for the operator */
   async run(command: EncryptionCommand): Promise<EncryptionReport> {
     if (command.action === 'rotate') await this.#inTurn(() => this.#rotate())
+    if (command.action === 'reseal') await this.#inTurn(() => this.#reseal())
+    // Both commands also retry a rotation that has failed.
+    if (['rotate', 'reseal'].includes(command.action) && this.#rotationFailure !== undefined) await this.#check()
     if (command.action === 'stop') await this.#rewrite?.stop()
     if (command.action === 'rewrite') this.#startRewrite(command.bytesPerSecond)
+    if (this.ring !== undefined) await this.#watch.check(command.action === 'reseal')
     return await this.#inTurn(() => this.#report())
   }
 
@@ -75,6 +124,7 @@ export class NodeEncryption {
   async close(): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
+    this.#watch.close()
     await this.#rewrite?.stop()
     await this.#turn
   }
@@ -90,7 +140,7 @@ export class NodeEncryption {
   #check(): Promise<void> {
     return this.#inTurn(async () => {
       if (this.#isClosed) return
-      const { masterKey, previousMasterKey, rotationMs } = this.#settings
+      const { masterKey, rotationMs } = this.#settings
       const problems: string[] = []
       const attempt = (what: string, run: () => Promise<void>): Promise<void> =>
         run().catch((error: unknown) => {
@@ -98,20 +148,48 @@ export class NodeEncryption {
         })
       if (this.#isMasterKeyDue && masterKey !== undefined && this.#keys.isNeeded) {
         await attempt(`${describeSource(masterKey)} is not the master key yet`, async () => {
-          if (await this.#keys.changeMasterKey(masterKey, true))
-            this.#log('info', 'encryption.master-key-changed', { masterKey: describeSource(masterKey) })
+          await this.#changeMasterKey(masterKey)
           this.#isMasterKeyDue = this.#settings.masterKey !== masterKey
         })
       }
-      const { method, keys, sealedBy } = this.#keys
-      if (sealedBy && ![masterKey, previousMasterKey].some(source => isDeepStrictEqual(source, sealedBy.source)))
-        problems.push(`the next start needs ${describeKey(sealedBy)}: set it as master-key or previous-master-key`)
+      const { method, keys } = this.#keys
       // A key from the future means that the clock was wrong, and its age is unknown.
       if (method !== 'plaintext' && Math.abs(Date.now() - keys.at(-1)!.createdAtMs) >= rotationMs)
         await attempt('the data key was not rotated', () => this.#rotate())
-      this.#problem = problems.join('; ') || null
-      if (this.#problem !== null) this.#log('error', 'encryption.not-rotated', { reason: this.#problem })
+      this.#rotationFailure = problems.join('; ') || undefined
+      if (problems.length > 0) this.#log('error', 'encryption.not-rotated', { reason: this.#rotationFailure })
+      await this.#countPlaintext()
       this.#checkAgainIn(Math.min(Math.max(rotationMs, checkMs.min), checkMs.max))
+    })
+  }
+
+  async #countPlaintext(): Promise<void> {
+    if (this.#isClosed || this.#keys.method === 'plaintext' || this.#plaintextBytes === 0) return
+    await this.#bytesByKey().catch((error: unknown) => {
+      ignore(error, 'the next check counts again')
+    })
+  }
+
+  async #changeMasterKey(source: MasterKeySource): Promise<void> {
+    if (!(await this.#keys.changeMasterKey(source, true))) return
+    this.#log('info', 'encryption.master-key-changed', {
+      masterKey: describeSource(source),
+      fingerprint: this.#fingerprint,
+    })
+  }
+
+  /** Saves the data keys from memory, under the key that the settings lead to now. */
+  async #reseal(): Promise<void> {
+    const { masterKey } = this.#settings
+    this.#keys.restoreFile()
+    if (masterKey === undefined || this.#keys.saved === undefined) return
+    await this.#changeMasterKey(masterKey).catch((error: unknown) => {
+      if (!(error instanceof MasterKeyError)) throw error
+      const remedy =
+        masterKey.type === 'file'
+          ? `Put the key back, or create a new one with \`(umask 077; openssl rand -hex 32 > ${masterKey.path})\` that karst's user can read`
+          : 'Repair it, or set another master-key and send SIGHUP'
+      throw new Error(`${error.message}. Do not stop this process. ${remedy}, and repeat the command`, { cause: error })
     })
   }
 
@@ -153,6 +231,7 @@ export class NodeEncryption {
         bytes,
         reason: detail || undefined,
       })
+      void this.#inTurn(() => this.#countPlaintext())
     })
   }
 
@@ -167,6 +246,7 @@ export class NodeEncryption {
     const files = await this.#keys.ring.list(this.#db)
     const bytes = this.#raftLog.bytesByKey()
     for (const file of files) bytes.set(file.keyId, (bytes.get(file.keyId) ?? 0) + file.bytes)
+    this.#plaintextBytes = bytes.get(plaintextKey) ?? 0
     return bytes
   }
 
@@ -190,6 +270,7 @@ export class NodeEncryption {
     return {
       method,
       masterKey: sealedBy === undefined ? null : describeKey(sealedBy),
+      masterKeyFingerprint: this.#fingerprint ?? null,
       keys: keys.map(({ id, createdAtMs }) => ({
         id: keyIdText(id),
         method: this.#keys.methodOf(id),
@@ -200,7 +281,7 @@ export class NodeEncryption {
       plaintextBytes: (bytes.get(plaintextKey) ?? 0) + leftBytes,
       damagedBytes: bytes.get(unknownKey) ?? 0,
       rewrite,
-      problem: [this.#problem, left].filter(Boolean).join('; ') || null,
+      problem: [this.#rotationFailure, this.#watch.loss, left].filter(Boolean).join('; ') || null,
     }
   }
 }

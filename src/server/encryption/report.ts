@@ -1,7 +1,8 @@
 /** What `karst ctl encryption` and a node exchange, as JSON in the request Configure. */
 
 export type EncryptionCommand =
-  { readonly action: 'status' | 'rotate' | 'stop' } | { readonly action: 'rewrite'; readonly bytesPerSecond: number }
+  | { readonly action: 'status' | 'rotate' | 'reseal' | 'stop' }
+  | { readonly action: 'rewrite'; readonly bytesPerSecond: number }
 
 export const rewriteBytesPerSecondMin = 64 << 10
 
@@ -18,6 +19,8 @@ export interface EncryptionReport {
   readonly method: string
   /** The master key that seals the data keys now; null if there are none. */
   readonly masterKey: string | null
+  /** Of that key, if it came from a file. Absent in reports of 0.5.0. */
+  readonly masterKeyFingerprint?: string | null
   readonly keys: readonly {
     readonly id: string
     readonly method: string
@@ -29,6 +32,6 @@ export interface EncryptionReport {
   /** In files whose encryption header is damaged. */
   readonly damagedBytes: number
   readonly rewrite: RewriteReport
-  /** Why the last attempt to follow the settings failed; null if it did not. */
+  /** Why the next start could not open the data keys, or why the last rotation failed; null if all is well. */
   readonly problem: string | null
 }

@@ -19,6 +19,7 @@ export class NodeTls {
   readonly #refusals: CountedLog
   readonly #denials: CountedLog
   #reloadTimer: NodeJS.Timeout | undefined
+  #expiry: { readonly of: LoadedTls; readonly node: number; readonly ca: number } | undefined
 
   /** @throws StartupError('config') */
   constructor(settings: TlsSettings, log: Env['log']) {
@@ -93,12 +94,21 @@ export class NodeTls {
     return roles.every(role => names[role].length === 0) ? 'admin' : roles.find(role => names[role].includes(name))
   }
 
-  metrics(): Record<string, number> {
+  /** When the certificate in use and its CA expire, on the wall clock. */
+  get expiryMs(): { readonly node: number; readonly ca: number } {
     const loaded = this.credentials.current
+    // Finding the CA's path verifies signatures, which is too slow for every heartbeat.
+    if (this.#expiry?.of !== loaded)
+      this.#expiry = { of: loaded, node: Math.min(...loaded.chain.map(expiryMsOf)), ca: caExpiryMs(loaded) }
+    return this.#expiry
+  }
+
+  metrics(): Record<string, number> {
+    const { node, ca } = this.expiryMs
     const secondsLeft = (expiryMs: number): number => Math.round((expiryMs - Date.now()) / 1_000)
     return {
-      'tls_certificate_expiry_seconds{certificate="node"}': secondsLeft(Math.min(...loaded.chain.map(expiryMsOf))),
-      'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(caExpiryMs(loaded)),
+      'tls_certificate_expiry_seconds{certificate="node"}': secondsLeft(node),
+      'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(ca),
       tls_reload_failing: this.credentials.reloadFailure === undefined ? 0 : 1,
       tls_refused_connections_total: this.#refusals.count,
       tls_denied_requests_total: this.#denials.count,

@@ -88,6 +88,22 @@ await t.test('one folder under KMS keys', async t => {
   })
 })
 
+await t.test('a key that is disabled under a running node is reported, and another key saves the data', async t => {
+  const [place, doomed] = [join(root, 'disabled'), await newKey()]
+  let storage = await openFolder(place, encrypted(doomed))
+  await addRow(storage)
+  await storage.encryption!.run({ action: 'status' })
+  await client.send(new DisableKeyCommand({ KeyId: doomed.keyId }))
+  await storage.encryption!.run({ action: 'reseal' })
+  t.match(storage.encryption!.findings.keyLoss, /no longer opens the data keys: the key is disabled/)
+  await storage.encryption!.follow(encrypted(first))
+  t.equal(storage.encryption!.findings.keyLoss, undefined)
+  await storage.close()
+  storage = await openFolder(place, encrypted(first))
+  t.equal(rowsIn(storage), 1)
+  await storage.close()
+})
+
 await t.test(
   'an alias that names another key is followed at a reload, and a start names the key that it needs',
   async t => {
