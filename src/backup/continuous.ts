@@ -36,6 +36,8 @@ export interface TaskStatus {
   readonly checkpointTs: string | undefined
   readonly lagMs: number | undefined
   readonly problems: readonly string[]
+  /** The task has failed for good, and only a new log can follow it. */
+  readonly hasEnded: boolean
 }
 
 type Control = Responses['ControlLogBackup']
@@ -59,8 +61,12 @@ function definitionOf({ name, info }: LogTask): TaskDefinition | undefined {
   }
 }
 
-const problemsOf = ({ problems, failures }: Control): string[] => [
-  ...new Set([...failures.map(describeFailure), ...problems]),
+const problemsOf = ({ task, problems, failures }: Control): string[] => [
+  ...new Set([
+    ...(task?.endReason === undefined ? [] : [task.endReason]),
+    ...failures.map(describeFailure),
+    ...problems,
+  ]),
 ]
 
 async function control(pd: PdClient, request: Parameters<PdClient['controlLogBackup']>[0] = {}): Promise<Control> {
@@ -74,23 +80,27 @@ async function control(pd: PdClient, request: Parameters<PdClient['controlLogBac
 
 function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
   const { name, isPaused, checkpointTs, storedTs } = task
+  const hasEnded = task.endReason !== undefined
   const definition = definitionOf(task)
   const runningState = checkpointTs === tsZero ? 'starting' : 'running'
   return {
     name,
     kind: name === continuousTaskName ? 'karst' : 'br',
     location: definition === undefined ? 'unknown' : describeLocation(definition.location),
-    state: !isPaused ? runningState : response.failures.length > 0 ? 'failed' : 'paused',
+    state: !isPaused ? runningState : hasEnded || response.failures.length > 0 ? 'failed' : 'paused',
     checkpointTs: storedTs === tsZero ? undefined : String(storedTs),
     lagMs: storedTs === tsZero ? undefined : Math.max(0, physicalOf(now) - physicalOf(storedTs)),
     problems: problemsOf(response),
+    hasEnded,
   }
 }
 
-/** @returns undefined if the cluster has no task */
-export async function taskStatus(pd: PdClient): Promise<TaskStatus | undefined> {
+/** The cluster's task, if it has one, and why new changes are not backed up. A task that was lost with PD's data is such a problem. */
+export async function taskStatus(
+  pd: PdClient,
+): Promise<{ readonly task: TaskStatus | undefined; readonly problems: readonly string[] }> {
   const response = await control(pd)
-  return response.task && statusOf(response, response.task, await pd.tso(1))
+  return { task: response.task && statusOf(response, response.task, await pd.tso(1)), problems: problemsOf(response) }
 }
 
 /** Polls until the condition holds, the task stops running, or the time is over. @param wantedTs  the stores flush at once up to it */
@@ -107,11 +117,21 @@ async function waitFor(
   }
 }
 
-/** Stops the task of either kind, after it has stored what is committed by now, if it can do that in time. @throws BackupError */
-export async function stopTask(link: ClusterLink): Promise<TaskStatus & { readonly isComplete: boolean }> {
+/**
+ * Stops the task of either kind, after it has stored what is committed by now, if it can do that in time.
+ * @returns undefined if the task was lost with PD's data, which PD now stops reporting
+ * @throws BackupError
+ */
+export async function stopTask(
+  link: ClusterLink,
+): Promise<(TaskStatus & { readonly isComplete: boolean }) | undefined> {
   const now = await link.pd.tso(1)
   const response = await waitFor(link, now, Math.min(link.timeoutMs, startMs), ({ storedTs }) => storedTs >= now)
   const { task } = response
+  if (task === undefined && response.problems.length > 0) {
+    await control(link.pd, { action: 'stop' })
+    return undefined
+  }
   if (task === undefined) throw new BackupError('NoTask', 'the cluster has no log backup task')
   if ((await control(link.pd, { action: 'stop', revision: task.revision })).task !== undefined)
     throw new BackupError('TaskExists', 'the task was changed meanwhile: check it with `karst backup status`')
@@ -159,6 +179,13 @@ async function ensureTask(
   const clusterId = String(pd.clusterId)
   const identity = await checkOwner(storage, clusterId)
   const shared = await sharedLocation(link, storage.encryption?.inner ?? storage)
+  if (task?.endReason !== undefined) {
+    await control(pd, { action: 'stop', revision: task.revision })
+    warnings.push(
+      `the previous log had ended (${task.endReason}), so a new one was started. The time between them cannot be restored`,
+    )
+    task = undefined
+  }
   let running = task && definitionOf(task)
   if (task !== undefined && (running === undefined || !isAt(running, shared))) throw otherTask(task)
   const logKeyOf = (folder: string): Uint8Array | undefined => storage.encryption?.logKeyOf(folder)

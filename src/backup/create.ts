@@ -13,6 +13,7 @@ import { BackupError, isDamage } from './errors.js'
 import { BackupFolder, storedFiles } from './format.js'
 import type { DataFile, Manifest, Part, Plan } from './format.js'
 import { GcBarriers } from './gc-barriers.js'
+import { isHistoryBroken } from './history-check.js'
 import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
 import { RestoreState } from './restore-state.js'
@@ -54,7 +55,10 @@ export async function createBackup(
   const barrier = new GcBarriers(link.pd, storage, identity ?? (await writeIdentity(storage, clusterId)))
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
-    const isResumed = unfinished !== undefined && (await barrier.resume(unfinished))
+    const isResumed =
+      unfinished !== undefined &&
+      !(await isHistoryBroken(link.pd, tsOf(unfinished.ts))) &&
+      (await barrier.resume(unfinished))
     let plan = isResumed ? unfinished : await newPlan(link, now, base)
     if (!isResumed && !(await barrier.set(plan))) {
       throw new BackupError(
@@ -104,6 +108,11 @@ export async function createBackup(
         if (isFinal) return barrier.dropAndThrow(error)
         throw error
       })
+    if (await isHistoryBroken(link.pd, tsOf(plan.ts))) {
+      const reason =
+        'the cluster lost writes during the backup, by an unsafe recovery or a start from a copy. Run the command again'
+      await barrier.dropAndThrow(new BackupError('BaseUnusable', reason))
+    }
     await folder.writeDocument(manifestPath, manifest)
     // Move the GC hold only now. Until here the previous backup was the newest, and the next incremental one needed its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)

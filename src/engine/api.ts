@@ -381,7 +381,15 @@ export interface Engine extends EngineReader {
 }
 
 /** Kinds of small state records, which are written in the same group commit as entries. */
-export const LogStateKind = { Region: 1, Store: 2, SafePoint: 3, PdPosition: 4, Checks: 5, VoteGuard: 9 } as const
+export const LogStateKind = {
+  Region: 1,
+  Store: 2,
+  SafePoint: 3,
+  PdPosition: 4,
+  Checks: 5,
+  PdFacts: 7,
+  VoteGuard: 9,
+} as const
 export type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind]
 
 /** The log's state for one region. It has the entries (truncatedIndex, lastIndex]. */

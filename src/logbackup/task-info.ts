@@ -99,7 +99,7 @@ export const encodeFailure = ({ storeId, atMs, code, reason }: TaskFailure): Uin
 export function describeFailure(bytes: Uint8Array): string {
   try {
     const { storeId, errorMessage } = errorCodec.decode(bytes)
-    return `store ${storeId}: ${errorMessage}`
+    return storeId === 0n ? errorMessage : `store ${storeId}: ${errorMessage}`
   } catch {
     return 'a store has left an error that cannot be read'
   }

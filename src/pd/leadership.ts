@@ -34,6 +34,7 @@ import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { SilentRegions } from './regions/silent-regions.js'
 import { IdService } from './id-service.js'
+import { TsoGapKeeper } from './tso-gap-keeper.js'
 import { TsoService } from './tso-service.js'
 import { ManualOperators } from './scheduling/manual-operators.js'
 
@@ -80,6 +81,7 @@ export class Leadership {
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
   readonly timestamps: TsoService
+  readonly tsoGaps: TsoGapKeeper
   readonly ids: IdService
   readonly manualOperators: ManualOperators
   readonly #port: LeadershipPort
@@ -96,6 +98,11 @@ export class Leadership {
     this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
     this.#port = port
     const { env, state, notLeader, propose } = port
+    const waitMsMax = (): number => port.config.waitMsMax + port.slackMs()
+    const windowPorts = { env, config: port.config, notLeader, propose, waitMsMax }
+    this.timestamps = new TsoService(windowPorts, state(), port.sinceContactMs)
+    // Stores get no response before the guard's epoch is applied, so the first one has the gap.
+    this.tsoGaps = new TsoGapKeeper(port, this.tso.physicalMs)
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceContactMs === undefined)
     this.placement = new PlacementKeeper({
       env,
@@ -169,10 +176,7 @@ export class Leadership {
       labels: this.labels,
     })
     this.features = new FeatureSurvey(port.ownFeatures)
-    const waitMsMax = (): number => port.config.waitMsMax + port.slackMs()
-    const windowPorts = { env, config: port.config, notLeader, propose, waitMsMax }
     this.ids = new IdService(windowPorts)
-    this.timestamps = new TsoService(windowPorts, state(), port.sinceContactMs)
     this.manualOperators = new ManualOperators(this)
     this.#patrolAtMs = this.#nowMs + port.config.patrolMs
     this.gc = new GcKeeper({
@@ -336,6 +340,7 @@ export class Leadership {
           'of this folder',
       )
     }
+    this.tsoGaps.onHeartbeat(stats.storeId, incarnation)
     const [wallMs, monotonicMs] = [this.#port.env.clock.wallMs(), this.#nowMs]
     const { load, traffic, ...rest } = stats
     this.flows.onHeartbeat(stats.storeId, traffic)

@@ -1,3 +1,4 @@
+import { boundsOfGaps } from '../common/cluster/tso-gaps.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { limits } from '../common/flow/limits.js'
 import { err, ok } from '../common/result.js'
@@ -410,7 +411,7 @@ export class PdServer {
     return this.#node.env.clock.monotonicMs()
   }
 
-  #storeResponse({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
+  #storeResponse({ liveness, dispatch, gc, placement, coordinator, tsoGaps }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
     const { features, tsoBoundMs, position, hostParents, historySinceMs } = this.#node.state
     return {
@@ -426,6 +427,7 @@ export class PdServer {
       placementDigest: placement.digest,
       hostParents,
       historySinceMs,
+      tsoGapsMs: boundsOfGaps(tsoGaps.gaps),
       barredStoreIds: this.liveStores()
         .map(store => store.storeId)
         .filter(id => coordinator.leaderBar(id) !== undefined),

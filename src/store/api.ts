@@ -359,6 +359,11 @@ export type HeartbeatsDone = (operators: readonly ReceivedOperator[], isKnown: b
 /** The store's requests to PD. Callbacks run in a later turn, and get undefined if PD is unreachable. */
 export interface StorePd {
   allocIds(count: number, done: (first: number | undefined) => void): void
+  /**
+   * Has PD end the log backup, before an unsafe recovery creates regions.
+   * @param done  gets a timestamp from after that; undefined if it has failed
+   */
+  announceRecovery(done: (now: Ts | undefined) => void): void
   askSplit(region: Region, count: number, done: (ids: readonly SplitIds[] | undefined) => void): void
   reportSplit(regions: readonly Region[], isAutomatic: boolean): void
   /**

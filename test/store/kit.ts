@@ -316,6 +316,11 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
           done(undefined)
         })
       },
+      announceRecovery: done => {
+        later(() => {
+          done(undefined)
+        })
+      },
       askSplit: (region, count, done) => {
         this.askSplit(region, count, done)
       },

@@ -33,7 +33,11 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
         }),
       )
   }
-  add('status', "show the cluster's continuous backup, or its task of `br log`", status)
+  add(
+    'status',
+    "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance",
+    status,
+  )
   add('stop', 'stop that task; its files stay', stop)
 }
 
@@ -41,21 +45,31 @@ const describe = ({ kind, name, location }: TaskStatus): string =>
   `${kind === 'karst' ? 'the continuous backup' : `the task ${name} of br log`} to ${location}`
 
 async function status(link: ClusterLink, options: Options): Promise<void> {
-  const task = await taskStatus(link.pd)
-  if (options.json) return printJson({ task: task ?? null })
-  if (task === undefined) return printLine('the cluster has no log backup task')
-  const { kind, state, checkpointTs, lagMs = 0, problems } = task
+  const { task, problems } = await taskStatus(link.pd)
+  if (problems.length > 0 || task?.state === 'failed' || task?.state === 'paused') process.exitCode = exitCodes.failed
+  if (options.json)
+    return printJson({ task: task ?? null, ...(task === undefined && problems.length > 0 && { problems }) })
+  if (task === undefined)
+    return printLine(problems.length === 0 ? 'the cluster has no log backup task' : `! ${problems.join('; ')}`)
+  const { kind, state, checkpointTs, lagMs = 0, hasEnded } = task
   printLine(`${describe(task)} ${state === 'failed' ? 'has' : 'is'} ${state}`)
   if (checkpointTs !== undefined)
     printLine(`its log reaches ${timeOf(checkpointTs)}, ${(lagMs / 1_000).toFixed(1)} s ago`)
   for (const problem of problems) printLine(`! ${problem}`)
-  if (state === 'failed' || state === 'paused')
+  if (hasEnded) {
+    const commands =
+      kind === 'karst'
+        ? '`karst backup create --continuous`'
+        : '`br log stop`, `br log start` with a new storage, and `br backup full`'
+    printLine(`this log cannot be continued. To start a new one, run ${commands}`)
+  } else if (state === 'failed' || state === 'paused')
     printLine(`to continue, run ${kind === 'karst' ? '`karst backup create --continuous` again' : '`br log resume`'}`)
 }
 
 async function stop(link: ClusterLink, options: Options): Promise<void> {
   const task = await stopTask(link)
-  if (options.json) return printJson(task)
+  if (options.json) return printJson(task ?? { task: null })
+  if (task === undefined) return printLine("the task that was lost with PD's data is no longer reported as a problem")
   const { checkpointTs, isComplete, problems } = task
   printLine(`stopped ${describe(task)}${checkpointTs === undefined ? '' : `: its log reaches ${timeOf(checkpointTs)}`}`)
   if (!isComplete) printLine('! the latest changes are not in the log')

@@ -27,6 +27,7 @@ It also applies when PD refuses to serve because its data is an old copy: first 
   3. Repeat the command with --yes to write the new state into an empty directory.
   4. Start \`karst pd\` as usual. Start any other members with empty data directories.
   5. Set placement rules, labels and schedulers again, because stores do not keep them. Then run: karst ctl scheduler resume all
+  6. Start the continuous backup or the task of \`br log\` again. Until then, \`karst ctl status\` reports its loss.
 New ids and timestamps are higher than all that were issued before. Stores reject members of the old PD if they return.
 All scheduling is paused until step 5: no replica is moved or repaired.`
 
@@ -164,6 +165,7 @@ function print(
       doubts,
       silent: Object.fromEntries(silent),
       lost,
+      logBackupLost: parts.breaks.logTaskLostMs > 0,
       schedulingPaused: true,
     })
   }
@@ -176,6 +178,8 @@ function print(
   printLine(`timestamps  from ${new Date(parts.tsoBoundMs).toISOString()}`)
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)
   printLine(`Stores do not keep these settings, so set them again once PD is running: ${lost.join(', ')}.`)
+  if (parts.breaks.logTaskLostMs > 0)
+    printLine('The log backup task is lost. Once PD is running, start a new one: see `karst backup status`')
   printLine('Scheduling and repairs stay paused until you run: karst ctl scheduler resume all')
   printLine(
     isDone

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { ignore } from '../../common/assert.js'
 import { toHex } from '../../common/encoding/bytes.js'
 import { storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
@@ -20,6 +21,7 @@ Use this when regions have lost quorum because stores are permanently lost. If o
      This dry run shows which replica each key range would be recovered from, and which ranges have no replica left.
   3. Repeat the command with --yes to tombstone the lost stores and recover the regions.
 Acknowledged writes may be lost, and transactions may be left partly applied. Ctrl-C stops between two steps and undoes nothing.
+The log backup ends at the last consistent point, and change feeds and watches of the recovered ranges fail.
 Run the same command again to continue. Each run lists only the ranges that it recovered itself, so keep its output.
 Exit codes: 0 planned or finished, 1 rejected, aborted or stuck.`
 
@@ -60,6 +62,7 @@ export function addUnsafeRecover(ctl: Command): void {
         })
         try {
           print(await (flags.yes ? recovery.run() : recovery.plan()), json === true)
+          await adviseNewLog(pd)
         } catch (error) {
           throw error instanceof RecoveryRefusedError
             ? new CommandError('Refused', `${error.message}. Nothing was changed`)
@@ -69,6 +72,16 @@ export function addUnsafeRecover(ctl: Command): void {
         }
       })
     })
+}
+
+async function adviseNewLog(pd: PdClient): Promise<void> {
+  const response = await pd.controlLogBackup({}).catch((error: unknown) => {
+    ignore(error, '`karst ctl status` reports it too')
+  })
+  if (response?.task?.endReason !== undefined)
+    printAdvice(
+      '! the log backup has ended. Once the data is as you want it, start a new one: see `karst backup status`',
+    )
 }
 
 /** Suggests unsafe recovery after a forced tombstone. PD cannot repair a region whose majority was on tombstones, even with new stores. */

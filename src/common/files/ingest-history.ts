@@ -53,6 +53,12 @@ export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs ===
 /** A range destruction is recorded as an ingest without versions, which no watch can miss. */
 export const isDestruction = ({ oldestTs }: IngestedRange): boolean => oldestTs === tsMax
 
+/** The `oldestTs` that marks an unsafe recovery. Release 0.5.0 reads it as an ingest, which also stops the streams behind it. */
+export const recoveryTs = ts(1n)
+
+/** An unsafe recovery may have removed versions of any age from the range, so no stream can continue from before `ingestedTs`. */
+export const isRecovery = ({ oldestTs }: IngestedRange): boolean => oldestTs === recoveryTs
+
 /** A destruction that is coalesced with an ingest makes `oldestTs` 0. */
 export const mayHaveDestruction = (range: IngestedRange): boolean => isDestruction(range) || range.oldestTs === tsZero
 
@@ -138,6 +144,20 @@ export function historyWithin(
   )
 }
 
+/** Stands for the end of the last region. It is above every transactional key. */
+const afterTxnKeys = new Uint8Array(16).fill(0xff)
+
+/** The history of a region that an unsafe recovery creates at `now`. The record of that supersedes those of all earlier ingests. */
+export function recoveredHistory(
+  history: IngestHistory,
+  region: { readonly startKey: Uint8Array; readonly endKey: Uint8Array },
+  now: Ts,
+): IngestHistory {
+  const end = region.endKey.length === 0 ? afterTxnKeys : region.endKey
+  const recovery = { start: region.startKey, end, oldestTs: recoveryTs, ingestedTs: now }
+  return { ...historyWithin(history, region), ranges: [recovery] }
+}
+
 /** The history of two merged regions. */
 export function joinedHistory(
   one: IngestHistory,
@@ -161,6 +181,13 @@ const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
  * and a pair that touches a watched range goes last.
  */
 function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly Span[] = []): IngestedRange[] {
+  const recoveries = ranges.filter(isRecovery)
+  // Recoveries have limits of their own. Coalesced with a later ingest, one would stop the streams that began after it.
+  if (recoveries.length > 0 && recoveries.length < ranges.length) {
+    return [recoveries, ranges.filter(one => !isRecovery(one))]
+      .flatMap(some => bounded(some, rangesMax, watched))
+      .sort((left, right) => compareBytes(left.start, right.start))
+  }
   ranges.sort((left, right) => compareBytes(left.start, right.start))
   while (ranges.length > rangesMax || (ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax)) {
     const pairs = ranges.slice(1).map((right, at) => coalesced(ranges[at]!, right))

@@ -29,6 +29,7 @@ interface Report {
   head: string
   storedTs: Ts
   problem: string
+  flushIntervalMs?: number | undefined
 }
 
 /** The number of stores that copy the checkpoint to the storage. */
@@ -39,6 +40,14 @@ const silentMs = 3_000
 const spansPerMs = 50
 /** The first checkpoint waits this long for a store that has not taken up the task. By then its earlier requests have timed out. */
 const startWaitMs = 10_000
+/** A log is stalled if it is this far behind, on top of one and a half flush intervals. That leaves time for an election or a restart. */
+const stallMs = 30_000
+/** The flush intervals of the default settings, for as long as no store has reported its own. */
+const usualFlushMs = { continuous: 2_000, br: 144_000 }
+const endReasonLengthMax = 1_000
+
+const changed = (): EtcdError =>
+  new EtcdError({ status: 'UNAVAILABLE', message: "the log backup task or PD's leader has changed" })
 
 /**
  * Computes the global checkpoint of one revision of a task, during one leadership of PD. It does not trust the checkpoint of TiDB's
@@ -90,17 +99,28 @@ export class Advancer {
   /** Rewrites the progress, so that a write of an earlier PD leader that is still on its way fails. It may name other heads. */
   async #fenceOut(): Promise<void> {
     while (this.#mayWrite()) if (await this.task.saveProgress(this.task.progress)) return
-    throw new EtcdError({ status: 'UNAVAILABLE', message: "the log backup task or PD's leader has changed" })
+    throw changed()
   }
 
   #mayWrite(): boolean {
-    return this.#ports.isLeading() && this.task.isCurrent
+    return this.#ports.isLeading() && this.task.isCurrent && !this.task.hasEnded
+  }
+
+  /** Ends the log at its saved checkpoint. A write of the progress that is on its way either comes first or fails. */
+  async end(reason: string): Promise<void> {
+    const { env, isLeading } = this.#ports
+    while (!this.task.hasEnded || !this.task.hasPauseKey) {
+      if (!isLeading() || !this.task.isCurrent) throw changed()
+      await this.task.end(reason, env.clock.wallMs())
+    }
   }
 
   async #take(storeId: number, request: Requests['SyncLogBackup']): Promise<void> {
-    const { incarnation, flush, spans, head, storedTs, problem, failure } = request
+    const { incarnation, flush, spans, head, storedTs, problem, failure, flushIntervalMs, endReason = '' } = request
+    // This comes first, so that no checkpoint is computed from the report.
+    if (endReason !== '') return await this.end(`store ${storeId}: ${endReason.slice(0, endReasonLengthMax)}`)
     const atMs = this.#ports.env.clock.monotonicMs()
-    const report = this.#reports.get(storeId) ?? {
+    const report: Report = this.#reports.get(storeId) ?? {
       incarnation,
       atMs,
       flush: 0,
@@ -112,7 +132,7 @@ export class Advancer {
     this.#reports.set(storeId, report)
     if (report.incarnation !== incarnation) report.flush = 0
     const isStored = storedTs > report.storedTs
-    Object.assign(report, { incarnation, atMs, problem, storedTs: laterTs(storedTs, report.storedTs) })
+    Object.assign(report, { incarnation, atMs, problem, flushIntervalMs, storedTs: laterTs(storedTs, report.storedTs) })
     // A request that timed out can arrive after its successor.
     if (flush > report.flush) {
       Object.assign(report, { flush, spans, head })
@@ -177,12 +197,27 @@ export class Advancer {
       .map(([storeId]) => storeId)
   }
 
-  /** The problems that the stores have reported lately. */
+  /** The problems that the stores have reported lately. If they know of none, a log that is behind is a problem by itself. */
   get problems(): string[] {
+    if (this.task.hasEnded) return []
     const nowMs = this.#ports.env.clock.monotonicMs()
-    return [...this.#reports]
+    const reported = [...this.#reports]
       .filter(([, { atMs, problem }]) => problem !== '' && nowMs - atMs < startWaitMs)
       .map(([storeId, { problem }]) => `store ${storeId}: ${problem}`)
+    if (reported.length > 0 || this.task.isPaused || !this.#isBehind(nowMs)) return reported
+    const silent = this.#ports.storeIds().filter(id => nowMs - (this.#reports.get(id)?.atMs ?? -Infinity) >= silentMs)
+    const cause =
+      silent.length > 0
+        ? `there is no report from store ${silent.join(', ')}`
+        : 'a region has no leader, a transaction holds it back (`karst ctl resolved`), or the storage is slow'
+    return [`its log is ${Math.round(this.lagMs / 1_000)} s behind: ${cause}`]
+  }
+
+  #isBehind(nowMs: number): boolean {
+    const intervals = [...this.#reports.values()].flatMap(({ flushIntervalMs }) => flushIntervalMs ?? [])
+    if (intervals.length === 0 && nowMs - this.#sinceMs < silentMs) return false
+    const usualMs = usualFlushMs[this.task.isContinuous ? 'continuous' : 'br']
+    return this.lagMs > stallMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
   }
 
   /** The age of the checkpoint in the storage, as far as it is known. */
@@ -206,6 +241,7 @@ export class Advancer {
       fromTs: progress.fromTs,
       storedTs: [...this.#reports.values()].reduce((latest, { storedTs }) => laterTs(latest, storedTs), tsZero),
       heads: Object.values(progress.heads),
+      endReason: progress.endReason,
     }
   }
 }

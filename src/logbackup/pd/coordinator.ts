@@ -1,9 +1,13 @@
+import { ignore } from '../../common/assert.js'
+import { boundsOfGaps } from '../../common/cluster/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { EtcdError } from '../../pd/api.js'
+import { historyBreaksOf, recordBreaks } from '../../pd/core/history-breaks.js'
+import type { HistoryBreaks } from '../../pd/core/history-breaks.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import { handlersOf } from '../../transport/api.js'
@@ -32,12 +36,19 @@ function errorOf(error: unknown): ServerError {
   return isBrief ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : { kind: 'OtherFailure', reason }
 }
 
-function problemsOf(advancer: Advancer | undefined): HealthProblem[] {
-  if (advancer === undefined) return []
+const recovered = 'an unsafe recovery may have lost writes, so the log ends at the last consistent point before it'
+const lost =
+  "the log backup task was lost with PD's data, so new changes are not backed up. Start a new one with " +
+  '`karst backup create --continuous` or `br log start`, or do without by running `karst backup stop`'
+
+function problemsOf(advancer: Advancer): HealthProblem[] {
   const { task, problems } = advancer
   const report = (kind: string, state: string): HealthProblem[] => [
     { kind, subject: 0, text: `the log backup task ${task.name.slice(0, 100)} ${state}. See: karst backup status` },
   ]
+  const { endReason } = task.progress
+  if (endReason !== undefined)
+    return report('log-backup-failed', `has ended, so new changes are not backed up (${endReason})`)
   if (!task.isPaused)
     return problems.length === 0 ? [] : report('log-backup-stalled', `cannot advance (${problems[0]!})`)
   return task.failures.length > 0
@@ -54,15 +65,49 @@ export class LogCoordinator {
     this.#node = node
   }
 
+  get #breaks(): HistoryBreaks {
+    return historyBreaksOf(this.#node.state.scheduling.tuning)
+  }
+
+  /** @throws EtcdError if the outcome is unknown */
+  async #record(breaks: Partial<HistoryBreaks>): Promise<void> {
+    if (!hasFeature(this.#node.state.features, 'tuning')) return
+    const result = await new Promise(resolve => {
+      this.#node.propose(recordBreaks(breaks), resolve)
+    })
+    if (result === undefined) throw new EtcdError({ status: 'UNAVAILABLE', message: "PD's leader has changed" })
+  }
+
+  #problems(leadership: Leadership): HealthProblem[] {
+    const advancer = this.#advancerOf(leadership)
+    if (advancer !== undefined) return problemsOf(advancer)
+    return this.#breaks.logTaskLostMs === 0 ? [] : [{ kind: 'log-backup-lost', subject: 0, text: lost }]
+  }
+
+  /** Brings the GC barriers and the records into line with the task. */
+  async #tidy(leadership: Leadership): Promise<void> {
+    const advancer = this.#advancerOf(leadership)
+    const endReason = advancer?.task.progress.endReason
+    if (advancer !== undefined && this.#breaks.logTaskLostMs > 0) await this.#record({ logTaskLostMs: 0 })
+    // After `br log resume`, this shows BR the failure again.
+    if (endReason !== undefined) await advancer?.end(endReason)
+    if (this.#advancerOf(leadership)?.task.hasEnded !== false) await releaseGc(leadership.gc)
+  }
+
   /** @param storeHeartbeat  PD's handler, whose response gets the task's revision */
   handlers(storeHeartbeat: RpcHandler<'StoreHeartbeat'>) {
     return handlersOf({
       StoreHeartbeat: (request, respond, context) => {
         const reply: typeof respond = result => {
           const { leadership } = this.#node
-          const task = result.ok && leadership !== undefined ? this.#advancerOf(leadership)?.task : undefined
-          respond(result.ok && task !== undefined ? ok({ ...result.value, hasLogTask: true }) : result)
-          if (result.ok && leadership !== undefined && task === undefined) void releaseGc(leadership.gc)
+          if (!result.ok || leadership === undefined) return respond(result.ok ? err(this.#node.notLeader()) : result)
+          const task = this.#advancerOf(leadership)?.task
+          const hasEnded = task?.hasEnded ?? this.#breaks.logTaskLostMs > 0
+          if (hasEnded) respond(ok({ ...result.value, hasEndedLogTask: true }))
+          else respond(task === undefined ? result : ok({ ...result.value, hasLogTask: true }))
+          this.#tidy(leadership).catch((error: unknown) => {
+            ignore(error, 'the next heartbeat repeats it')
+          })
         }
         storeHeartbeat(request, reply, context)
       },
@@ -102,6 +147,7 @@ export class LogCoordinator {
   /** @returns undefined if there is no task, or while a node of the cluster could not run it */
   #advancerOf(leadership: Leadership): Advancer | undefined {
     const { env, etcd } = this.#node
+    leadership.health.logBackupProblems = () => this.#problems(leadership)
     const task = this.#isEnabled ? TaskRecord.current(etcd) : undefined
     if (task === undefined) this.#current = undefined
     else if (this.#current?.leadership !== leadership || this.#current.advancer.task.revision !== task.revision) {
@@ -109,7 +155,6 @@ export class LogCoordinator {
         [...this.#node.state.stores.values()].filter(one => one.state !== 'tombstone').map(one => one.storeId)
       const isLeading = (): boolean => this.#node.leadership === leadership
       this.#current = { leadership, advancer: new Advancer({ env, gc: leadership.gc, storeIds, isLeading }, task) }
-      leadership.health.logBackupProblems = () => problemsOf(this.#advancerOf(leadership))
     }
     return this.#current?.advancer
   }
@@ -122,7 +167,7 @@ export class LogCoordinator {
     if (this.#node.state.incarnations.get(storeId) !== request.incarnation)
       return invalid(`store ${storeId} is now run by another process`)
     const advancer = this.#advancerOf(leadership)
-    if (advancer !== undefined) return ok(await advancer.sync(storeId, request))
+    if (advancer?.task.hasEnded === false) return ok(await advancer.sync(storeId, request))
     await releaseGc(leadership.gc)
     return ok(noTask)
   }
@@ -139,16 +184,23 @@ export class LogCoordinator {
       if (await TaskRecord.create(this.#node.etcd, info))
         await holdGc(leadership.gc, continuousTaskName, startTs, tsZero)
     } else if (action === 'resume') {
-      if (task?.revision === revision && task.isContinuous) await task.resume(info)
+      if (task?.revision === revision && task.isContinuous && !task.hasEnded) await task.resume(info)
     } else if (action === 'stop') {
       if (task?.revision === revision && (await task.remove())) await releaseGc(leadership.gc)
+    } else if (action === 'recover') {
+      await this.#advancerOf(leadership)?.end(recovered)
+      await this.#record({ recoveredMs: Math.floor(leadership.timestamps.clockMs) })
     } else if (action !== 'status') return invalid(`there is no action "${action.slice(0, 40)}"`)
+    if ((action === 'start' || action === 'stop') && this.#breaks.logTaskLostMs > 0)
+      await this.#record({ logTaskLostMs: 0 })
     const advancer = this.#advancerOf(leadership)
     advancer?.want(wantedTs)
     return ok({
       task: advancer?.describe(true),
-      problems: advancer?.problems ?? [],
+      problems: advancer?.problems ?? this.#problems(leadership).map(({ text }) => text),
       failures: advancer?.task.failures ?? [],
+      recoveredMs: this.#breaks.recoveredMs,
+      tsoGapsMs: boundsOfGaps(leadership.tsoGaps.gaps),
     })
   }
 
@@ -161,14 +213,16 @@ export class LogCoordinator {
     return { lagMs: advancer.lagMs, isPaused, hasCheckpoint: progress.checkpointTs !== tsZero }
   }
 
-  /** Only the leader has them. Both are 0 without a task. */
+  /** Only the leader has them. Both are 0 without a task, unless one was lost with PD's data: that counts as paused since the rebuild. */
   metrics(): Record<string, number> {
     const { leadership } = this.#node
     if (leadership === undefined) return {}
     const advancer = this.#advancerOf(leadership)
+    const { logTaskLostMs } = this.#breaks
+    const lostForMs = logTaskLostMs === 0 ? 0 : Math.max(0, leadership.timestamps.clockMs - logTaskLostMs)
     return {
-      pd_log_backup_lag_seconds: (advancer?.lagMs ?? 0) / 1_000,
-      pd_log_backup_paused: Number(advancer?.task.isPaused === true),
+      pd_log_backup_lag_seconds: (advancer?.lagMs ?? lostForMs) / 1_000,
+      pd_log_backup_paused: Number(advancer?.task.isPaused ?? logTaskLostMs > 0),
     }
   }
 }

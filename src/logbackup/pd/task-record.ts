@@ -1,4 +1,5 @@
 /** Reads and changes the task in PD's etcd store. */
+import { ByteWriter } from '../../common/encoding/byte-codec.js'
 import { fromUtf8, prefixEnd, textKey, utf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import type { Ts } from '../../common/ids.js'
@@ -14,6 +15,8 @@ export interface Progress {
   readonly fromTs: Ts
   /** For `karst backup`: the last `.meta` file of each store, by store id. */
   readonly heads: Readonly<Record<string, string>>
+  /** Set once the log has ended for good. It is kept here, because `br log resume` deletes the keys of a pause. */
+  readonly endReason?: string
 }
 
 const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {} }
@@ -32,6 +35,10 @@ function putTs(name: string, ts: Ts): RequestOp {
   writeU64(value, 0, ts)
   return putOp({ key: keyBytes(name), value })
 }
+
+/** Encodes a `brpb.StreamBackupError` without a store, and without loading the protobuf definitions. */
+const failureOf = (atMs: number, reason: string): Uint8Array =>
+  new ByteWriter('varint').u8(0x08).uint(atMs).u8(0x12).text('KV:LogBackup:Other').u8(0x1a).text(reason).finish()
 
 /** One revision of the task. Its reads see this member's current state, and its writes fail once the task has changed. */
 export class TaskRecord {
@@ -79,7 +86,13 @@ export class TaskRecord {
     return TaskRecord.current(this.#etcd)?.revision === this.revision
   }
   get isPaused(): boolean {
+    return this.hasPauseKey || this.hasEnded
+  }
+  get hasPauseKey(): boolean {
     return read(this.#etcd, this.#keys.pause).length > 0
+  }
+  get hasEnded(): boolean {
+    return this.progress.endReason !== undefined
   }
   get ranges(): KeySpan[] {
     const prefix = this.#keys.ranges
@@ -97,32 +110,57 @@ export class TaskRecord {
   get progress(): Progress {
     const [stored] = read(this.#etcd, progressKey)
     const parsed = stored && parseJson(fromUtf8(stored.value))
-    const { logId, checkpointTs, fromTs, heads }: Record<string, unknown> =
+    const { logId, checkpointTs, fromTs, heads, endReason }: Record<string, unknown> =
       parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
     const isTs = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
     if (logId !== this.#logId || !isTs(checkpointTs) || !isTs(fromTs) || !isObject(heads)) return noProgress
-    return { checkpointTs: BigInt(checkpointTs) as Ts, fromTs: BigInt(fromTs) as Ts, heads: heads as Progress['heads'] }
+    return {
+      checkpointTs: BigInt(checkpointTs) as Ts,
+      fromTs: BigInt(fromTs) as Ts,
+      heads: heads as Progress['heads'],
+      ...(typeof endReason === 'string' && { endReason }),
+    }
   }
 
   /**
    * Also advances BR's global checkpoint, which only BR and TiDB read.
    * @returns false if the task or the progress has changed since this call
    */
-  saveProgress({ checkpointTs, fromTs, heads }: Progress): Promise<boolean> {
+  saveProgress(
+    { checkpointTs, fromTs, heads, endReason }: Progress,
+    more: readonly RequestOp[] = [],
+  ): Promise<boolean> {
     const text = JSON.stringify({
       logId: this.#logId,
       checkpointTs: String(checkpointTs),
       fromTs: String(fromTs),
       heads,
+      endReason,
     })
     const globalKey = `${this.#keys.checkpoints}central_global`
     const shown = read(this.#etcd, globalKey)[0]?.value
     const isBehind = shown?.length !== 8 || readU64(shown, 0) < checkpointTs
     const key = keyBytes(progressKey)
     return this.#write(
-      [putOp({ key, value: utf8(text) }), ...(isBehind && checkpointTs > 0n ? [putTs(globalKey, checkpointTs)] : [])],
+      [
+        putOp({ key, value: utf8(text) }),
+        ...(isBehind && checkpointTs > 0n ? [putTs(globalKey, checkpointTs)] : []),
+        ...more,
+      ],
       [compareOf({ key, target: CompareTarget.mod, modRevision: read(this.#etcd, progressKey)[0]?.modRevision ?? 0n })],
     )
+  }
+
+  /**
+   * Stops the checkpoint for good, and shows BR and release 0.5.0 a task that has failed. The first reason stays.
+   * @returns false if the task or the progress has changed since this call
+   */
+  end(reason: string, atMs: number): Promise<boolean> {
+    const progress = { endReason: reason, ...this.progress }
+    return this.saveProgress(progress, [
+      putOp({ key: keyBytes(this.#keys.pause) }),
+      putOp({ key: keyBytes(`${this.#keys.errors}0`), value: failureOf(Math.floor(atMs), progress.endReason) }),
+    ])
   }
 
   saveStoredTs(storeId: number, ts: Ts): Promise<boolean> {

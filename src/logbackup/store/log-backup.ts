@@ -122,6 +122,7 @@ export class LogBackup implements FlushedCheckpoints {
         wantedTs: this.#wantedTs,
         problem: run?.problem.slice(0, problemLengthMax) ?? '',
         failure: run?.failure ?? emptyBytes,
+        flushIntervalMs: run?.flushIntervalMs,
       })
       await this.#follow(response)
       return true

@@ -130,6 +130,10 @@ export class TaskRun {
   get problem(): string {
     return this.#problems.flush || this.#problems.checkpoint || (this.#parts?.feeds.problem ?? '')
   }
+  get flushIntervalMs(): number {
+    const { continuousFlushIntervalMs, maxFlushIntervalMs } = this.#ports.host.settings()
+    return Math.ceil(this.#isContinuous ? continuousFlushIntervalMs : 0.8 * maxFlushIntervalMs)
+  }
   get bufferedBytes(): number {
     return this.#batch.bytes + (this.#flushingBytes ?? 0)
   }
@@ -220,9 +224,8 @@ export class TaskRun {
    * region that was moving then is flushed as soon as it has caught up.
    */
   #isDue(feeds: RegionFeeds): boolean {
-    const { env, host } = this.#ports
-    const { continuousFlushIntervalMs, maxFlushIntervalMs } = host.settings()
-    const intervalMs = this.#isContinuous ? continuousFlushIntervalMs : Math.ceil(0.8 * maxFlushIntervalMs)
+    const { env } = this.#ports
+    const intervalMs = this.flushIntervalMs
     let newestTs = tsZero
     for (const { position } of feeds.all) newestTs = laterTs(newestTs, position.loggedTs)
     const multipleTs = composeTs(physicalOf(newestTs) - (physicalOf(newestTs) % intervalMs), 0)

@@ -15,6 +15,8 @@ import { EpochHistory } from './epoch-history.js'
 import { EtcdState } from './etcd/etcd-state.js'
 import { EventHistory, readEventBatch, writeEventBatch } from './event-history.js'
 import { GcState } from './gc-state.js'
+import { recordBreaks } from './history-breaks.js'
+import type { HistoryBreaks } from './history-breaks.js'
 import { NodeState } from './node-state.js'
 import type { Nodes } from './nodes.js'
 import { priorityMin, readMember, readStore, writeMember, writeStore } from './records.js'
@@ -74,6 +76,7 @@ export interface RebuiltParts {
   readonly incarnations: ReadonlyMap<StoreId, number>
   readonly features: bigint
   readonly historySinceMs: number
+  readonly breaks: Omit<HistoryBreaks, 'recoveredMs'>
 }
 
 const invalid = (reason: string): CommandResult => err({ kind: 'InvalidArgument', reason })
@@ -148,6 +151,7 @@ export class ClusterState {
     // The placement rules are lost. Pause scheduling, so that the default rule moves no replica before an operator has restored them.
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
     state.#enableFeatures(parts.features)
+    state.apply(recordBreaks(parts.breaks))
     return state
   }
 

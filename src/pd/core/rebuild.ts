@@ -3,6 +3,7 @@ import { storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { epochIsStale, sameEpoch, sameRange } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import { gapsOfBounds } from '../../common/cluster/tso-gaps.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { hasFeature } from '../../wire/features.js'
 import type { StoreMeta, StoreSurvey } from '../../wire/messages.js'
@@ -53,6 +54,7 @@ export function rebuildPd(
       idBound: idMax + idMargin,
       tsoBoundMs,
       historySinceMs: historySinceOf(surveys, tsoBoundMs),
+      breaks: breaksOf(surveys, tsoBoundMs),
       safePoint: surveys.reduce((highest, survey) => laterTs(highest, survey.safePoint), tsZero),
       bootstrap: region && { storeId: first.store.storeId, region },
       stores: storesOf(surveys, newest.values(), doubts),
@@ -72,6 +74,17 @@ function historySinceOf(surveys: readonly StoreSurvey[], tsoBoundMs: number): nu
   const recording = surveys.filter(survey => hasFeature(survey.features, 'ingestHistory'))
   const known = recording.flatMap(survey => survey.historySinceMs ?? [])
   return recording.length > 0 && known.length === 0 ? tsoBoundMs : Math.max(0, ...known)
+}
+
+/** If every store has restarted, their folders may be copies, and the time since their last contact with PD is a TSO gap too. */
+function breaksOf(surveys: readonly StoreSurvey[], tsoBoundMs: number): RebuiltParts['breaks'] {
+  const tsoGaps = surveys.flatMap(survey => gapsOfBounds(survey.tsoGapsMs))
+  const seenMs = Math.max(...surveys.map(survey => survey.tsoBoundMs ?? 0))
+  // PD may have issued timestamps above that bound until the next heartbeat was due.
+  const fromMs = seenMs + tsoMarginMs
+  if (seenMs > 0 && fromMs < tsoBoundMs && surveys.every(survey => survey.historySinceMs === undefined))
+    tsoGaps.push({ fromMs, toMs: tsoBoundMs })
+  return { tsoGaps, logTaskLostMs: surveys.some(survey => survey.hadLogTask === true) ? tsoBoundMs : 0 }
 }
 
 /** For each region, the version with the highest epoch among the stores' reports. */

@@ -2,6 +2,7 @@ import { randomBytes, subtle } from 'node:crypto'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
+import { noIngests } from '../../common/files/ingest-history.js'
 import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { singleKey } from '../../common/keys/key-range.js'
@@ -17,6 +18,7 @@ import { readFailure } from '../../store/api.js'
 import type { Pin, RegionView, StoreApi } from '../../store/api.js'
 import { storeLimits } from '../../store/config.js'
 import type { RangeReads } from '../../txn/api.js'
+import { recoveryGap } from '../../txn/stream/history-breaks.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import type { BackupSettings } from '../config/backup-fields.js'
 import { blockingLocks } from './blocking-locks.js'
@@ -255,6 +257,10 @@ function pinned(store: StoreApi, request: ExportRequest, view: RegionView, at?: 
   const readTs = at && oldestTs(request)
   // GC may have dropped deletes that an incremental export must contain.
   if (readTs !== undefined && readTs < store.safePoint) return err({ kind: 'BelowSafePoint', safeTs: store.safePoint })
+  // The rows of such a backup, or its changes since an earlier one, would not fit those of the other regions.
+  const gap =
+    readTs === undefined ? undefined : recoveryGap(store.ingestHistory(region.regionId) ?? noIngests, range, readTs)
+  if (gap !== undefined) return err({ kind: 'InvalidArgument', reason: gap.reason })
   const pin = view.pin({ range, forMs: storeLimits.pinMsMax, ...(readTs !== undefined && { readTs }) })
   return pin.ok ? ok({ view, pin: pin.value, range, at }) : pin
 }

@@ -3,7 +3,8 @@ import type { Env } from '../../common/env.js'
 import { regionId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
-import { PdUnavailableError } from '../../pd/api.js'
+import { announceRecovery } from '../../logbackup/announce-recovery.js'
+import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { planRecovery } from '../../pd/core/recovery-plan.js'
 import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../../pd/core/recovery-plan.js'
@@ -88,6 +89,8 @@ export class UnsafeRecovery {
     const failed = await this.#failedStores()
     let plan = await this.#plan()
     if (isAborted?.() === true) return this.#report('aborted', plan)
+    // Stores do this too before they create a region, except those of release 0.5.0.
+    if (plan.losses.length > 0) await this.#endLogBackup()
     // Tombstone the lost stores first, so that one that returns cannot serve alongside its replacement.
     for (const store of failed.filter(one => one.state !== 'tombstone')) {
       for (const state of ['offline', 'tombstone'] as const) await pd.putStore({ ...store, state }, true)
@@ -111,6 +114,14 @@ export class UnsafeRecovery {
       if (next !== undefined) await this.#carryOut(steps, next.version)
       if (isStuck) return this.#report('stuck', plan)
     }
+  }
+
+  async #endLogBackup(): Promise<void> {
+    await announceRecovery(this.#options.pd).catch((cause: unknown) => {
+      if (!(cause instanceof PdRefusedError)) throw cause
+      const reason = `PD cannot end the log backup (${cause.message}): run \`karst backup stop\` first`
+      throw new RecoveryRefusedError(reason, { cause })
+    })
   }
 
   async #failedStores(): Promise<readonly StoreMeta[]> {

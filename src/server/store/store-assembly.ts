@@ -1,4 +1,6 @@
 import { validateBoundary, boundaryOf, validateTxnBoundary, txnBoundaryOf } from '../../common/keys/boundary.js'
+import { gapsOfBounds } from '../../common/cluster/tso-gaps.js'
+import type { TsoGap } from '../../common/cluster/tso-gaps.js'
 import { logging } from '../../common/containment.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
@@ -49,6 +51,7 @@ import { ClusterClock } from './cluster-clock.js'
 import { containedEnv, containedHandler } from './contained-requests.js'
 import { replayPdOf } from './gc-pause.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { savePdFacts } from './pd-facts.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
 import { RpcEndpoint } from '../network/rpc-endpoint.js'
@@ -134,6 +137,7 @@ export class StoreAssembly {
   clusterFeatures = 0n
   /** From PD's responses to heartbeats. */
   historySinceMs: number | undefined
+  #tsoGaps: readonly TsoGap[] | undefined
   pdContactAtMs = Number.NEGATIVE_INFINITY
 
   /** @throws StartupError if the folder's parts do not belong to one store */
@@ -253,6 +257,7 @@ export class StoreAssembly {
       },
       isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
       historySinceMs: () => this.historySinceMs,
+      tsoGaps: () => this.#tsoGaps,
       watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
@@ -429,6 +434,8 @@ export class StoreAssembly {
       onResponse: response => {
         // A PD that was rebuilt without this store may report an earlier time.
         this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
+        this.#tsoGaps = gapsOfBounds(response.tsoGapsMs)
+        savePdFacts(raftLog, response)
         topology.learn(response)
         topology.locatePaths(storeId)
         if (response.hasLogTask === true) this.logBackup?.onTaskExists()

@@ -6,6 +6,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { RaftLog } from '../../engine/api.js'
+import { announceRecovery } from '../../logbackup/announce-recovery.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { HeartbeatsDone, StorePd } from '../../store/api.js'
@@ -118,6 +119,16 @@ export class StorePdAdapter implements StorePd {
 
   allocIds(count: number, done: (first: number | undefined) => void): void {
     this.#request('AllocId', this.#pd.allocIds(count), done)
+  }
+
+  announceRecovery(done: (now: Ts | undefined) => void): void {
+    // Before its first heartbeat, the store does not know whether it may record the recovery in the new regions.
+    if (this.#tsoBound === undefined) return done(undefined)
+    this.#request(
+      'ControlLogBackup',
+      announceRecovery(this.#pd).then(() => this.#pd.tso(1)),
+      done,
+    )
   }
 
   askSplit(region: Region, count: number, done: (ids: readonly SplitIds[] | undefined) => void): void {

@@ -19,6 +19,7 @@ import {
 import type { RpcHandler } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
+import { loadPdFacts } from './pd-facts.js'
 import { loadPdPosition } from './pd-position.js'
 
 /** What a store can report about itself, even while it still waits for PD. */
@@ -73,6 +74,8 @@ export const surveyHandler =
           more,
           features: store.features,
           historySinceMs: store.historySinceMs,
+          ...loadPdFacts(store.raftLog),
+          tsoBoundMs,
           safePoint: new SafePoint(store.raftLog).ts,
           idMax: Math.max(
             identity.storeId,

@@ -1,13 +1,14 @@
 import { compareBytes, copyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { logIndex, peerId, regionId, term } from '../../common/ids.js'
-import type { LogIndex } from '../../common/ids.js'
-import { historyWithin, noIngests } from '../../common/files/ingest-history.js'
+import type { LogIndex, Ts } from '../../common/ids.js'
+import { historyWithin, noIngests, recoveredHistory } from '../../common/files/ingest-history.js'
 import type { IngestHistory } from '../../common/files/ingest-history.js'
 import { limits } from '../../common/flow/limits.js'
 import { regionCovers } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { LogStateKind } from '../../engine/api.js'
@@ -49,6 +50,7 @@ type Shared = Pick<
   | 'log'
   | 'peers'
   | 'pins'
+  | 'supports'
   | 'table'
   | 'timetable'
   | 'timing'
@@ -128,7 +130,7 @@ export class UnsafeRecovery {
     if (reason !== undefined) return respond(err({ kind: 'InvalidArgument', reason }))
     if (step.bounds.length === 0)
       return shared.guarded(() => {
-        this.#act(step, [], respond)
+        this.#act(step, [], tsZero, respond)
       })
     const bounds = step.bounds.map(copyBytes)
     shared.deps.pd.allocIds(bounds.length, first => {
@@ -143,8 +145,11 @@ export class UnsafeRecovery {
           peers: [{ peerId: peerId(first + 2 * at + 1), storeId: shared.deps.storeId, role: 'voter' }],
         }),
       )
-      shared.guarded(() => {
-        this.#act(step, regions, respond)
+      shared.deps.pd.announceRecovery(now => {
+        if (now === undefined) return respond(err(busy('PD did not end the log backup: see `karst backup status`')))
+        shared.guarded(() => {
+          this.#act(step, regions, now, respond)
+        })
       })
     })
   }
@@ -162,7 +167,8 @@ export class UnsafeRecovery {
       .find(text => text !== undefined)
   }
 
-  #act(step: Step, regions: readonly Region[], done: Done): void {
+  /** @param now  the time of the recovery of `regions` */
+  #act(step: Step, regions: readonly Region[], now: Ts, done: Done): void {
     const { peers, table, env } = this.#shared
     const peer = step.action === 'fill' ? undefined : peers.get(step.regionId)
     const isTaken = (one: Region): boolean =>
@@ -179,7 +185,7 @@ export class UnsafeRecovery {
       action: step.action,
       new: regions.map(one => one.regionId).join(),
     })
-    if (peer === undefined || step.action === 'refound') return this.#createRegions(regions, peer, done)
+    if (peer === undefined || step.action === 'refound') return this.#createRegions(regions, peer, now, done)
     if (step.action === 'drop') this.#ports.lifecycle.destroy(peer, 'unsafe recovery')
     else this.#replay(peer)
     done(ok({ regions }))
@@ -243,10 +249,13 @@ export class UnsafeRecovery {
    *
    *   flush ─► `ending` is durable ─► batch: replace the metadata ─► flush ─► create the new logs, tombstone the old peer
    */
-  #createRegions(regions: readonly Region[], old: Peer | undefined, done: Done): void {
+  #createRegions(regions: readonly Region[], old: Peer | undefined, now: Ts, done: Done): void {
     const { table, log, engine, applier, env, pins } = this.#shared
     const { lifecycle } = this.#ports
     const ingests = old?.state?.ingests ?? noIngests
+    const isRecorded = this.#shared.supports('ingestHistory')
+    const historyOf = (region: Region): IngestHistory =>
+      isRecorded ? recoveredHistory(ingests, region, now) : historyWithin(ingests, region)
     const after = (point: string, run: () => void) => (): void => {
       this.#shared.guarded(() => {
         env.failpoint(point)
@@ -255,7 +264,7 @@ export class UnsafeRecovery {
     }
     const serve = after('salvage.flushed', () => {
       if (old !== undefined) lifecycle.tombstone({ regionId: old.regionId, peerId: old.peerId, region: undefined })
-      for (const region of regions) this.#createRegion(region, historyWithin(ingests, region))
+      for (const region of regions) this.#createRegion(region, historyOf(region))
       this.#creating--
       done(ok({ regions }))
     })
@@ -263,7 +272,7 @@ export class UnsafeRecovery {
       if (old !== undefined) table.delete(old.regionId)
       for (const region of regions) table.set(region)
       applier.write(
-        creationBatch(applier, regions, old?.region, ingests),
+        creationBatch(applier, regions, old?.region, historyOf),
         after('salvage.written', () => {
           engine.flush(serve)
         }),
@@ -305,7 +314,7 @@ function creationBatch(
   applier: Applier,
   regions: readonly Region[],
   old: Region | undefined,
-  ingests: IngestHistory,
+  historyOf: (region: Region) => IngestHistory,
 ): Uint8Array {
   const writer = new BatchWriter()
   if (old === undefined) for (const region of regions) applier.deleteRows(writer, region)
@@ -316,6 +325,6 @@ function creationBatch(
       if (!equalBytes(startKey, ends[at]!)) applier.deleteRows(writer, { startKey, endKey: ends[at]! })
     }
   }
-  for (const region of regions) writeNewRegion(writer, region, noMerges, historyWithin(ingests, region))
+  for (const region of regions) writeNewRegion(writer, region, noMerges, historyOf(region))
   return writer.finish()
 }

@@ -4,7 +4,7 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { composeTs } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import { encodeIngestNote, isOpen } from '../../common/files/ingest-history.js'
+import { encodeIngestNote, isOpen, recoveryTs } from '../../common/files/ingest-history.js'
 import type { IngestNote, Span } from '../../common/files/ingest-history.js'
 import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
@@ -188,7 +188,7 @@ export class IngestRecorder implements RegionObserver {
         kind: 'open',
         start,
         end: destroyedEnd ?? afterKey(last),
-        oldestTs,
+        oldestTs: oldestTs === recoveryTs ? tsZero : oldestTs,
         watched: this.#watchedIn(region),
       } as const
       store.write(context, range, recordsOf(note), opened, { term, mayUseReserve: destroyedEnd !== undefined })

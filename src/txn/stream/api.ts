@@ -65,7 +65,11 @@ export type StreamError =
   /** The store has too many subscriptions, or too many that wait to catch up. Subscribe again later. */
   | { readonly kind: 'busy'; readonly reason: string }
   /** Changes after the subscription's position cannot be delivered, now or later. The consumer must stop. */
-  | { readonly kind: 'gap'; readonly cause: 'safePoint' | 'ingest' | 'lateCommit' | 'upgrade'; readonly reason: string }
+  | {
+      readonly kind: 'gap'
+      readonly cause: 'safePoint' | 'ingest' | 'lateCommit' | 'upgrade' | 'recovery' | 'rewind'
+      readonly reason: string
+    }
 
 export interface Subscription<Tag> {
   /** The consumer's own data for this subscription. */

@@ -17,6 +17,7 @@ import type { CommittedChange, ConsumerKind, StreamError, SubscribeRequest, Subs
 import { ChangeQueue } from './change-queue.js'
 import { contextOf } from './followed-regions.js'
 import { bulkWritesAfter, ingestGap, safePointGap } from './gaps.js'
+import { recoveryGap } from './history-breaks.js'
 import type { PageReader, ScanQueue } from './scan-queue.js'
 import { readChangeValues, readNewer } from './stored-changes.js'
 import type { SubscribedRegion, Subscriber } from './subscribed-region.js'
@@ -193,6 +194,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     let gap = safePointGap(position, laterTs(store.safePoint, history.floorTs))
     if (history !== this.#history && !this.isProgressOnly) {
       this.#history = history
+      gap ??= recoveryGap(history, this, position)
       const writes = bulkWritesAfter(history, this, position)
       if (this.owner.kind === 'feed') gap ??= ingestGap(writes, position)
       else this.#bulkWrites = writes.filter(one => this.#reported?.has(one) !== true)

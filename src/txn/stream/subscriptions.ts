@@ -29,6 +29,8 @@ import type {
 import { contextOf } from './followed-regions.js'
 import type { FollowedRegions, FollowPorts } from './followed-regions.js'
 import { lateCommitGap, upgradeGap } from './gaps.js'
+import { justStarted, rewindGap } from './history-breaks.js'
+import type { TsoGaps } from './history-breaks.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
 import { ScanQueue } from './scan-queue.js'
@@ -79,6 +81,7 @@ export interface SubscriptionPorts extends FollowPorts {
   readonly isSaturated: () => boolean
   /** Ingests before this timestamp may be missing from the regions' histories. */
   readonly recordedSince: () => Ts
+  readonly tsoGaps: TsoGaps
 }
 
 /**
@@ -160,7 +163,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const { region } = led
     const { scansMax } = this.#settings
     if (!this.#ports.store.supports('ingestHistory')) return { kind: 'busy', reason: notUpgraded }
-    const gap = upgradeGap(request.checkpointTs, this.#ports.recordedSince())
+    const tsoGaps = this.#ports.tsoGaps()
+    if (tsoGaps === undefined) return { kind: 'busy', reason: justStarted }
+    const gap =
+      upgradeGap(request.checkpointTs, this.#ports.recordedSince()) ?? rewindGap(tsoGaps, request.checkpointTs)
     if (gap !== undefined) return gap
     if (this.#count >= subscriptionsMax)
       return { kind: 'busy', reason: `this store has reached its limit of ${subscriptionsMax} subscriptions` }

@@ -21,12 +21,13 @@ import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { FollowedRegions, RegionReader } from '../stream/followed-regions.js'
+import type { TsoGaps } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import type { WatchedRange } from './recent-ranges.js'
 import { watchResponse, WatchResponses } from './watch-responses.js'
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
-import { ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
+import { historyRefusal, ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
 import type { Position } from './watch-ingests.js'
 import { watchMemory } from './watch-memory.js'
 import { WatchPolls } from './watch-polls.js'
@@ -70,6 +71,7 @@ export interface WatchPorts {
   readonly resolved: ResolvedTs
   readonly safe: SafeTs
   readonly followed: FollowedRegions
+  readonly tsoGaps: TsoGaps
   readonly memoryBytes?: number | undefined
 }
 
@@ -130,7 +132,8 @@ export class WatchHub implements RegionObserver {
     if (tooOld !== undefined) return respond(tooOld)
     const range = { start, end: endWithin(end, led.region) }
     const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
-    const missed = ingestRefusal(history, range, position)
+    const missed =
+      historyRefusal(history, this.#ports.tsoGaps(), range, position) ?? ingestRefusal(history, range, position)
     if (missed !== undefined) return respond(err(missed))
     if (this.#open >= openMax) return respond(overloaded)
     this.#open++

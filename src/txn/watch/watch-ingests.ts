@@ -1,12 +1,14 @@
 /** Checks a watch's cursor against the region's ingest history. All functions are pure. */
+import type { TsoGap } from '../../common/cluster/tso-gaps.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import { ingestsIn, isMissed, isOpen } from '../../common/files/ingest-history.js'
 import type { IngestHistory } from '../../common/files/ingest-history.js'
-import { readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
+import { laterTs, readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { afterAll, neededTs } from '../../mvcc/changes.js'
 import type { Cursor } from '../../mvcc/changes.js'
+import { justStarted, recoveryGap, rewindGap } from '../stream/history-breaks.js'
 import type { WatchedRange } from './recent-ranges.js'
 
 /**
@@ -39,6 +41,22 @@ export function wireCursorOf({ cursor, seenTs }: Position): Cursor {
   const group = new Uint8Array(groupBytes).fill(marker)
   writeTs(group, 0, seenTs)
   return { ts: cursor.key.length === 0 ? tsNext(cursor.ts) : cursor.ts, key: concatBytes(cursor.key, group) }
+}
+
+/**
+ * The error for a watch whose position is not in the cluster's present history. It has the code of a missed ingest, which clients of
+ * every release take as final, and which has the same remedy. An ingested version can have any timestamp, so `seenTs` counts too.
+ */
+export function historyRefusal(
+  history: IngestHistory,
+  tsoGaps: readonly TsoGap[] | undefined,
+  range: WatchedRange,
+  { cursor, seenTs }: Position,
+): ServerError | undefined {
+  if (tsoGaps === undefined) return { kind: 'ServerIsBusy', reason: justStarted, backoffMs: 100 }
+  const reachedTs = laterTs(cursor.ts, seenTs)
+  const gap = recoveryGap(history, range, reachedTs) ?? rewindGap(tsoGaps, reachedTs)
+  return gap && { kind: 'InvalidArgument', code: 'MissedIngest', reason: gap.reason }
 }
 
 /** The error for a watch that cannot continue from this position. An open range decides nothing yet. */

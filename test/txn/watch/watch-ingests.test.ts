@@ -232,10 +232,14 @@ scenario(
     t.match(await new UnsafeRecovery({ env: c.env, pd: c.pd, channel: c.channel, failed }).run(), {
       outcome: 'finished',
     })
-    await one.check(t, times)
+    const check = async (): Promise<void> => {
+      for (const from of Object.values(times)) t.same(await one.watch({ prefix: 'k', from }), ['MissedIngest'])
+      t.same(await one.watch({ prefix: 'k', from: await one.now() }), [])
+    }
+    await check()
     c.kill('store-1')
     await c.startStore('store-1')
-    await one.check(t, times)
+    await check()
   },
   { pd: { storeDisconnectMs: 3_000 }, store: { storeHeartbeatMs: 500, regionHeartbeatMs: 500 } },
 )

@@ -1,0 +1,35 @@
+/**
+ * PD's record of the breaks in the cluster's history (docs/design/recovery.md#breaks-in-the-history). It is kept among the run-time
+ * settings, which earlier releases replicate and ignore. So it needs no new format, and no client of the etcd store can delete it.
+ */
+import { boundsOfGaps, gapsOfBounds, joinedGaps } from '../../common/cluster/tso-gaps.js'
+import type { TsoGap } from '../../common/cluster/tso-gaps.js'
+import type { PdCommand } from './commands.js'
+import type { Tuning } from './schedule/tuning.js'
+
+export interface HistoryBreaks {
+  readonly tsoGaps: readonly TsoGap[]
+  /** The time of the last step of an unsafe recovery; 0 if there was none. */
+  readonly recoveredMs: number
+  /** The time of a rebuild of PD that lost a log backup task; 0 if there was none, or once an operator has acted. */
+  readonly logTaskLostMs: number
+}
+
+export function historyBreaksOf({ settings }: Pick<Tuning, 'settings'>): HistoryBreaks {
+  const { tsoGapsMs, recoveredMs = 0, logTaskLostMs = 0 } = settings
+  return {
+    tsoGaps: gapsOfBounds(typeof tsoGapsMs === 'object' ? tsoGapsMs.map(Number) : []),
+    recoveredMs: Number(recoveredMs),
+    logTaskLostMs: Number(logTaskLostMs),
+  }
+}
+
+/** The command that replaces the given parts. */
+export function recordBreaks({ tsoGaps, recoveredMs, logTaskLostMs }: Partial<HistoryBreaks>): PdCommand {
+  const settings = {
+    ...(tsoGaps && { tsoGapsMs: tsoGaps.length === 0 ? null : boundsOfGaps(joinedGaps(tsoGaps)).map(String) }),
+    ...(recoveredMs !== undefined && { recoveredMs }),
+    ...(logTaskLostMs !== undefined && { logTaskLostMs: logTaskLostMs || null }),
+  }
+  return { kind: 'changeScheduling', change: { kind: 'configure', settings } }
+}

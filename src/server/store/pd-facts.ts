@@ -1,0 +1,47 @@
+/**
+ * What a store keeps for a PD that is rebuilt from the stores, besides its position (pd-position.ts). Without it, the new PD could not
+ * report that a log backup has stopped, and would let consumers continue from an abandoned history. Earlier releases ignore the record.
+ */
+import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
+import { equalBytes } from '../../common/encoding/bytes.js'
+import { regionId } from '../../common/ids.js'
+import { LogStateKind } from '../../engine/api.js'
+import type { RaftLog } from '../../engine/api.js'
+import type { Responses } from '../../wire/messages.js'
+
+interface PdFacts {
+  readonly hadLogTask: boolean
+  readonly tsoGapsMs: readonly number[]
+}
+
+const storeRecord = regionId(0)
+const version = 1
+const noFacts: PdFacts = { hadLogTask: false, tsoGapsMs: [] }
+
+/** @throws StorageError('corruption') */
+export function loadPdFacts(log: RaftLog): PdFacts {
+  const bytes = log.state(storeRecord, LogStateKind.PdFacts)
+  if (bytes === undefined || bytes.length === 0) return noFacts
+  const reader = new ByteReader(bytes, 'facts from PD', 'varint')
+  reader.version(version)
+  const hadLogTask = reader.u8() === 1
+  const tsoGapsMs: number[] = []
+  while (!reader.isAtEnd) tsoGapsMs.push(reader.uint())
+  return { hadLogTask, tsoGapsMs }
+}
+
+function encode({ hadLogTask, tsoGapsMs }: PdFacts): Uint8Array {
+  const writer = new ByteWriter('varint').u8(version).u8(Number(hadLogTask))
+  for (const ms of tsoGapsMs) writer.uint(ms)
+  return writer.finish()
+}
+
+/** Writes only what has changed. */
+export function savePdFacts(log: RaftLog, response: Responses['StoreHeartbeat']): void {
+  const { hasLogTask, hasEndedLogTask, tsoGapsMs = [] } = response
+  const bytes = encode({ hadLogTask: hasLogTask === true || hasEndedLogTask === true, tsoGapsMs })
+  if (equalBytes(bytes, log.state(storeRecord, LogStateKind.PdFacts) ?? encode(noFacts))) return
+  const batch = log.batch()
+  batch.state(storeRecord, LogStateKind.PdFacts, bytes)
+  log.append(batch, true, () => {})
+}

@@ -1,0 +1,35 @@
+/**
+ * Checks whether a position lies in a history that the cluster has left (docs/design/recovery.md#breaks-in-the-history). Feeds, watches,
+ * log backup and exports share these checks. All functions are pure.
+ */
+import { gapAt } from '../../common/cluster/tso-gaps.js'
+import type { TsoGap } from '../../common/cluster/tso-gaps.js'
+import { ingestsIn, isRecovery } from '../../common/files/ingest-history.js'
+import type { IngestHistory, Span } from '../../common/files/ingest-history.js'
+import type { Ts } from '../../common/ids.js'
+import type { StreamError } from './api.js'
+
+type Gap = StreamError & { readonly kind: 'gap' }
+
+/** PD's list of gaps; undefined until PD has responded to this process. */
+export type TsoGaps = () => readonly TsoGap[] | undefined
+
+export const justStarted = 'the store has only just started'
+const advice = 'read the data again at a new timestamp, and continue from that'
+
+export function recoveryGap(history: IngestHistory, range: Span, position: Ts): Gap | undefined {
+  const recovery = ingestsIn(history, range).find(one => isRecovery(one) && one.ingestedTs > position)
+  if (recovery === undefined) return undefined
+  const reason =
+    `an unsafe recovery at ${recovery.ingestedTs} recreated the range after the timestamp ${position}, ` +
+    `and may have lost any of its rows: ${advice}`
+  return { kind: 'gap', cause: 'recovery', reason }
+}
+
+export function rewindGap(gaps: readonly TsoGap[], position: Ts): Gap | undefined {
+  if (gapAt(gaps, position) === undefined) return undefined
+  const reason =
+    `the timestamp ${position} is from a time in which this cluster was down. If the cluster issued it, it has since been ` +
+    `started from an older copy of its folders, and has lost the changes after that copy: ${advice}`
+  return { kind: 'gap', cause: 'rewind', reason }
+}

@@ -1,0 +1,333 @@
+import t from 'tap'
+import type { Test } from 'tap'
+import { KarstError } from '../../src/client/errors.js'
+import type { WatchOptions } from '../../src/client/txn/watch.js'
+import { gapAt, joinedGaps } from '../../src/common/cluster/tso-gaps.js'
+import { emptyBytes, fromUtf8, toHex, utf8 } from '../../src/common/encoding/bytes.js'
+import { isRecovery, noIngests, recoveredHistory, withNote } from '../../src/common/files/ingest-history.js'
+import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
+import type { Ts } from '../../src/common/ids.js'
+import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
+import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
+import { describeFailure, encodeContinuousTask } from '../../src/logbackup/task-info.js'
+import { deleteKeys, putOp, readKeys } from '../../src/pd/api.js'
+import { UnsafeRecovery } from '../../src/server/pd/unsafe-recovery.js'
+import type { RecoveryOptions } from '../../src/server/pd/unsafe-recovery.js'
+import type { LogTask } from '../../src/wire/log-backup-messages.js'
+import type { RequestContext } from '../../src/wire/messages.js'
+import { engineKey, play } from '../pd/cluster-kit.js'
+import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { put as putMutation } from '../txn/stores.js'
+import { Consumer } from '../txn/stream/consumer.js'
+import { prewriteOf } from '../txn/test-client.js'
+import { SimLog } from './kit.js'
+
+function withLog(t: Test, shape: Partial<Shape>, script: (c: Cluster, log: SimLog) => Promise<void>): Promise<void> {
+  const log = new SimLog()
+  const pd = { storeDisconnectMs: 3_000, ...shape.pd }
+  const store = { storeHeartbeatMs: 500, regionHeartbeatMs: 500 }
+  return play(t, { members: 1, stores: 3, logBackup: log.host, ...shape, pd, store }, c => script(c, log))
+}
+
+const twoStores: Partial<Shape> = { stores: 2, pd: { maxReplicas: 1 } }
+const txnKey = (key: string): Uint8Array => engineKey(key, 'x')
+const taskOf = async (c: Cluster): Promise<LogTask> => (await c.pd.controlLogBackup({})).task!
+const logProblems = async (c: Cluster): Promise<string[]> =>
+  (await c.pd.getHealth()).problems.filter(({ kind }) => kind.startsWith('log-')).map(one => `${one.kind}: ${one.text}`)
+
+async function leaderOf(c: Cluster, key: string): Promise<{ readonly name: string; readonly context: RequestContext }> {
+  for (;;) {
+    for (const [name, store] of c.stores) {
+      const region = store.regionAt(txnKey(key))
+      const info = region && store.peers(region.regionId)[0]
+      if (info?.role !== 'leader') continue
+      const { regionId, epoch } = info.region
+      return { name, context: { regionId, epoch, peerId: info.peerId, timeoutMs: 5_000 } }
+    }
+    await c.sleep(50)
+  }
+}
+
+function place(c: Cluster, id: string, store: string, start: Uint8Array): Promise<void> {
+  const rule = {
+    group_id: 'pd',
+    id,
+    index: Number(id !== 'default'),
+    override: true,
+    start_key: toHex(start),
+    end_key: '',
+  }
+  const only = { role: 'voter', count: 1, label_constraints: [{ key: 'name', op: 'in', values: [store] }] }
+  return c.pd.setPlacement(JSON.stringify({ ...rule, ...only }))
+}
+
+/** Splits at `m`, and puts the only replicas of the two regions on store-1 and store-2. */
+async function separate(c: Cluster): Promise<void> {
+  await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
+  const { name, context } = await leaderOf(c, 'm')
+  await c.channel(`${name}:20160`).call('SplitRegion', { context, keys: [txnKey('m')] }, context)
+  for (const [store, id] of c.storeIds) await c.pd.setStoreLabels(id, { name: store })
+  await place(c, 'default', 'store-1', emptyBytes)
+  await place(c, 'upper', 'store-2', txnKey('m'))
+  const places = async (): Promise<string> =>
+    (await c.routes()).map(({ region }) => region.peers.map(peer => c.nameOf(peer.storeId)).join('+')).join()
+  await c.until('the placement', async () => (await places()) === 'store-1,store-2')
+}
+
+async function recover(c: Cluster, lost: readonly string[], more: Partial<RecoveryOptions> = {}): Promise<string> {
+  const failed = lost.map(name => c.storeIds.get(name)!)
+  return (await new UnsafeRecovery({ env: c.env, pd: c.pd, channel: c.channel, failed, ...more }).run()).outcome
+}
+
+/** Opens a watch. @returns a function that waits until it has reached the present, and gives its keys and its error */
+function openWatch(c: Cluster, options: WatchOptions): () => Promise<string[]> {
+  const [stop, seen] = [new AbortController(), [] as string[]]
+  const watch = c.client().watch({ ...options, signal: stop.signal })
+  const following = (async (): Promise<void> => {
+    try {
+      for await (const change of watch) seen.push(fromUtf8(change.key))
+    } catch (error) {
+      if (!(error instanceof KarstError)) throw error
+      if (!stop.signal.aborted) seen.push(`${error.code}: ${error.message}`)
+      stop.abort()
+    }
+  })()
+  return async () => {
+    const untilTs = await c.pd.tso(1)
+    await c.until('the watch', () => stop.signal.aborted || watch.resolvedTs >= untilTs)
+    stop.abort()
+    await following
+    return seen
+  }
+}
+
+/** Follows one key as a change feed does. @returns the cause of its gap, or `live` */
+async function feed(c: Cluster, key: string, checkpointTs: Ts): Promise<string> {
+  for (; ; await c.sleep(100)) {
+    const { name } = await leaderOf(c, key)
+    const consumer = new Consumer(c.txns.get(name)!.changes)
+    const range = { start: txnKey(key), end: txnKey(`${key}\0`) }
+    const received = consumer.subscribe(c.stores.get(name)!.regionAt(range.start)!, checkpointTs, range)
+    await c.until('the feed', () => received.error !== undefined || received.resolvedTs > checkpointTs)
+    consumer.session.close()
+    if (received.error === undefined) return 'live'
+    if (received.error.kind === 'gap') return received.error.cause
+  }
+}
+
+const putBoth = (c: Cluster): ((round: number) => Promise<unknown>) => {
+  const client = c.client()
+  return round =>
+    client.transact(txn => {
+      for (const key of ['a', 'z']) txn.put(key, `${round}`)
+      return Promise.resolve()
+    })
+}
+
+for (const [name, lost] of [
+  ['all stores are replaced', ['store-1', 'store-2', 'store-3']],
+  ['the survivor is behind', ['store-1', 'store-2']],
+] as const) {
+  t.test(`the log ends at its last consistent point: ${name}`, t =>
+    withLog(t, { members: 3 }, async (c, log) => {
+      await log.start(c)
+      const put = putBoth(c)
+      await put(1)
+      c.cut('store-3', ['store-1', 'store-2'])
+      await put(2)
+      await log.catchUp(c)
+      const before = await c.pd.tso(1)
+      for (const store of lost) c.kill(store)
+      if (lost.length === 3) await c.startStore('store-4')
+      await c.sleep(4_000)
+      t.equal(await recover(c, lost), 'finished')
+      await put(3)
+      await c.stop(c.leader)
+      await c.sleep(5_000)
+      const { revision, checkpointTs } = await taskOf(c)
+      await c.pd.controlLogBackup({ action: 'resume', revision, info: (await taskOf(c)).info })
+      await c.sleep(5_000)
+      t.match(await taskOf(c), { checkpointTs, isPaused: true, endReason: /unsafe recovery/ })
+      t.same(await log.rows(), { a: '2', z: '2' })
+      t.match(await logProblems(c), [/^log-backup-failed: .* has ended.*unsafe recovery/])
+      t.same((await c.pd.getGcStatus()).barriers, [])
+      t.equal(await feed(c, 'a', before), 'recovery')
+
+      await c.pd.controlLogBackup({ action: 'stop', revision })
+      const startTs = await c.pd.tso(1)
+      const info = encodeContinuousTask({ noop: {} }, startTs, 'log-20000101-000000-001')
+      log.bucket.files.clear()
+      await c.pd.controlLogBackup({ action: 'start', info, startTs })
+      await c.until('the new log', () => log.checkpoint !== undefined)
+      await put(4)
+      await log.catchUp(c)
+      t.same(await log.rows(), { a: '4', z: '4' })
+      t.same(await logProblems(c), [])
+    }),
+  )
+}
+
+t.test('a primary key that is lost after it was logged does not get into a restorable point without its secondary', t =>
+  withLog(t, twoStores, async (c, log) => {
+    await separate(c)
+    await log.start(c)
+    const [first, second] = [await leaderOf(c, 'a'), await leaderOf(c, 'z')]
+    // The second region cannot check the primary, so its lock stays until the primary is lost.
+    c.cut('store-1', ['store-2'])
+    const startTs = await c.pd.tso(1)
+    const [primary, secondary] = [putMutation('a', '1'), putMutation('z', '1')]
+    for (const [{ name, context }, mutation] of [
+      [first, primary],
+      [second, secondary],
+    ] as const) {
+      const request = { ...prewriteOf(startTs, [mutation], { primary: primary.key }), context }
+      t.match(await c.channel(`${name}:20160`).call('KvPrewrite', request, context), { result: { ok: true } })
+    }
+    const commit = { context: first.context, keys: [primary.key], startTs, commitTs: await c.pd.tso(1) }
+    t.match(await c.channel('store-1:20160').call('KvCommit', commit, first.context), { result: { ok: true } })
+    await c.sleep(6_000)
+    c.kill('store-1')
+    await c.sleep(4_000)
+    t.equal(await recover(c, ['store-1']), 'finished')
+    t.equal(await c.client().transact(txn => txn.get('z')), undefined, 'the secondary is rolled back')
+    await c.sleep(12_000)
+    t.same(await log.rows(), {})
+  }),
+)
+
+t.test('only the feeds and watches of a recovered range fail, also after a merge and a restart', t =>
+  withLog(t, twoStores, async c => {
+    await separate(c)
+    const put = putBoth(c)
+    const from = await c.pd.tso(1)
+    const [lostWatch, otherWatch] = [openWatch(c, { key: 'z', from }), openWatch(c, { key: 'a', from })]
+    await put(1)
+    await c.sleep(2_000)
+    c.kill('store-2')
+    await c.sleep(4_000)
+    t.equal(await recover(c, ['store-2'], { isAborted: () => c.logged.has('store-1 region.salvage') }), 'finished')
+    const after = await c.pd.tso(1)
+    await put(2)
+    t.match(await lostWatch(), ['z', /^MissedIngest: .*an unsafe recovery at \d+ recreated the range/])
+    t.same(await otherWatch(), ['a', 'a'])
+    const check = async (): Promise<void> => {
+      t.match(await openWatch(c, { key: 'z', from })(), [/unsafe recovery/])
+      t.same(await openWatch(c, { key: 'z', from: after })(), ['z'])
+      t.same(await openWatch(c, { key: 'a', from })(), ['a', 'a'])
+      t.same(
+        [await feed(c, 'z', from), await feed(c, 'z', after), await feed(c, 'a', from)],
+        ['recovery', 'live', 'live'],
+      )
+    }
+    await check()
+    await place(c, 'upper', 'store-1', emptyBytes)
+    const [{ context }, target] = [await leaderOf(c, 'z'), (await leaderOf(c, 'a')).context.regionId]
+    await c.pd.addOperator({ kind: 'mergeRegion', regionId: context.regionId, epoch: context.epoch, target })
+    await c.until('the merge', async () => (await c.routes()).length === 1)
+    c.kill('store-1')
+    await c.startStore('store-1')
+    await check()
+  }),
+)
+
+t.test(
+  'a task of br log stays failed after `br log resume`, and so does a new one that starts before the recovery',
+  t =>
+    withLog(t, {}, async (c, log) => {
+      log.settings.maxFlushIntervalMs = 3_000
+      await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
+      const { etcd } = c.members.get('pd-1')!
+      const keys = keysOfTask('pitr')
+      const startTs = await c.pd.tso(1)
+      const info = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo').encode({
+        storage: { noop: {} },
+        startTs,
+      })
+      const puts = [
+        putOp({ key: keyBytes(keys.info), value: info }),
+        putOp({ key: keyBytes(`${keys.ranges}t`), value: utf8('u') }),
+      ]
+      await etcd.txn({ compare: [], success: puts, failure: [] })
+      await c.until('a checkpoint', async () => (await taskOf(c)).checkpointTs > 0n)
+      for (const store of ['store-1', 'store-2']) c.kill(store)
+      await c.sleep(4_000)
+      t.equal(await recover(c, ['store-1', 'store-2']), 'finished')
+      const { checkpointTs, revision } = await taskOf(c)
+      const failures = async (): Promise<string[]> => (await c.pd.controlLogBackup({})).failures.map(describeFailure)
+      for (const key of [keys.pause, `${keys.errors}0`]) await deleteKeys(etcd, { key: keyBytes(key) })
+      await c.sleep(8_000)
+      t.match(await taskOf(c), { checkpointTs, isPaused: true })
+      t.equal((await readKeys(etcd, { key: keyBytes(keys.pause) })).kvs.length, 1)
+      t.match(await failures(), [/^an unsafe recovery may have lost writes/])
+
+      await c.pd.controlLogBackup({ action: 'stop', revision })
+      await etcd.txn({ compare: [], success: puts, failure: [] })
+      await c.until('its failure', async () => (await taskOf(c)).isPaused)
+      t.match(await failures(), [/gap: an unsafe recovery/])
+      t.equal((await taskOf(c)).checkpointTs, 0n)
+    }),
+)
+
+t.test('a position from a time when the whole cluster was down is refused, and no other', t =>
+  withLog(t, { members: 3 }, async c => {
+    const put = putBoth(c)
+    const from = await c.pd.tso(1)
+    const open = openWatch(c, { key: 'a', from })
+    /** @returns a timestamp that the cluster would have issued meanwhile */
+    const outage = async (stores: readonly string[]): Promise<Ts> => {
+      const [members, lastMs] = [[...c.members.keys()], physicalOf(await c.pd.tso(1))]
+      for (const name of [...members, ...stores]) c.kill(name)
+      await c.sleep(20_000)
+      for (const name of members) await c.startMember(name)
+      await Promise.all(stores.map(name => c.startStore(name)))
+      await put(lastMs)
+      await c.sleep(2_000)
+      return composeTs(lastMs + 10_000, 1)
+    }
+    const withoutPd = await outage(['store-1'])
+    const abandoned = await outage([...c.stores.keys()])
+    await c.stop(c.leader)
+    await outage([...c.stores.keys()])
+    t.same(await open(), ['a', 'a', 'a'], 'an open watch continues')
+    t.same(await openWatch(c, { key: 'a', from })(), ['a', 'a', 'a'])
+    t.same(await openWatch(c, { key: 'a', from: withoutPd })(), ['a', 'a', 'a'], 'stores have run through that time')
+    t.match(await openWatch(c, { key: 'a', from: abandoned })(), [/^MissedIngest: .*older copy of its folders/])
+    t.same([await feed(c, 'a', abandoned), await feed(c, 'a', from)], ['rewind', 'live'])
+  }),
+)
+
+t.test('a log that is behind is a problem although no store reports one', t =>
+  withLog(t, {}, async (c, log) => {
+    await log.start(c)
+    c.cut('store-1', ['store-2', 'store-3'])
+    c.cut('store-2', ['store-3'])
+    await c.sleep(40_000)
+    t.match(await logProblems(c), [/^log-backup-stalled: .* s behind: a region has no leader/])
+    c.kill('store-3')
+    await c.stop('pd-1')
+    await c.startMember('pd-1')
+    await c.sleep(10_000)
+    t.match((await c.pd.controlLogBackup({})).problems, [/s behind: there is no report from store \d+$/])
+    c.links.heal()
+    await log.catchUp(c)
+    await c.sleep(1_000)
+    t.same(await logProblems(c), [])
+    log.settings.continuousFlushIntervalMs = 120_000
+    await c.until('a lag of 35 s', () => c.memberFigures.get('pd-1')!()['pd_log_backup_lag_seconds']! > 35)
+    t.same(await logProblems(c), [], 'a long flush interval')
+  }),
+)
+
+t.test('the limits of the records lose no break', async t => {
+  const gaps = joinedGaps(Array.from({ length: 257 }, (_, at) => ({ fromMs: 10 * at, toMs: 10 * at + 5 })))
+  t.equal(gaps.length, 256)
+  t.same(
+    [4, 14, 15, 2_564].map(ms => gapAt(gaps, composeTs(ms, 1)) !== undefined),
+    [true, true, false, true],
+  )
+  let history = recoveredHistory(noIngests, { startKey: emptyBytes, endKey: emptyBytes }, ts(10n))
+  for (const key of 'abc')
+    history = withNote(history, { kind: 'open', start: utf8(key), end: utf8(`${key}0`), oldestTs: ts(5n) }, 1)
+  t.match(history.ranges.filter(isRecovery), [{ ingestedTs: 10n }])
+})
