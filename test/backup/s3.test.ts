@@ -108,6 +108,13 @@ await t.test('temporary failures are retried', async t => {
     () => errorReply(503, 'SlowDown'),
     () => errorReply(500, 'InternalError'),
     () => errorReply(400, 'RequestTimeout'),
+    () => errorReply(409, 'OperationAborted'),
+    () => errorReply(409, 'ConditionalRequestConflict'),
+    () => errorReply(400, 'IncompleteBody'),
+    () => errorReply(400, 'BadDigest'),
+    () => errorReply(400, 'KMS.ThrottlingException'),
+    () => errorReply(307, 'TemporaryRedirect'),
+    () => ({ status: 408, body: '' }),
     () => ({ status: 502, body: '<html>Bad Gateway' }),
     () => ({ status: 429, body: '' }),
     (_seen, _usual, response) => {
@@ -127,6 +134,30 @@ await t.test('temporary failures are retried', async t => {
     t.ok(bytes.equals(results[1] as Buffer))
     t.same(results[2], ['a'])
   }
+})
+
+await t.test('an error in the body of a 200 response is retried, unless it is a refusal', async t => {
+  const error = String(errorReply(200, 'InternalError').body)
+  const bodies = [
+    error,
+    `${error}\n`,
+    `\n  \n${error}`,
+    `<ListBucketResult><Name>b</Name>${error.replace(/^.*\n/, '')}`,
+  ]
+  for (const body of bodies) {
+    // The response bypasses the server's own handling, which would store an object for any status 200.
+    const fault: Fault = (_seen, _usual, response) => void response.writeHead(200).end(body)
+    server.fault = once(fault)
+    await storage.write('a/<Error>', Buffer.from(error))
+    t.equal(String(await storage.read('a/<Error>')), error, 'an object may have any name and contents')
+    server.fault = once(fault)
+    t.same([...(await storage.sizes('a')).values()], [error.length])
+    server.fault = once(fault)
+    await storage.delete(['a/<Error>'])
+    t.equal(server.objects.size, 0)
+  }
+  server.fault = () => errorReply(200, 'AccessDenied')
+  await t.rejects(storage.folders(), { code: 'StorageRefused', message: /AccessDenied/ })
 })
 
 await t.test("a refusal is reported at once, with the server's reason", async t => {

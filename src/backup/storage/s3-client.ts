@@ -2,6 +2,7 @@
 import { S3Client } from '@aws-sdk/client-s3'
 import type { S3ClientConfig } from '@aws-sdk/client-s3'
 import { s3Agent } from './s3-agents.js'
+import { isTransient } from './s3-errors.js'
 
 export interface ClientOptions {
   /** The URL of a server other than AWS. */
@@ -41,13 +42,12 @@ const retryToken = (count: number): RetryToken => ({
 })
 
 /**
- * The client's own strategies count attempts. This one retries what the client classifies as temporary until the
- * request is aborted.
+ * The client's own strategies count attempts. This one retries transient errors until the request is aborted.
  */
 const untilAborted: RetryStrategy = {
   acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
-  refreshRetryTokenForRetry: (token, { errorType }) =>
-    errorType === 'CLIENT_ERROR'
+  refreshRetryTokenForRetry: (token, { errorType, error }) =>
+    errorType === 'CLIENT_ERROR' && !isTransient(error)
       ? Promise.reject(new Error('not temporary'))
       : Promise.resolve(retryToken(token.getRetryCount() + 1)),
   recordSuccess: () => {},

@@ -16,6 +16,7 @@ import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
 import { openClient } from './s3-client.js'
 import type { ClientOptions } from './s3-client.js'
+import { exposeError } from './s3-errors.js'
 import { TransferLimit } from './transfer-limit.js'
 
 export interface S3Options extends ClientOptions {
@@ -168,9 +169,10 @@ export class S3Storage implements BackupStorage {
       (next, { commandName }) =>
         async args => {
           const result = await next(args)
-          const response = result.response as { readonly statusCode: number; body: Readable }
-          if (commandName !== 'GetObjectCommand' || response.statusCode >= 300)
-            response.body = Readable.from(limitedDocument(response.body))
+          const response = result.response as { statusCode: number; body: Readable }
+          if (commandName === 'GetObjectCommand' && response.statusCode < 300) return result
+          response.body = Readable.from(limitedDocument(response.body))
+          await exposeError(response)
           return result
         },
       { step: 'deserialize', priority: 'low' },

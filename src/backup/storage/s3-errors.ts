@@ -1,0 +1,46 @@
+/**
+ * The transient errors of S3 that the AWS SDK does not retry. It retries server errors, throttling, `RequestTimeout`, a skewed clock and
+ * broken connections by itself.
+ */
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+
+const transientCodes: ReadonlySet<string> = new Set([
+  // Another request is changing the object or its bucket.
+  'OperationAborted',
+  'ConditionalRequestConflict',
+  // The upload was damaged on its way.
+  'IncompleteBody',
+  'BadDigest',
+  // DNS does not have a new bucket yet.
+  'TemporaryRedirect',
+  // The bucket's key service is throttling.
+  'KMS.ThrottlingException',
+])
+const requestTimeoutStatus = 408
+
+export const isTransient = (error: { name: string; $metadata?: { httpStatusCode?: number } } | undefined): boolean =>
+  error !== undefined && (transientCodes.has(error.name) || error.$metadata?.httpStatusCode === requestTimeoutStatus)
+
+/** The usual status of the errors that no retry helps. Any other error in a successful response counts as a server error. */
+const refusalStatuses: ReadonlyMap<string, number> = new Map([
+  ['AccessDenied', 403],
+  ['InvalidAccessKeyId', 403],
+  ['SignatureDoesNotMatch', 403],
+  ['NoSuchBucket', 404],
+])
+
+/**
+ * S3 may send the status 200 before it has the result, and then report an error in the body, even after a part of a listing. This turns
+ * such a response into an ordinary error response. It must not get an object, which may have any contents.
+ */
+export async function exposeError(response: { statusCode: number; body: Readable }): Promise<void> {
+  if (response.statusCode >= 300) return
+  const document = await buffer(response.body)
+  // Names in a listing are escaped, so they cannot have this tag.
+  const [start, end] = [document.indexOf('<Error>'), document.lastIndexOf('</Error>')]
+  const error = start >= 0 && end > start ? document.subarray(start, end + '</Error>'.length) : undefined
+  response.body = Readable.from([error ?? document])
+  if (error !== undefined)
+    response.statusCode = refusalStatuses.get(/<Code>(\w+)</.exec(error.toString())?.[1] ?? '') ?? 503
+}
