@@ -18,11 +18,13 @@ import type { BackupStorage } from '../../backup/storage/api.js'
 import { openStorage } from '../../backup/storage/open.js'
 import type { Progress, WorkOptions } from '../../backup/tasks.js'
 import { verifyLocation } from '../../backup/verify.js'
-import { parseBytes, parseDurationMs } from '../../server/config/units.js'
+import { parseBytes } from '../../server/config/units.js'
 import { karstVersion } from '../../server/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
 import { CommandError, exitCodes, printJson, printLine, printNote, printTable } from '../output.js'
 import { withKey } from './backup-key.js'
+import { approvePeriod, periodOption } from './kept-period.js'
+import type { KeptPeriod } from './kept-period.js'
 import type { LinkOptions } from './link.js'
 import { parsePoint } from './point-text.js'
 import type { TypedPoint } from './point-text.js'
@@ -47,7 +49,8 @@ interface Options extends LinkOptions {
   readonly keepData?: true
   readonly force?: true
   readonly to?: TypedPoint
-  readonly keep: number
+  readonly keep: KeptPeriod
+  readonly yes?: true
   readonly dryRun?: true
 }
 
@@ -78,13 +81,6 @@ function rateOption(text: string): number {
 
 const pointOption = (text: string): TypedPoint =>
   parsePoint(text, Date.now(), Intl.DateTimeFormat().resolvedOptions().timeZone)
-
-/** Unlike a timeout, a period has no upper limit. */
-function periodOption(text: string): number {
-  const ms = parseDurationMs(text)
-  if (ms === undefined || ms <= 0) throw new InvalidArgumentError('Expected a duration such as 14d or 36h.')
-  return ms
-}
 
 export function register(program: Command): void {
   const backup = program
@@ -166,7 +162,12 @@ export function register(program: Command): void {
       pointOption,
     )
   add('prune', 'delete the backups and log files that no recent point needs', prune)
-    .requiredOption('--keep <duration>', 'the period to keep, back from the newest restorable point', periodOption)
+    .requiredOption(
+      '--keep <duration>',
+      'the period to keep, such as 36h, 14d, 26w, 6mo or 1y; m is minutes',
+      periodOption,
+    )
+    .option('--yes', 'do not ask for a confirmation of a period under a day')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
   connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon)))
     .option('--force', "delete all rows of the backup's keyspaces, even if clients have written some of them")
@@ -333,7 +334,8 @@ const restore: Action = async (storage, options, name) => {
 }
 
 const prune: Action = async (storage, options) => {
-  const pruned = await pruneLocation(storage, { keepMs: options.keep, isDryRun: options.dryRun === true })
+  await approvePeriod(options.keep, !options.yes && !options.dryRun)
+  const pruned = await pruneLocation(storage, { keepMs: options.keep.ms, isDryRun: options.dryRun === true })
   if (options.json) return printJson(pruned)
   const { keptFrom, newest, backups, logs, files, isDryRun } = pruned
   const verb = isDryRun ? 'would delete' : 'deleted'

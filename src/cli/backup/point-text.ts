@@ -15,7 +15,7 @@ export interface TypedPoint {
 const dayMs = 86_400_000
 const logicalMax = 2 ** 18 - 1
 const timePattern = /^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:(?:T|\s+)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)?\s*(\S*)$/i
-const unitWords = /\s*(s)ec(?:ond)?s?|\s*(m)in(?:ute)?s?|\s*(h)ours?|\s*(d)ays?/g
+const unitWords = /\s*(s)ec(?:ond)?s?|\s*(m)in(?:ute)?s?|\s*(h)ours?|\s*(d)ays?|\s*(w)eeks?|\s*(mo)nths?|\s*(y)ears?/g
 
 const expected = (): InvalidArgumentError =>
   new InvalidArgumentError(
@@ -36,7 +36,7 @@ export function parsePoint(given: string, nowMs: number, localZone: string): Typ
     return { wanted: { fromTs: BigInt(text) as Ts, toTs: BigInt(text) as Ts } }
   const [, age] = /^(.+?)\s+ago$/.exec(text.toLowerCase()) ?? []
   if (age === undefined) return parseTime(text, localZone)
-  const ageMs = parseDurationMs(age.replace(unitWords, '$1$2$3$4').replaceAll(' ', ''))
+  const ageMs = parseDurationMs(age.replace(unitWords, '$1$2$3$4$5$6$7').replaceAll(' ', ''))
   if (ageMs === undefined) throw expected()
   const ms = Math.floor(nowMs - ageMs)
   return { wanted: atMs(ms), note: `'${text}' is ${new Date(ms).toISOString()} by this machine's clock` }

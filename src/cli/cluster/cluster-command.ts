@@ -1,11 +1,11 @@
 /** `karst cluster`: its subcommands, flags and output. */
 import { join } from 'node:path'
-import { createInterface } from 'node:readline/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
 import { durationOption, integerOption } from '../arguments.js'
+import { isConfirmed } from '../confirm.js'
 import { exitCodes, printAdvice, printJson, printLine, printNote, printTable } from '../output.js'
 import { withConnectionFlags } from '../pasting.js'
 import { clusterVariable } from './cluster-option.js'
@@ -149,14 +149,6 @@ const worldOf = (
   sleep,
   say: text => printNote(withConnectionFlags(text)),
 })
-
-async function isConfirmed(): Promise<boolean> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr })
-  const closed = new Promise<string>(resolve => terminal.once('close', () => resolve('')))
-  const answer = await Promise.race([terminal.question('Continue? [y/N] ').catch(() => ''), closed])
-  terminal.close()
-  return /^y(es)?$/i.test(answer.trim())
-}
 
 async function change(
   options: ChangeOptions,

@@ -6,6 +6,10 @@ const durationUnits: Readonly<Record<string, number>> = {
   m: 60_000,
   h: 3_600_000,
   d: 86_400_000,
+  w: 7 * 86_400_000,
+  // The longest month and year, so that a period that is kept never ends before the calendar's.
+  mo: 31 * 86_400_000,
+  y: 366 * 86_400_000,
 }
 const sizePrefixes = 'KMGTP'
 
@@ -14,9 +18,9 @@ export function parseDurationMs(raw: unknown): number | undefined {
   if (raw === 0 || raw === '0') return 0
   if (typeof raw !== 'string') return undefined
   const text = raw.trim()
-  if (!/^(\d+(\.\d+)?(ns|us|ms|s|m|h|d))+$/.test(text)) return undefined
+  if (!/^(\d+(\.\d+)?(ns|us|ms|mo|s|m|h|d|w|y))+$/.test(text)) return undefined
   let total = 0
-  for (const [, number, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ns|us|ms|s|m|h|d)/g)) {
+  for (const [, number, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ns|us|ms|mo|s|m|h|d|w|y)/g)) {
     total += Number(number) * (durationUnits[unit ?? ''] ?? 0)
   }
   return Number.isFinite(total) ? total : undefined
@@ -42,6 +46,18 @@ export function formatDuration(ms: number): string {
     if (ms % size === 0) return `${ms / size}${unit}`
   }
   return `${ms}ms`
+}
+
+/** 360 000 → `6 minutes`, in the largest unit up to days that gives a whole number. */
+export function describeDuration(ms: number): string {
+  const units = [
+    ['day', 86_400_000],
+    ['hour', 3_600_000],
+    ['minute', 60_000],
+    ['second', 1_000],
+  ] as const
+  const [name, size] = units.find(([, unitMs]) => ms % unitMs === 0) ?? ['millisecond', 1]
+  return `${ms / size} ${name}${ms === size ? '' : 's'}`
 }
 
 export function formatBytes(bytes: number): string {

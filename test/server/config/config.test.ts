@@ -236,6 +236,10 @@ t.test('every field is documented, within its own bounds, and its flag is unique
 t.test('units', async t => {
   t.equal(parseDurationMs('1m30s'), 90_000)
   t.equal(parseDurationMs('1.5s'), 1_500)
+  t.same(
+    ['26w', '6mo', '1y', '1mo1m'].map(parseDurationMs),
+    [182, 186, 366, 31].map((days, at) => days * 86_400_000 + (at === 3 ? 60_000 : 0)),
+  )
   t.equal(parseDurationMs('0'), 0)
   t.equal(parseDurationMs('10'), undefined)
   t.equal(parseBytes('96MiB'), 96 << 20)

@@ -1,0 +1,19 @@
+/** `prune --keep` says how it read its period, and asks before it keeps less than a day. */
+import t from 'tap'
+import { karstProcess } from './kit.js'
+
+const place = t.testdir()
+const onTerminal = { env: { ...process.env, NODE_OPTIONS: '--import=data:text/javascript,process.stdin.isTTY=true' } }
+const prune = async (...args: string[]): Promise<string> =>
+  (await karstProcess(['backup', 'prune', place, '--keep', ...args], onTerminal)).err
+
+await t.test('a period under a day needs a confirmation on a terminal', async t => {
+  t.match(await prune('6m'), /6m is 6 minutes; for months, write 6mo[^]*Continue\?[^]*nothing was deleted/)
+  t.notMatch(await prune('6m', '--yes'), /Continue\?/)
+})
+
+await t.test('a longer one needs none', async t => {
+  const text = await prune('6mo')
+  t.match(text, /6mo is 186 days/)
+  t.notMatch(text, /Continue\?/)
+})
