@@ -190,7 +190,8 @@ export class LockIndex {
 export const sampleOf = (txn: OpenTxn): { readonly key: Uint8Array; readonly lock: Lock } | undefined =>
   unlessBadRecord(() => ({ key: userKey(txn.sampleKey), lock: decodeLock(txn.sampleLock) }))
 
-const hasData = (lock: Uint8Array): boolean => typeOf(lock) === LockType.Put || typeOf(lock) === LockType.Delete
+/** Whether a lock record may become a version. */
+export const hasData = (lock: Uint8Array): boolean => typeOf(lock) === LockType.Put || typeOf(lock) === LockType.Delete
 
 const isIn = ({ start, end }: { readonly start: string; readonly end: string }, name: string): boolean =>
   name >= start && (end === '' || name < end)

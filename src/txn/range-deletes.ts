@@ -1,4 +1,8 @@
-import type { RegionId } from '../common/ids.js'
+import { overlaps } from '../common/files/ingest-history.js'
+import type { Span } from '../common/files/ingest-history.js'
+import type { RegionId, Ts } from '../common/ids.js'
+import { afterKey } from '../common/keys/key-range.js'
+import type { KeyRead } from '../mvcc/prefetch.js'
 import type { RegionObserver } from '../store/api.js'
 
 /** The range deletes of one region during one leadership. */
@@ -21,6 +25,22 @@ export interface RegionBar {
  */
 export class RangeDeletes implements RegionObserver {
   readonly #regions = new Map<RegionId, Deletes>()
+  /** The ranges that wait to be destroyed. The waiting requests bound them. */
+  readonly #fences = new Set<{ readonly span: Span; readonly ts: Ts }>()
+
+  /** Keeps transactions that start after `ts` from locking keys of the range. Older ones can finish. @returns a function that ends it */
+  fence(span: Span, ts: Ts): () => void {
+    const fence = { span, ts }
+    this.#fences.add(fence)
+    return () => void this.#fences.delete(fence)
+  }
+
+  /** @param startTs  undefined for a command that takes no locks */
+  isFenced(startTs: Ts | undefined, reads: readonly KeyRead[]): boolean {
+    if (this.#fences.size === 0 || startTs === undefined) return false
+    const keys = reads.map(({ engineKey: start }) => ({ start, end: afterKey(start) }))
+    return [...this.#fences].some(({ span, ts }) => startTs > ts && keys.some(key => overlaps(key, span)))
+  }
 
   /** @returns the number of range deletes so far, to compare before a write; undefined while one is in progress */
   count(regionId: RegionId): number | undefined {

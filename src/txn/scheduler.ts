@@ -4,8 +4,9 @@ import { compareBytes } from '../common/encoding/bytes.js'
 import { contain, failed, logging, reportException, undetermined } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
+import type { Span } from '../common/files/ingest-history.js'
 import { peerId } from '../common/ids.js'
-import type { RegionId, Term } from '../common/ids.js'
+import type { RegionId, Term, Ts } from '../common/ids.js'
 import { rangeOfKeys, singleKey } from '../common/keys/key-range.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { endWithin } from '../common/cluster/region.js'
@@ -152,7 +153,8 @@ export class Scheduler {
     store.read(command.context, held.range, viewed => {
       if (!viewed.ok) return this.#end(command, held, viewed)
       const deletes = this.#deletes.count(viewed.value.region.regionId)
-      if (deletes === undefined) return this.#end(command, held, emptied)
+      if (deletes === undefined || this.#deletes.isFenced(command.action.beganAt?.(command.request), reads))
+        return this.#end(command, held, emptied)
       const adapted = command.adapt?.(command.request, viewed.value) ?? ok(command.request)
       if (!adapted.ok) return this.#end(command, held, adapted)
       readPacked(viewed.value, packedPrefetch(reads), fetched => {
@@ -279,11 +281,16 @@ export class Scheduler {
     })
   }
 
-  /** For an ingest: rejects the region's commands, voids those under way, and drops the in-memory locks in the range. */
-  bar(regionId: RegionId, range: KeyRange): RegionBar | undefined {
+  /** Rejects the region's commands, voids those under way, and drops the in-memory locks in the range of an ingest. */
+  bar(regionId: RegionId, range?: KeyRange): RegionBar | undefined {
     const bar = this.#deletes.bar(regionId)
-    if (bar !== undefined) this.#ports.locks.forgetWithin(regionId, range)
+    if (bar !== undefined && range !== undefined) this.#ports.locks.forgetWithin(regionId, range)
     return bar
+  }
+
+  /** See `RangeDeletes.fence`. */
+  fence(span: Span, ts: Ts): () => void {
+    return this.#deletes.fence(span, ts)
   }
 
   /**

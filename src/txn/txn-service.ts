@@ -9,6 +9,7 @@ import type { RangeReads } from './api.js'
 import { Commits } from './commit/commits.js'
 import type { IngestGuards } from './ingest/ingest-files.js'
 import { IngestRecorder } from './ingest/ingest-recorder.js'
+import { LoggedDestructions } from './ingest/logged-destructions.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
@@ -70,6 +71,7 @@ export interface Txns extends RangeReads {
   readonly handlers: TxnHandlers
   readonly ingestGuards: IngestGuards
   readonly changes: ChangeStream
+  readonly destructions: LoggedDestructions
   /** The timestamp up to which the local replica serves reads without contacting the leader; 0 if there is none. */
   safeTs(region: Region): Ts
   /** The term of the leader that confirmed `safeTs`. A replica that missed an election can have it from a later leader. */
@@ -148,7 +150,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const requests: KeyRequests = {
     read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits }),
     write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits }),
-    resolve: new ResolveRequests({ env, commands, reads, locks }),
+    resolve: new ResolveRequests({ env, commands, reads, locks, retries: commits.retries }),
     ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, hub, subscriptions, recorder }),
   }
   const handlers: TxnHandlers = {
@@ -159,6 +161,12 @@ export function openTxns(ports: TxnPorts): Txns {
   return {
     handlers,
     changes: subscriptions,
+    destructions: new LoggedDestructions({
+      env,
+      store,
+      scheduler,
+      destroy: (...call) => requests.ingest.deleteRange(...call),
+    }),
     safeTs: region => safe.of(region).ts,
     resolved: () => rounds.report(),
     safeTsTerm: region => safe.of(region).leaderTerm,

@@ -4,11 +4,15 @@
  */
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { err } from '../../common/result.js'
+import type { Ts } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
-import type { Requests } from '../../wire/messages.js'
+import type { DestructionOutcome, LoggedDestructions } from '../../txn/ingest/logged-destructions.js'
+import { checkBounds } from '../../txn/limits.js'
+import type { Requests, RpcResult } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { overlaps } from '../spans.js'
 import { sleep } from './api.js'
@@ -22,31 +26,79 @@ export interface GuardPorts {
   readonly pd: Pick<PdClient, 'tso'>
   readonly log: LogBackup
   readonly dropped: Pick<DroppedRanges, 'has'>
+  readonly destructions: Pick<LoggedDestructions, 'destroy' | 'fence'>
   readonly isV1: () => boolean
 }
 
 const waitMsMax = 10_000
 const waitingMax = 1_024
 const pollMs = 200
+const occupiedMs = 20
+
+type Request = Requests['KvDeleteRange']
+type Response = RpcResult<'KvDeleteRange'>
 
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 const noPd = busy('a range cannot be destroyed while PD is unreachable, because a log backup may need its rows')
+const lagging = busy('a range cannot be destroyed until the continuous backup has caught up: see `karst backup status`')
+const stillWritten = busy(
+  'a range cannot be destroyed while the continuous backup lacks its changes: an open transaction or an import is writing to it',
+)
 
-async function refusalOf(ports: GuardPorts, request: Requests['KvDeleteRange']): Promise<ServerError | undefined> {
-  const { env, pd, log, dropped, isV1 } = ports
+/** @returns undefined if the range may be destroyed at once */
+async function guarded(ports: GuardPorts, request: Request): Promise<Response | undefined> {
+  const { env, log, dropped, isV1 } = ports
   const untilMs = env.clock.monotonicMs() + Math.min(waitMsMax, 0.8 * (request.context.timeoutMs || waitMsMax))
-  if (!(await log.sync())) return noPd
+  if (!(await log.sync())) return err(noPd)
   const name = log.state?.task?.name
   if (name === undefined) return undefined
-  if (name !== continuousTaskName) {
-    const isLogged = log.ranges.length > 0 && brKeys(isV1(), log.ranges).ranges.some(range => overlaps(range, request))
-    if (!isLogged || (await dropped.has(request))) return undefined
-    const reason =
-      `the log backup task ${name} cannot record the destruction of this range: ` +
-      "delete the rows with transactions, leave a dropped table or index to TiDB's GC, or stop the task"
-    return { kind: 'InvalidArgument', reason }
+  if (name === continuousTaskName) return await destroyWhenLogged(ports, request, untilMs)
+  const isLogged = log.ranges.length > 0 && brKeys(isV1(), log.ranges).ranges.some(range => overlaps(range, request))
+  if (!isLogged || (await dropped.has(request))) return undefined
+  const reason =
+    `the log backup task ${name} cannot record the destruction of this range: ` +
+    "delete the rows with transactions, leave a dropped table or index to TiDB's GC, or stop the task"
+  return err({ kind: 'InvalidArgument', reason })
+}
+
+/**
+ * If the range is written while the log catches up, new transactions are kept out of it for the next attempts. That begins only after the
+ * log has shown that it advances, so a failing storage delays no write.
+ */
+async function destroyWhenLogged(ports: GuardPorts, request: Request, untilMs: number): Promise<Response> {
+  const { env, pd, destructions } = ports
+  let unfence: (() => void) | undefined
+  try {
+    for (let ts = await pd.tso(1); ; ) {
+      const refusal = await awaitCheckpoint(ports, ts, untilMs, unfence === undefined ? lagging : stillWritten)
+      if (refusal !== undefined) return err(refusal)
+      const outcome = await new Promise<Result<DestructionOutcome, ServerError>>(resolve => {
+        destructions.destroy(request, ts, resolve)
+      })
+      if (!outcome.ok) return outcome
+      if (outcome.value === 'destroyed') return ok({})
+      if (env.clock.monotonicMs() + pollMs >= untilMs) return err(stillWritten)
+      if (outcome.value === 'occupied') {
+        await sleep(env, occupiedMs)
+        continue
+      }
+      unfence ??= destructions.fence(request, await pd.tso(1))
+      // Most of the open transactions end meanwhile.
+      await sleep(env, pollMs)
+      ts = await pd.tso(1)
+    }
+  } finally {
+    unfence?.()
   }
-  const ts = await pd.tso(1)
+}
+
+/** @returns why the checkpoint has not reached `ts`, which is `late` if the time is up */
+async function awaitCheckpoint(
+  { env, log }: GuardPorts,
+  ts: Ts,
+  untilMs: number,
+  late: ServerError,
+): Promise<ServerError | undefined> {
   log.want(ts)
   for (;;) {
     if (!(await log.sync())) return noPd
@@ -55,8 +107,7 @@ async function refusalOf(ports: GuardPorts, request: Requests['KvDeleteRange']):
     if (isBackingUp)
       return busy('a range cannot be destroyed while `karst backup create` reads a base for the continuous backup')
     if (task.checkpointTs >= ts) return undefined
-    if (env.clock.monotonicMs() + pollMs >= untilMs)
-      return busy('a range cannot be destroyed until the continuous backup has caught up: see `karst backup status`')
+    if (env.clock.monotonicMs() + pollMs >= untilMs) return late
     await sleep(env, pollMs)
   }
 }
@@ -70,15 +121,17 @@ export function guardDestructions(
   return (request, respond, context) => {
     if (!store.supports('logBackup') || !txnRanges.some(range => overlaps(range, request)))
       return destroy(request, respond, context)
+    const mistake = checkBounds(request.start, request.end)
+    if (mistake !== undefined) return respond(err(mistake))
     if (waiting >= waitingMax) return respond(err(busy(`${waitingMax} range destructions are waiting`)))
     waiting++
-    void refusalOf(ports, request)
+    void guarded(ports, request)
       .catch((error: unknown) =>
-        busy(`cannot tell whether the log backup needs this range: ${(error as Error).message}`),
+        err(busy(`cannot tell whether the log backup needs this range: ${(error as Error).message}`)),
       )
-      .then(refusal => {
+      .then(response => {
         waiting--
-        if (refusal !== undefined) return respond(err(refusal))
+        if (response !== undefined) return respond(response)
         let unrecorded = log.state?.task === undefined ? 1 : 0
         log.unrecordedDestructions += unrecorded
         const done: typeof respond = result => {

@@ -303,7 +303,12 @@ export class StoreAssembly {
   }
 
   /** @returns the handlers that it replaces */
-  #openLogBackup(env: Env, store: StoreApi, { changes, handlers }: Txns, pd: PdClient): HandlersOf<'KvDeleteRange'> {
+  #openLogBackup(
+    env: Env,
+    store: StoreApi,
+    { changes, handlers, destructions }: Txns,
+    pd: PdClient,
+  ): HandlersOf<'KvDeleteRange'> {
     const host = this.#place.logBackup
     if (host === undefined) return { KvDeleteRange: handlers.KvDeleteRange }
     const { storeId, clusterId } = this.identity!
@@ -329,7 +334,7 @@ export class StoreAssembly {
       log.close()
       link?.close()
     })
-    const guard = { env, store, pd, log, dropped, isV1: host.isV1 }
+    const guard = { env, store, pd, log, dropped, destructions, isV1: host.isV1 }
     return { KvDeleteRange: this.#knowing(env, 'logBackup', guardDestructions(guard, handlers.KvDeleteRange)) }
   }
 

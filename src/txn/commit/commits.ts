@@ -7,6 +7,7 @@ import type { RegionStore } from '../../store/api.js'
 import { commit, commitAll } from '../actions/commit.js'
 import type { Outcome } from '../actions/decide.js'
 import type { Scheduler } from '../scheduler.js'
+import { CommitRetries } from './commit-retries.js'
 import { DelayedCommits } from './delayed-commits.js'
 import type { Commit } from './delayed-commits.js'
 import { Prewritten } from './prewritten.js'
@@ -29,10 +30,12 @@ export class Commits {
   readonly #ports: CommitPorts
   readonly prewritten: Prewritten
   readonly delayed: DelayedCommits
+  readonly retries: CommitRetries
 
   constructor(ports: CommitPorts) {
     this.#ports = ports
     this.prewritten = new Prewritten(ports.env.knobs)
+    this.retries = new CommitRetries(ports.env.clock)
     this.delayed = new DelayedCommits(ports.env, (commits, done) => {
       this.#runGroup(commits, done)
     })
@@ -52,8 +55,10 @@ export class Commits {
       ended?.()
       if (!result.ok) return respond(result)
       if (result.value.ok) return respond(committed)
+      const [error] = result.value.error
+      if (error?.kind === 'CommitTsExpired') this.retries.onRefused(request.startTs, error.minCommitTs)
       const { safePoint: safeTs } = this.#ports.store
-      const isForgotten = result.value.error[0]?.kind === 'TxnLockNotFound' && request.commitTs <= safeTs
+      const isForgotten = error?.kind === 'TxnLockNotFound' && request.commitTs <= safeTs
       respond(isForgotten ? err({ kind: 'BelowSafePoint', safeTs }) : ok({ errors: result.value.error }))
     }
     this.#ports.scheduler.run({

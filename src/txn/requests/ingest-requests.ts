@@ -3,7 +3,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
 import { overlaps } from '../../common/files/ingest-history.js'
-import type { RegionId } from '../../common/ids.js'
+import type { RegionId, Term } from '../../common/ids.js'
 import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
@@ -115,16 +115,19 @@ export class IngestRequests {
     ingestRows(ports, request, respond)
   }
 
-  deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>): void {
+  /** @param isVoid  asked just before the deletion, which it cancels */
+  deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>, isVoid?: () => boolean): void {
     const refusal = checkBounds(request.start, request.end)
     if (refusal !== undefined) return respond(err(refusal))
     const done = (deleted: Result<unknown, ServerError>): void => respond(deleted.ok ? ok({}) : deleted)
     const { context, start } = request
+    const remove = (then: typeof done, term?: Term): void =>
+      isVoid?.() === true ? then(err({ kind: 'StaleCommand' })) : this.#scheduler.deleteRange(request, then, term)
     const region = this.#subscriptions.settings.recordsDestructions ? this.#store.regionAt(start) : undefined
-    if (region === undefined) return this.#scheduler.deleteRange(request, done)
+    if (region === undefined) return remove(done)
     const clipped = endWithin(request.end, region)
     const end = clipped.length === 0 ? afterAllKeys : clipped
-    if (compareBytes(start, end) >= 0) return this.#scheduler.deleteRange(request, done)
+    if (compareBytes(start, end) >= 0) return remove(done)
     // The region may change before the delete, but its epoch then fails the request.
     if (region.regionId !== context.regionId || region.epoch.version !== context.epoch.version)
       return done(err({ kind: 'EpochNotMatch', currentRegions: [region] }))
@@ -134,7 +137,7 @@ export class IngestRequests {
       destroyedEnd: end,
       oldestTs: tsMax,
       refuse: done,
-      write: (term, ended) => this.#scheduler.deleteRange(request, result => ended(() => done(result)), term),
+      write: (term, ended) => remove(result => ended(() => done(result)), term),
     })
   }
 }

@@ -9,6 +9,7 @@ import { batchRollback, cleanup } from '../actions/cleanup.js'
 import { pessimisticRollback } from '../actions/pessimistic-rollback.js'
 import { resolveLock, resolvedLocks } from '../actions/resolve-lock.js'
 import { txnHeartBeat } from '../actions/txn-heart-beat.js'
+import type { CommitRetries } from '../commit/commit-retries.js'
 import type { LockRequests } from '../lock-wait/lock-requests.js'
 import type { TxnReads } from '../read/txn-reads.js'
 import type { CommandRunner } from './command-runner.js'
@@ -20,6 +21,7 @@ export interface ResolveRequestPorts {
   readonly commands: CommandRunner
   readonly reads: TxnReads
   readonly locks: LockRequests
+  readonly retries: CommitRetries
 }
 
 /** The requests that keep a transaction alive, find its outcome, or clean up its locks. All may use the disk reserve. */
@@ -28,12 +30,14 @@ export class ResolveRequests {
   readonly #commands: CommandRunner
   readonly #reads: TxnReads
   readonly #locks: LockRequests
+  readonly #retries: CommitRetries
 
   constructor(ports: ResolveRequestPorts) {
     this.#env = ports.env
     this.#commands = ports.commands
     this.#reads = ports.reads
     this.#locks = ports.locks
+    this.#retries = ports.retries
   }
 
   heartBeat(request: Requests['KvTxnHeartBeat'], respond: Respond<'KvTxnHeartBeat'>, rpc: RpcHandlerContext): void {
@@ -60,6 +64,9 @@ export class ResolveRequests {
       rpc,
       reply(respond, nothing, status => status),
       true,
+      // A caller without a timestamp pushes nothing.
+      check =>
+        ok(this.#retries.suspendsPush(check.lockTs, check.callerStartTs) ? { ...check, callerStartTs: tsZero } : check),
     )
   }
 
