@@ -84,7 +84,9 @@ class Trial {
   /** The contents of the files in a folder of the log. */
   read(folder: string, suffix: string): Buffer[] {
     const path = join(this.location, readdirSync(this.location).find(isLogFolder)!, folder)
-    return readdirSync(path).flatMap(name => (name.endsWith(suffix) ? readFileSync(join(path, name)) : []))
+    return readdirSync(path, { recursive: true, encoding: 'utf8' }).flatMap(name =>
+      name.endsWith(suffix) ? readFileSync(join(path, name)) : [],
+    )
   }
 
   /** The age of the newest point that the location can restore. All processes share this machine's clock. */

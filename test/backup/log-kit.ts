@@ -5,7 +5,7 @@ import { nameOf } from '../../src/backup/catalog.js'
 import type { Destruction } from '../../src/backup/log/destructions.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
-import { dataPathOf, encodeCheckpoint, nextMetaFile } from '../../src/logbackup/format/continuous.js'
+import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
 import type { MetaFile } from '../../src/logbackup/format/continuous.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
 import { LogFileWriter } from '../../src/logbackup/format/log-file.js'
@@ -17,6 +17,8 @@ export class LogMaker {
   readonly name: string
   readonly #heads = new Map<number, MetaFile>()
   #checkpointTs: Ts
+  /** Writes the files where release 0.5.0 does. */
+  isFlat = false
 
   /** @param root  the location's directory */
   constructor(
@@ -38,7 +40,8 @@ export class LogMaker {
     const writer = new LogFileWriter()
     for (const change of changes) writer.add(scope, change)
     const { bytes, group } = await writer.seal(logCodec, this.#checkpointTs)
-    const path = dataPathOf(storeId, (previous?.sequence ?? 0) + 1, 'n')
+    const grouped = dataPathOf(storeId, (previous?.sequence ?? 0) + 1, 'n')
+    const path = this.isFlat ? grouped.replace(/\/.*\//, '/') : grouped
     const times = [...changes.map(({ commitTs }) => commitTs), ...destructions.map(({ ts }) => ts as Ts)]
     const [minTs, maxTs] = [
       times.reduce((low, ts) => (ts < low ? ts : low)),
@@ -47,7 +50,10 @@ export class LogMaker {
     const metadata = encodeMetadata({ fileGroups: changes.length > 0 ? [{ ...group, path }] : [], destructions })
     const file = nextMetaFile(previous, { storeId, minTs, maxTs, checkpointTs: this.#checkpointTs }, metadata, logCodec)
     this.#heads.set(storeId, file)
-    return [this.#write(`meta/${file.name}`, metadata), changes.length > 0 ? this.#write(path, bytes) : '']
+    return [
+      this.#write(metaPathsOf(file)[this.isFlat ? 1 : 0], metadata),
+      changes.length > 0 ? this.#write(path, bytes) : '',
+    ]
   }
 
   /** @returns the path of the document */

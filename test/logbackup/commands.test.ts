@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
@@ -120,6 +120,7 @@ await t.test("the store reports its flushes to TiDB's advancer", async t => {
     (await service.call('FlushNow', {})).results.filter(({ success }) => success),
     [],
   )
+  writeFileSync(join(allowed, 'backupmeta'), 'as `br log start` writes it')
   await putTask(etcd, { storage: { local: { path: allowed } } })
   await karstUntil(command('status'), run => run.out.includes('is starting') || run.out.includes('is running'))
   const now: Ts = await client.pd.tso(1)

@@ -70,6 +70,7 @@ async function kmsKey(): Promise<Sent<MasterKey>> {
 
 async function putTask(path: string, securityConfig: Sent<brpb.StreamBackupTaskSecurityConfig>): Promise<unknown> {
   mkdirSync(path, { recursive: true })
+  writeFileSync(join(path, 'backupmeta'), 'as `br log start` writes it')
   const info = { startTs: await tso(), storage: { local: { path } }, securityConfig }
   const puts = [
     {

@@ -107,11 +107,35 @@ await t.test('a listing shows every missing file that a restore needs', async t 
   t.equal(missingWithout([two[3]!], 1n, 29n), 0, 'a later file does not affect an earlier point')
   t.equal(missingWithout([two[0]!], 19n, 59n), 0, 'nor does a file before the base')
 
+  // A copy of the cluster has continued the first chain after its second file.
+  const branch = [nextMetaFile(one[1], one[2]!, utf8('copy 3'), logCodec)]
+  for (const n of [3, 4]) branch.push(nextMetaFile(branch.at(-1), one[n]!, utf8(`copy ${n}`), logCodec))
+  const forked = [...branch.map(({ name }) => name), ...names]
+  for (const listing of [forked, [...forked].reverse()])
+    for (const [toTs, count] of [
+      [29n, 2],
+      [35n, 3],
+      [45n, 4],
+      [59n, 5],
+    ] as const)
+      t.same(filesToReplay(checkpoint, listing, ts(1n), ts(toTs)).files, [
+        ...one.slice(0, count),
+        ...two.slice(0, count),
+      ])
+
   const data = [...one, ...two].map(file => dataPathOf(file.storeId, file.sequence, 'a1').slice('data/'.length))
   const pruned = prunableFiles(checkpoint, names, data, ts(35n))
   t.equal(pruned.length, 8)
   const left = names.filter(name => !pruned.includes(`meta/${name}`))
   t.same(filesToReplay(checkpoint, left, ts(35n), ts(59n)), { files: [...one.slice(2), ...two.slice(2)], missing: [] })
+  for (const away of [two, two.slice(2), two.slice(2, 3)]) {
+    const copied = names.filter(name => !away.some(file => file.name === name))
+    t.same(
+      prunableFiles(checkpoint, copied, data, ts(35n)).filter(path => path.includes('/2-')),
+      [],
+      'no proof',
+    )
+  }
   const unpublished = dataPathOf(1, 6, 'a1')
   t.notOk(prunableFiles(checkpoint, names, [unpublished.slice(5)], ts(59n)).includes(unpublished))
   t.same(filesToReplay(checkpoint, [], ts(59n), ts(59n)), { files: [], missing: [] })

@@ -10,7 +10,7 @@ import { replay } from '../../src/sim/log-backup/replay.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 
-const folder = 'log-20000101-000000-000'
+export const folder = 'log-20000101-000000-000'
 
 /** The storage and the settings of the log backup of a cluster in virtual time. */
 export class SimLog {
@@ -42,10 +42,10 @@ export class SimLog {
   }
 
   /** Starts the task of `karst backup`, and waits for its first checkpoint. */
-  async start(c: Cluster): Promise<void> {
+  async start(c: Cluster, storage: Parameters<typeof encodeContinuousTask>[0] = { noop: {} }): Promise<void> {
     await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
     const startTs = await c.pd.tso(1)
-    await c.pd.controlLogBackup({ action: 'start', info: encodeContinuousTask({ noop: {} }, startTs, folder), startTs })
+    await c.pd.controlLogBackup({ action: 'start', info: encodeContinuousTask(storage, startTs, folder), startTs })
     await c.until('the first checkpoint', () => this.checkpoint !== undefined)
   }
 

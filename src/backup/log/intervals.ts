@@ -3,6 +3,7 @@ import { assert } from '../../common/assert.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
+import type { LogCodec } from '../../logbackup/format/codec.js'
 import { isLogFolder, logFolders, parseMetaName, reachOf } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
 import type { Summary } from '../catalog.js'
@@ -31,16 +32,16 @@ export const isRestorable = (log: Log): log is RestorableLog => log.bases.length
 
 export const timeText = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace('T', ' ')
 
-export const logFoldersOf = async (storage: BackupStorage): Promise<LogFolder[]> =>
+export const logFoldersOf = async (storage: BackupStorage, codec: LogCodec = logCodec): Promise<LogFolder[]> =>
   (await storage.folders())
     .filter(isLogFolder)
     .sort()
-    .map(name => new LogFolder(storage, name, logCodec))
+    .map(name => new LogFolder(storage, name, codec))
 
 /** The logs of a location, oldest first. @param backups  as `listBackups` returns them */
-export async function readLogs(storage: BackupStorage, backups: readonly Summary[]): Promise<Log[]> {
+export async function readLogs(storage: BackupStorage, backups: readonly Summary[], codec?: LogCodec): Promise<Log[]> {
   const logs: Log[] = []
-  for (const folder of await logFoldersOf(storage)) {
+  for (const folder of await logFoldersOf(storage, codec)) {
     const { checkpoint, problems } = await folder.readCheckpoint()
     const bases = backups.flatMap(({ name, status, clusterId, ts: text }) => {
       if (status !== 'complete' || checkpoint === undefined || clusterId !== checkpoint.clusterId) return []

@@ -6,15 +6,17 @@ import type { LogCodec } from '../../logbackup/format/codec.js'
 import {
   checkMetaFile,
   decodeCheckpoint,
-  filesToReplay,
+  headsOf,
   logFolders,
-  parseMetaName,
-  reachOf,
+  metaPathsOf,
+  placeOf,
 } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { decodeMetadata, readChanges } from '../../logbackup/format/metadata.js'
 import { BackupError, isDamage } from '../errors.js'
+import { listChains } from './chain-listing.js'
+import type { Chain } from './chain-listing.js'
 
 /** The part of BackupStorage that reading a log needs. */
 export interface LogStorage {
@@ -25,8 +27,13 @@ export interface LogStorage {
 
 export type FileGroup = Metadata['fileGroups'][number]
 
+const listLanes = 8
+
 /** Methods reject with BackupError. Paths are relative to the log's folder. */
 export class LogFolder {
+  /** Which of `metaPathsOf` had the last `.meta` file. It is tried first for the next. */
+  #lastPlace: 0 | 1 = 0
+
   constructor(
     readonly storage: LogStorage,
     readonly name: string,
@@ -37,12 +44,18 @@ export class LogFolder {
     return this.storage.describe(`${this.name}/${path}`)
   }
 
-  files(folder: keyof typeof logFolders): AsyncIterable<string> {
-    return this.storage.files(`${this.name}/${logFolders[folder]}`)
+  /** @param group  lists only that folder below it */
+  files(folder: keyof typeof logFolders, group?: string): AsyncIterable<string> {
+    return this.storage.files(`${this.name}/${logFolders[folder]}${group === undefined ? '' : `/${group}`}`)
   }
 
   missing(path: string): BackupError {
     return new BackupError('FileMissing', `${this.describe(path)} is missing. Put it back, or restore another point`)
+  }
+
+  /** @param name  may have `*` for what is not known */
+  missingMeta(name: string): BackupError {
+    return this.missing(metaPathsOf({ ...placeOf(name)!, name })[this.#lastPlace])
   }
 
   /** The newest checkpoint, and the problems of the documents that cannot be used. Several stores write one each. */
@@ -64,39 +77,59 @@ export class LogFolder {
     return checkpoint === undefined ? { problems } : { checkpoint, problems }
   }
 
-  /**
-   * The `.meta` files with the changes in (`baseTs`, `toTs`], by their oldest timestamp, and those that the listing lacks.
-   * It keeps only the names of that interval in memory.
-   */
+  /** Each store's part of (`baseTs`, `toTs`]. Its listing requests and its memory follow that interval. */
+  chains(checkpoint: LogCheckpoint, baseTs: Ts, toTs: Ts): Promise<Chain[]> {
+    return listChains(headsOf(checkpoint), { list: group => this.#metaNames(group), baseTs, toTs })
+  }
+
+  async *#metaNames(group: string | undefined): AsyncIterable<string> {
+    let place: 0 | 1 | undefined
+    for await (const name of this.files('meta', group)) {
+      if (place !== 0) place = group !== undefined || name.includes('/') ? 0 : 1
+      yield name
+    }
+    this.#lastPlace = place ?? this.#lastPlace
+  }
+
+  /** The `.meta` files with the changes in (`baseTs`, `toTs`], by their oldest timestamp, and those that the listing lacks. */
   async select(
     checkpoint: LogCheckpoint,
     baseTs: Ts,
     toTs: Ts,
   ): Promise<{ readonly files: readonly MetaFile[]; readonly missing: readonly BackupError[] }> {
-    const names: string[] = []
-    /** For each store, its first file that was written after the log had reached `toTs`. */
-    const firstLater = new Map<number, MetaFile>()
-    for await (const name of this.files('meta')) {
-      const file = parseMetaName(name)
-      if (file === undefined) continue
-      if (file.checkpointTs < toTs) {
-        if (reachOf(file) > baseTs) names.push(name)
-      } else if (file.sequence < (firstLater.get(file.storeId)?.sequence ?? Infinity))
-        firstLater.set(file.storeId, file)
-    }
-    for (const { name } of firstLater.values()) names.push(name)
-    const { files, missing } = filesToReplay(checkpoint, names, baseTs, toTs)
+    const chains = await this.chains(checkpoint, baseTs, toTs)
     return {
-      files: [...files].sort((left, right) => Number(left.minTs - right.minTs)),
-      missing: missing.map(name => this.missing(`${logFolders.meta}/${name}`)),
+      files: chains.flatMap(({ files }) => files).sort((left, right) => Number(left.minTs - right.minTs)),
+      missing: chains.flatMap(({ missing }) => missing).map(name => this.missingMeta(name)),
     }
   }
 
-  readMeta(file: MetaFile): Promise<Metadata> {
-    return this.#read(`${logFolders.meta}/${file.name}`, bytes => {
-      checkMetaFile(file, bytes, this.codec)
-      return decodeMetadata(bytes)
-    })
+  /** Those of the data files that are missing. It lists only their folders. */
+  async absent(paths: Iterable<string>): Promise<string[]> {
+    const unseen = new Set(paths)
+    const folders = new Set([...unseen].map(path => path.slice(0, path.lastIndexOf('/'))))
+    await inLanes(
+      (folders.has(logFolders.data) ? [logFolders.data] : [...folders]).values(),
+      listLanes,
+      async folder => {
+        for await (const name of this.storage.files(`${this.name}/${folder}`)) unseen.delete(`${folder}/${name}`)
+      },
+    )
+    return [...unseen]
+  }
+
+  async readMeta(file: MetaFile): Promise<Metadata> {
+    const paths = metaPathsOf(file)
+    for (const place of this.#lastPlace === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+      const stored = await this.storage.read(`${this.name}/${paths[place]}`)
+      if (stored === undefined) continue
+      this.#lastPlace = place
+      return await this.#decode(paths[place], stored, bytes => {
+        checkMetaFile(file, bytes, this.codec)
+        return decodeMetadata(bytes)
+      })
+    }
+    throw this.missingMeta(file.name)
   }
 
   /** Checks a data file, and passes its changes to `visit`. They are views of its uncompressed parts. */
@@ -109,6 +142,14 @@ export class LogFolder {
   async #read<Content>(path: string, decode: (bytes: Uint8Array) => Content | Promise<Content>): Promise<Content> {
     const bytes = await this.storage.read(`${this.name}/${path}`)
     if (bytes === undefined) throw this.missing(path)
+    return await this.#decode(path, bytes, decode)
+  }
+
+  async #decode<Content>(
+    path: string,
+    bytes: Uint8Array,
+    decode: (bytes: Uint8Array) => Content | Promise<Content>,
+  ): Promise<Content> {
     try {
       return await decode(bytes)
     } catch (cause) {

@@ -8,7 +8,6 @@
 import { assert } from '../../common/assert.js'
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { logFolders } from '../../logbackup/format/continuous.js'
 import type { MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { Destructions } from './destructions.js'
@@ -45,17 +44,16 @@ export async function surveyLog(
   onFile?: () => Promise<void>,
 ): Promise<Destructions> {
   const destroyed: Destruction[] = []
-  const unseen = new Set<string>()
+  const paths: string[] = []
   await inLanes(files.values(), readLanes, async file => {
     const { fileGroups, destructions } = await log.readMeta(file)
-    for (const { path } of fileGroups) unseen.add(path)
+    for (const { path } of fileGroups) paths.push(path)
     for (const { startKey, endKey, ts } of destructions)
       if (ts > baseTs && ts <= toTs)
         destroyed.push({ startKey: Uint8Array.from(startKey), endKey: Uint8Array.from(endKey), ts })
     await onFile?.()
   })
-  for await (const name of log.files('data')) unseen.delete(`${logFolders.data}/${name}`)
-  for (const path of unseen) throw log.missing(path)
+  for (const path of await log.absent(paths)) throw log.missing(path)
   return new Destructions(destroyed)
 }
 

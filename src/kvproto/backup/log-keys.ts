@@ -37,6 +37,8 @@ export interface LogCiphers {
   decrypt(stored: Uint8Array, info: FileEncryptionInfo, keys: ReadingKeys): Promise<Uint8Array>
   /** For `karst backup`: encrypts a whole file of a log. */
   sealFile(logKey: Uint8Array, path: string, bytes: Uint8Array): Promise<Uint8Array>
+  /** The reverse. @returns undefined if the file is damaged */
+  openFile(logKey: Uint8Array, path: string, stored: Uint8Array): Promise<Uint8Array | undefined>
 }
 
 const masterKeysMax = 16

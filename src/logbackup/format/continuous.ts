@@ -1,6 +1,9 @@
 /**
  * The layout of the log of `karst backup`. The `.meta` files of each store form a hash chain in their names, and the checkpoint
  * document names the last file of every chain. So a listing shows whether any file is missing.
+ *
+ * The files of a store are kept in *groups* of consecutive sequence numbers, one folder each, so a restore lists only the groups of its
+ * interval. Release 0.5.0 writes the same names without those folders, and a chain may change between the two at any file.
  */
 import { assert } from '../../common/assert.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
@@ -14,6 +17,33 @@ type Hasher = Pick<LogCodec, 'sha256'>
 
 /** The folders inside a log's folder. */
 export const logFolders = { checkpoints: 'checkpoints', meta: 'meta', data: 'data' } as const
+
+/** The first store that takes up a task writes this file to the log's folder. Release 0.5.0 does not. */
+export const startedPath = 'started.token'
+
+/** The number of sequence numbers in a group. */
+export const groupSize = 100
+
+export const groupOf = (sequence: number): number => Math.floor(sequence / groupSize)
+
+/** The name of a group's folder, in both `meta` and `data`. */
+export const groupFolder = (storeId: number, group: number): string => `${storeId}-${String(group).padStart(8, '0')}`
+
+/** The store and the sequence number at the start of the name of a `.meta` or `.log` file. The path may have folders. */
+export function placeOf(path: string): Pick<MetaFile, 'storeId' | 'sequence'> | undefined {
+  const match = /(?:^|\/)(\d+)-(\d+)-[\w*-]+\.(?:log|meta)$/.exec(path)
+  return match === null ? undefined : { storeId: Number(match[1]), sequence: Number(match[2]) }
+}
+
+/** Where a `.meta` file may be inside the log's folder: in its group, or where release 0.5.0 writes it. */
+export const metaPathsOf = ({
+  storeId,
+  sequence,
+  name,
+}: Pick<MetaFile, 'storeId' | 'sequence' | 'name'>): [string, string] => [
+  `${logFolders.meta}/${groupFolder(storeId, groupOf(sequence))}/${name}`,
+  `${logFolders.meta}/${name}`,
+]
 
 /** Whether a top-level folder of a location is a log. The names sort by age. */
 export const isLogFolder = (name: string): boolean => /^log-\d{8}-\d{6}-\d{3}$/.test(name)
@@ -43,8 +73,9 @@ const hashOf = (bytes: Uint8Array, codec: Hasher): string => toHex(codec.sha256(
 /** The largest timestamp in a file and all files before it. */
 export const reachOf = ({ maxTs, earlierMaxTs }: MetaFile): Ts => laterTs(maxTs, earlierMaxTs)
 
-/** @returns undefined if it is not the name of a `.meta` file */
-export function parseMetaName(name: string): MetaFile | undefined {
+/** @param path  the name, with or without its group's folder @returns undefined if it is not that of a `.meta` file */
+export function parseMetaName(path: string): MetaFile | undefined {
+  const name = path.replace(/^\d+-\d+\//, '')
   if (!/^\d{1,15}-\d{10,15}(-[\da-f]{16}){6}\.meta$/.test(name)) return undefined
   const fields = name.slice(0, -'.meta'.length).split('-')
   const tsAt = (index: number): Ts => BigInt(`0x${fields[index]!}`) as Ts
@@ -77,7 +108,7 @@ export function nextMetaFile(
 
 /** The path of a `.log` file inside the log's folder. @param nonce  keeps a late upload of a crashed store from replacing it */
 export const dataPathOf = (storeId: number, sequence: number, nonce: string): string =>
-  `${logFolders.data}/${stemOf(storeId, sequence)}-${nonce}.log`
+  `${logFolders.data}/${groupFolder(storeId, groupOf(sequence))}/${stemOf(storeId, sequence)}-${nonce}.log`
 
 /** @throws LogFormatError */
 export function checkMetaFile({ hash }: MetaFile, contents: Uint8Array, codec: Hasher): void {
@@ -127,75 +158,116 @@ export interface Replay {
   readonly missing: readonly string[]
 }
 
-/**
- * Selects the `.meta` files for the changes in (`baseTs`, `toTs`].
- * @param names  the listing of the `meta` folder, taken after the checkpoint was read
- * @param toTs  at most the checkpoint
- */
-export function filesToReplay({ heads }: LogCheckpoint, names: Iterable<string>, baseTs: Ts, toTs: Ts): Replay {
-  const listed = new Map<string, MetaFile>()
-  /** For each store, its first file that was written after the checkpoint had reached `toTs`. Later files do not matter. */
-  const firstAfter = new Map<number, MetaFile>()
-  for (const name of names) {
-    const file = parseMetaName(name)
-    if (file === undefined) continue
-    listed.set(`${stemOf(file.storeId, file.sequence)}-${file.hash}`, file)
-    if (file.checkpointTs >= toTs && file.sequence < (firstAfter.get(file.storeId)?.sequence ?? Infinity))
-      firstAfter.set(file.storeId, file)
-  }
-  const files: MetaFile[] = []
-  const missing: string[] = []
-  const isNeeded = ({ minTs, maxTs }: MetaFile): boolean => maxTs > baseTs && minTs <= toTs
-  for (const name of heads) {
+/** @throws LogFormatError */
+export const headsOf = ({ heads }: LogCheckpoint): MetaFile[] =>
+  heads.map(name => {
     const head = parseMetaName(name)
     if (head === undefined) throw damaged(`it names the file ${JSON.stringify(name)}`)
-    const bound = firstAfter.get(head.storeId)
-    let file = bound !== undefined && bound.sequence <= head.sequence ? bound : head
-    if (file !== bound && isNeeded(head)) {
-      if (listed.has(`${stemOf(head.storeId, head.sequence)}-${head.hash}`)) files.push(head)
-      else missing.push(name)
-    }
-    while (file.earlierMaxTs > baseTs) {
-      const stem = stemOf(file.storeId, file.sequence - 1)
-      const previous = listed.get(`${stem}-${file.previousHash}`)
-      if (previous === undefined) {
-        missing.push(`${stem}-*-${file.previousHash}-*.meta`)
-        break
-      }
-      file = previous
-      if (isNeeded(file)) files.push(file)
-    }
+    return head
+  })
+
+/**
+ * The first file of a chain that was written after the checkpoint had reached `toTs`. Neither it nor a later file matters for that point.
+ *
+ * A copy of the cluster may have left a branch of its own beside the chain. So a file counts only if all files with its sequence number
+ * have the same predecessor, because one of them is in the chain.
+ * @param files  of the head's store. With each file, all others of its sequence number.
+ */
+export function firstUnneeded(head: MetaFile, files: readonly MetaFile[], toTs: Ts): MetaFile | undefined {
+  let lastEarlier = 0
+  const later = new Map<number, MetaFile | 'forked'>()
+  for (const file of files) {
+    if (file.sequence > head.sequence) continue
+    const other = later.get(file.sequence) ?? file
+    if (file.checkpointTs < toTs) lastEarlier = Math.max(lastEarlier, file.sequence)
+    else later.set(file.sequence, other !== 'forked' && other.previousHash === file.previousHash ? file : 'forked')
   }
-  return { files: files.sort((left, right) => left.storeId - right.storeId || left.sequence - right.sequence), missing }
+  let first: MetaFile | undefined
+  for (const [sequence, file] of later)
+    if (file !== 'forked' && sequence > lastEarlier && sequence < (first?.sequence ?? Infinity)) first = file
+  return first
+}
+
+/**
+ * Selects the `.meta` files of one store for the changes in (`baseTs`, `toTs`].
+ * @param listed  the store's files, listed after the checkpoint was read
+ * @param toTs  at most the checkpoint
+ */
+export function chainToReplay(head: MetaFile, listed: readonly MetaFile[], baseTs: Ts, toTs: Ts): Replay {
+  const files: MetaFile[] = []
+  if (toTs <= baseTs) return { files, missing: [] }
+  const byLink = new Map(listed.map(file => [`${file.sequence}-${file.hash}`, file]))
+  const isNeeded = ({ minTs, maxTs, checkpointTs }: MetaFile): boolean =>
+    maxTs > baseTs && minTs <= toTs && checkpointTs < toTs
+  let file = firstUnneeded(head, listed, toTs) ?? head
+  if (isNeeded(file)) {
+    if (!byLink.has(`${head.sequence}-${head.hash}`)) return { files, missing: [head.name] }
+    files.push(head)
+  }
+  while (file.earlierMaxTs > baseTs) {
+    const previous = byLink.get(`${file.sequence - 1}-${file.previousHash}`)
+    if (previous === undefined) {
+      const name = `${stemOf(file.storeId, file.sequence - 1)}-*-${file.previousHash}-*.meta`
+      return { files: files.reverse(), missing: [name] }
+    }
+    file = previous
+    if (isNeeded(file)) files.push(file)
+  }
+  return { files: files.reverse(), missing: [] }
+}
+
+/** The same for all stores. @param names  the listing of the `meta` folder */
+export function filesToReplay(checkpoint: LogCheckpoint, names: Iterable<string>, baseTs: Ts, toTs: Ts): Replay {
+  const listed = [...names].flatMap(name => parseMetaName(name) ?? [])
+  const chains = headsOf(checkpoint).map(head =>
+    chainToReplay(
+      head,
+      listed.filter(({ storeId }) => storeId === head.storeId),
+      baseTs,
+      toTs,
+    ),
+  )
+  return { files: chains.flatMap(({ files }) => files), missing: chains.flatMap(({ missing }) => missing) }
 }
 
 /**
  * The paths, inside the log's folder, that no restore from a base at or after `baseTs` reads. They may be deleted in any order.
+ *
+ * A file is prunable only if a later file's name, or the head's, proves that it has no change after the base. That the listing has no
+ * needed file of a store proves nothing: it may be of a copy that is under way.
  * @param metaNames  listed after the checkpoint was read, like `dataNames`
  */
 export function prunableFiles(
-  { heads }: LogCheckpoint,
-  metaNames: Iterable<string>,
-  dataNames: Iterable<string>,
+  checkpoint: LogCheckpoint,
+  metaNames: readonly string[],
+  dataNames: readonly string[],
   baseTs: Ts,
 ): string[] {
+  const heads = headsOf(checkpoint)
+  const firstNeeded = new Map<number, MetaFile>()
+  for (const file of [...heads, ...metaNames.flatMap(name => parseMetaName(name) ?? [])]) {
+    if (reachOf(file) > baseTs && file.sequence < (firstNeeded.get(file.storeId)?.sequence ?? Infinity))
+      firstNeeded.set(file.storeId, file)
+  }
   /** For each store, the first sequence number to keep. A store may still be writing those after its head. */
-  const kept = new Map(heads.flatMap(name => parseMetaName(name) ?? []).map(one => [one.storeId, one.sequence + 1]))
-  const files = [...metaNames].flatMap(name => parseMetaName(name) ?? [])
-  for (const file of files) {
-    if (reachOf(file) > baseTs && file.sequence < (kept.get(file.storeId) ?? 0)) kept.set(file.storeId, file.sequence)
-  }
+  const kept = new Map(
+    heads.map(({ storeId, sequence }) => {
+      const first = firstNeeded.get(storeId)
+      if (first === undefined || first.sequence > sequence) return [storeId, sequence + 1]
+      return [storeId, first.earlierMaxTs <= baseTs ? first.sequence : 0]
+    }),
+  )
   const isPrunable = (name: string): boolean => {
-    const [, storeId, sequence] = /^(\d+)-(\d+)-[\w-]+\.(?:log|meta)$/.exec(name) ?? []
-    return Number(sequence) < (kept.get(Number(storeId)) ?? 0)
+    const place = placeOf(name)
+    return place !== undefined && place.sequence < (kept.get(place.storeId) ?? 0)
   }
-  const prunable = files.filter(({ name }) => isPrunable(name))
+  const prunable = metaNames.filter(isPrunable)
   assert(
-    prunable.every(file => reachOf(file) <= baseTs),
+    prunable.flatMap(name => parseMetaName(name) ?? []).every(file => reachOf(file) <= baseTs),
     'no file with a change after the base is pruned',
   )
   return [
-    ...[...dataNames].filter(isPrunable).map(name => `${logFolders.data}/${name}`),
-    ...prunable.map(({ name }) => `${logFolders.meta}/${name}`),
+    ...dataNames.filter(isPrunable).map(name => `${logFolders.data}/${name}`),
+    ...prunable.map(name => `${logFolders.meta}/${name}`),
   ]
 }

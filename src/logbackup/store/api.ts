@@ -17,7 +17,9 @@ export interface LogBackupSettings {
   readonly fileBytes: number
 }
 
-export type LogStorage = Pick<ExternalStorage, 'write' | 'close'>
+export interface LogStorage extends Pick<ExternalStorage, 'write' | 'close'> {
+  read(...args: Parameters<ExternalStorage['read']>): Promise<Uint8Array>
+}
 
 export interface LogBackupHost {
   readonly settings: () => LogBackupSettings

@@ -13,8 +13,9 @@ import type { FlushedCheckpoints, RegionCheckpoint } from './api.js'
 import { BackupStatus } from './backup-status.js'
 import type { RunPorts, TaskRun } from './task-run.js'
 
-export interface LogBackupPorts extends Omit<RunPorts, 'led' | 'counters' | 'onFlushed' | 'onNews' | 'sync'> {
-  readonly pd: Pick<PdClient, 'syncLogBackup' | 'tso'>
+export interface LogBackupPorts
+  extends Omit<RunPorts, 'led' | 'counters' | 'onFlushed' | 'onNews' | 'sync' | 'storeIds'> {
+  readonly pd: Pick<PdClient, 'syncLogBackup' | 'tso' | 'getStores'>
   readonly incarnation: number
 }
 
@@ -123,6 +124,7 @@ export class LogBackup implements FlushedCheckpoints {
         problem: run?.problem.slice(0, problemLengthMax) ?? '',
         failure: run?.failure ?? emptyBytes,
         flushIntervalMs: run?.flushIntervalMs,
+        ...(run?.endReason !== undefined && { endReason: run.endReason }),
       })
       await this.#follow(response)
       return true
@@ -178,6 +180,7 @@ export class LogBackup implements FlushedCheckpoints {
       onFlushed,
       onNews,
       sync: () => this.sync(),
+      storeIds: async () => (await this.#ports.pd.getStores()).map(({ storeId }) => storeId),
     }
     env.log('info', 'log-backup.started', { task: task.name, checkpoint: task.checkpointTs })
     // After a pause, PD may still get the report of the last flush, so the chain continues from that.

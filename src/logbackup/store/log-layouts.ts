@@ -1,15 +1,26 @@
 /** The files that a flush writes: in TiKV's layout for `br log`, and in the one of format/continuous.ts for `karst backup`. */
 import { assert } from '../../common/assert.js'
-import { toHex } from '../../common/encoding/bytes.js'
+import { toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { EncryptPart } from '../../kvproto/backup/log-keys.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import { LogFormatError } from '../format/codec.js'
 import type { LogCodec } from '../format/codec.js'
-import { dataPathOf, encodeCheckpoint, logFolders, nextMetaFile, parseMetaName, reachOf } from '../format/continuous.js'
-import type { MetaFile } from '../format/continuous.js'
+import {
+  dataPathOf,
+  decodeCheckpoint,
+  encodeCheckpoint,
+  logFolders,
+  metaPathsOf,
+  nextMetaFile,
+  parseMetaName,
+  reachOf,
+  startedPath,
+} from '../format/continuous.js'
+import type { LogCheckpoint, MetaFile } from '../format/continuous.js'
 import { LogFileWriter } from '../format/log-file.js'
 import { encodeMetadata } from '../format/metadata.js'
 
@@ -41,7 +52,19 @@ export interface LogFile {
   readonly bytes: Uint8Array
 }
 
+export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads'>
+
 export interface LogLayout {
+  /** The folder of the log's files. */
+  readonly folder: string
+  /** The file by which a store recognizes the location. */
+  readonly marker: {
+    readonly path: string
+    /** Its contents, if the stores write it themselves. */
+    readonly bytes?: Uint8Array
+    /** @param start  its first bytes */
+    readonly isOwn: (start: Uint8Array) => boolean
+  }
   /** The last `.meta` file that `filesOf` has named; empty in a layout without chains. */
   readonly head: string
   /**
@@ -49,13 +72,17 @@ export interface LogLayout {
    * @param checkpointTs  the global checkpoint
    */
   filesOf(batch: Batch, checkpointTs: Ts): Promise<LogFile[]>
+  checkpointPath(storeId: number): string
   checkpointFile(task: LogTask): LogFile
+  /** @returns undefined if the file is damaged */
+  readCheckpoint(bytes: Uint8Array): StoredCheckpoint | undefined
   /** Whether the checkpoint file is worth writing again. */
   isCheckpointDue(task: LogTask, storedTs: Ts): boolean
 }
 
 interface LayoutPorts {
   readonly storeId: number
+  readonly clusterId: bigint
   readonly codec: LogCodec
   readonly random: Random
   /** For an encrypted log of `karst backup`. */
@@ -83,13 +110,23 @@ const boundsOf = (parts: readonly { readonly minTs: Ts; readonly maxTs: Ts }[]):
   maxTs: parts.reduce((most, { maxTs }) => laterTs(most, maxTs), tsZero),
 })
 
+/** The cluster id in the `backupmeta` file that `br log start` writes: field 1 of the message. Undefined if it has none. */
+function clusterIdOf(start: Uint8Array): bigint | undefined {
+  const last = start.findIndex((byte, at) => at > 0 && byte < 0x80)
+  if (start[0] !== 0x08 || last < 0) return undefined
+  return start.subarray(1, last + 1).reduceRight((id, byte) => (id << 7n) | BigInt(byte & 0x7f), 0n)
+}
+
 /** @param encrypter  for an encrypted log; its result begins a file */
 export function brLayout(
-  { storeId, codec, random }: LayoutPorts,
+  { storeId, clusterId, codec, random }: LayoutPorts,
   encrypter?: () => Promise<() => EncryptPart>,
 ): LogLayout {
   const uuid = (): string => toHex(random.bytes(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+  const checkpointPath = (id: number): string => `v1/global_checkpoint/${id}.ts`
   return {
+    folder: 'v1',
+    marker: { path: 'backupmeta', isOwn: start => (clusterIdOf(start) ?? clusterId) === clusterId },
     head: '',
     async filesOf({ rows, schema, destructions }, resolvedTs) {
       assert(destructions.length === 0, "TiKV's layout has no place for a range destruction")
@@ -104,11 +141,14 @@ export function brLayout(
       const bytes = encodeMetadata({ storeId: BigInt(storeId), resolvedTs, fileGroups, ...boundsOf(fileGroups) })
       return [...sealed, { path: `v1/backupmeta/${resolvedTs}-${uuid()}.meta`, bytes }]
     },
+    checkpointPath,
     checkpointFile({ checkpointTs }) {
       const bytes = new Uint8Array(8)
       new DataView(bytes.buffer).setBigUint64(0, checkpointTs, true)
-      return { path: `v1/global_checkpoint/${storeId}.ts`, bytes }
+      return { path: checkpointPath(storeId), bytes }
     },
+    readCheckpoint: ({ buffer, byteOffset, length }) =>
+      length === 8 ? { checkpointTs: new DataView(buffer).getBigUint64(byteOffset, true) as Ts, heads: [] } : undefined,
     isCheckpointDue: () => true,
   }
 }
@@ -118,15 +158,15 @@ const idleCheckpointMs = 8_000
 
 export class ContinuousLayout implements LogLayout {
   readonly #ports: LayoutPorts
-  readonly #folder: string
-  readonly #clusterId: bigint
+  readonly folder: string
+  readonly marker: LogLayout['marker']
   #last: MetaFile | undefined
 
   /** @param head  the last file of this store that PD knows of, or empty */
-  constructor(ports: LayoutPorts, folder: string, clusterId: bigint, head: string) {
+  constructor(ports: LayoutPorts, folder: string, head: string) {
     this.#ports = ports
-    this.#folder = folder
-    this.#clusterId = clusterId
+    this.folder = folder
+    this.marker = { path: `${folder}/${startedPath}`, bytes: utf8(folder), isOwn: () => true }
     this.#last = parseMetaName(head)
   }
 
@@ -151,16 +191,29 @@ export class ContinuousLayout implements LogLayout {
     })
     this.#last = nextMetaFile(this.#last, { storeId, checkpointTs, ...bounds }, bytes, codec)
     return [
-      ...sealed.map(file => ({ path: `${this.#folder}/${path}`, bytes: file.bytes })),
-      { path: `${this.#folder}/${logFolders.meta}/${this.#last.name}`, bytes },
+      ...sealed.map(file => ({ path: `${this.folder}/${path}`, bytes: file.bytes })),
+      { path: `${this.folder}/${metaPathsOf(this.#last)[0]}`, bytes },
     ]
   }
 
+  checkpointPath(storeId: number): string {
+    return `${this.folder}/${logFolders.checkpoints}/${storeId}.json`
+  }
+
   checkpointFile({ fromTs, checkpointTs, heads }: LogTask): LogFile {
-    const { storeId, codec } = this.#ports
+    const { storeId, clusterId, codec } = this.#ports
     return {
-      path: `${this.#folder}/${logFolders.checkpoints}/${storeId}.json`,
-      bytes: encodeCheckpoint({ clusterId: String(this.#clusterId), fromTs, checkpointTs, heads }, codec),
+      path: this.checkpointPath(storeId),
+      bytes: encodeCheckpoint({ clusterId: String(clusterId), fromTs, checkpointTs, heads }, codec),
+    }
+  }
+
+  readCheckpoint(bytes: Uint8Array): StoredCheckpoint | undefined {
+    try {
+      return decodeCheckpoint(bytes, this.#ports.codec)
+    } catch (error) {
+      if (error instanceof LogFormatError) return undefined
+      throw error
     }
   }
 

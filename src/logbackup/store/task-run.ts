@@ -19,6 +19,7 @@ import { decodeTask, encodeFailure } from '../task-info.js'
 import type { TaskDefinition } from '../task-info.js'
 import { sleep } from './api.js'
 import type { LogBackupHost, LogStorage } from './api.js'
+import { LocationGuard, OtherWriterError } from './location-guard.js'
 import { Batch, brLayout, ContinuousLayout } from './log-layouts.js'
 import type { LogFile, LogLayout } from './log-layouts.js'
 import { RegionFeeds } from './region-feeds.js'
@@ -47,6 +48,8 @@ export interface RunPorts {
   readonly onNews: () => void
   /** Gets the current checkpoint from PD. @returns false if PD did not respond */
   readonly sync: () => Promise<boolean>
+  /** All stores that PD knows, with the tombstones. */
+  readonly storeIds: () => Promise<readonly number[]>
 }
 
 /** A restore holds a whole file of `karst backup` in memory. */
@@ -59,6 +62,10 @@ const requestRetryMs = 10_000
 const retryMsMax = 10_000
 /** Like TiKV, a store pauses a task of `br log` after so many failures in a row. */
 const failuresMax = 31
+/** A store without changes checks its location this often. */
+const idleCheckMs = 8_000
+const checkpointBytesMax = 4 << 20
+const peekBytes = 16
 
 /**
  * Runs one revision of a task on a store, until it is paused, changed or stopped.
@@ -68,11 +75,12 @@ const failuresMax = 31
  */
 export class TaskRun {
   readonly #ports: RunPorts
-  /** The writes in progress. Each has its own signal, because one that lives for months would collect their listeners. */
-  readonly #writes = new Set<AbortController>()
+  /** The requests in progress. Each has its own signal, because one that lives for months would collect their listeners. */
+  readonly #requests = new Set<AbortController>()
   readonly #isContinuous: boolean
   /** Undefined if the task cannot run. */
   readonly #parts: (TaskDefinition & { readonly layout: LogLayout; readonly feeds: RegionFeeds }) | undefined
+  readonly #guard: LocationGuard | undefined
   readonly #problems = { flush: '', checkpoint: '' }
   #task: LogTask
   #hasStopped = false
@@ -85,10 +93,11 @@ export class TaskRun {
   #flushedAtMs = Number.NEGATIVE_INFINITY
   #dueSinceMs: number | undefined
   #wantedTs = tsZero
-  /** The last checkpoint that this store has written to the storage. */
-  storedTs = tsZero
+  #checkedAtMs = Number.NEGATIVE_INFINITY
   /** `brpb.StreamBackupError`, once the store has given up. */
   failure = emptyBytes
+  /** Set with `failure` if the task must never be resumed. */
+  endReason: string | undefined
 
   /** @param task  with its definition @param head  the `.meta` file after which this store continues */
   constructor(ports: RunPorts, task: LogTask, head: string) {
@@ -104,9 +113,9 @@ export class TaskRun {
       const definition = decodeTask(task.name, task.info)
       if (!this.#isContinuous && task.ranges.length === 0) throw new Error('the task has no key ranges')
       const { keys, logKey } = definition
-      const layoutPorts = { storeId, codec: host.codec, random: env.random, logKey }
+      const layoutPorts = { storeId, clusterId, codec: host.codec, random: env.random, logKey }
       const layout = this.#isContinuous
-        ? new ContinuousLayout(layoutPorts, definition.folder, clusterId, head)
+        ? new ContinuousLayout(layoutPorts, definition.folder, head)
         : brLayout(layoutPorts, keys && (() => this.#openEncrypter(keys)))
       const feeds = this.#openFeeds(this.#isContinuous ? continuousKeys : brKeys(host.isV1(), task.ranges))
       this.#parts = { ...definition, layout, feeds }
@@ -115,14 +124,32 @@ export class TaskRun {
       return
     }
     // A location or a key that this store refuses shows at once, and not at the first flush.
-    const { keys } = this.#parts
-    void this.#retrying('checkpoint', () =>
-      keys === undefined ? this.#openStorage() : this.#openStorage().then(() => this.#openEncrypter(keys)),
-    )
+    const { keys, layout, location } = this.#parts
+    const guard = (this.#guard = new LocationGuard({
+      storeId,
+      layout,
+      directory: location.kind === 'directory' ? location.path : undefined,
+      task: () => this.#task,
+      checkpointTs: () => this.#checkpointTs,
+      sync: ports.sync,
+      storeIds: ports.storeIds,
+      read: path => this.#read(path),
+      peek: path => this.#readStored(path, peekBytes, 0),
+      write: file => this.#write(file),
+    }))
+    void this.#retrying('checkpoint', async () => {
+      await this.#openStorage()
+      if (keys !== undefined) await this.#openEncrypter(keys)
+      await guard.writeFlush([])
+    })
   }
 
   get startTs(): Ts {
     return this.#parts?.startTs ?? tsZero
+  }
+  /** The last checkpoint that this store has written to the storage, or at first has found there. */
+  get storedTs(): Ts {
+    return this.#guard?.storedTs ?? tsZero
   }
   get feeds(): RegionFeeds | undefined {
     return this.#isStopped() ? undefined : this.#parts?.feeds
@@ -191,15 +218,13 @@ export class TaskRun {
   onSynced(task: LogTask, { wantedTs, writesCheckpoint }: Responses['SyncLogBackup']): void {
     this.#task = task
     this.want(wantedTs)
-    const layout = this.#parts?.layout
-    if (!writesCheckpoint || layout === undefined || this.#isWritingCheckpoint || task.checkpointTs <= this.storedTs)
-      return
+    const [layout, guard] = [this.#parts?.layout, this.#guard]
+    if (!writesCheckpoint || layout === undefined || guard?.hasPassed !== true) return
+    if (this.#isWritingCheckpoint || task.checkpointTs <= this.storedTs) return
     if (this.#wantedTs <= this.storedTs && !layout.isCheckpointDue(task, this.storedTs)) return
     this.#isWritingCheckpoint = true
     void this.#retrying('checkpoint', async () => {
-      const latest = this.#task
-      await this.#write(layout.checkpointFile(latest))
-      this.storedTs = latest.checkpointTs
+      await guard.writeCheckpoint(this.#task)
       this.#isWritingCheckpoint = false
       this.#ports.onNews()
     })
@@ -259,7 +284,10 @@ export class TaskRun {
       // A retry writes the same contents under the same names, so an earlier attempt that arrives late changes nothing.
       if (batch !== undefined && batch.bytes > 0) files = await layout.filesOf(batch, checkpointTs)
       batch = undefined
-      for (; files.length > 0; files.shift()) await this.#write(files[0]!)
+      if (files.length > 0 || this.#flushedAtMs - this.#checkedAtMs >= idleCheckMs) {
+        await this.#guard!.writeFlush(files)
+        this.#checkedAtMs = this.#flushedAtMs
+      }
       if (this.#isStopped()) return
       this.#flushingBytes = undefined
       commit()
@@ -295,20 +323,41 @@ export class TaskRun {
     throw error
   }
 
-  async #write({ path, bytes }: LogFile): Promise<void> {
-    if (this.#isStopped()) return
-    const write = new AbortController()
-    this.#writes.add(write)
+  async #request<Result>(send: (storage: LogStorage, signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    if (this.#isStopped()) throw new Error('the task has ended')
+    const request = new AbortController()
+    this.#requests.add(request)
     try {
-      const { logKey } = this.#parts!
-      const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
-      write.signal.throwIfAborted()
-      await (await this.#openStorage()).write(path, stored, write.signal)
+      const storage = await this.#openStorage()
+      request.signal.throwIfAborted()
+      return await send(storage, request.signal)
     } finally {
-      this.#writes.delete(write)
+      this.#requests.delete(request)
     }
+  }
+
+  async #write({ path, bytes }: LogFile): Promise<void> {
+    const { logKey } = this.#parts!
+    const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
+    await this.#request((storage, signal) => storage.write(path, stored, signal))
     this.#ports.counters.files++
     this.#ports.counters.bytes += bytes.length
+  }
+
+  #readStored(path: string, bytesMax: number, offset?: number): Promise<Uint8Array | undefined> {
+    return this.#request((storage, signal) =>
+      storage.read(path, bytesMax, signal, offset).catch((error: unknown) => {
+        if (error instanceof ExternalStorageError && (error.code === 'missing' || error.mayBeMissing)) return undefined
+        throw error
+      }),
+    )
+  }
+
+  async #read(path: string): Promise<Uint8Array | undefined> {
+    const { logKey } = this.#parts!
+    const stored = await this.#readStored(path, checkpointBytesMax)
+    if (stored === undefined || logKey === undefined) return stored
+    return await this.#ports.host.ciphers().openFile(logKey, path, stored)
   }
 
   /** Repeats a step until it succeeds or the run ends. It never rejects. */
@@ -324,6 +373,10 @@ export class TaskRun {
         // Another attempt could report a flush that has broken an invariant as a success.
         if (error instanceof AssertionError) return this.#fail('KV:LogBackup:Other', reportException(env, error))
         const reason = (error as Error).message
+        if (error instanceof OtherWriterError) {
+          this.endReason = reason
+          return this.#fail('KV:LogBackup:Other', reason)
+        }
         counters.errors++
         if (this.#problems[step] === '') env.log('warn', 'log-backup.write-failed', { reason })
         this.#problems[step] = reason
@@ -346,7 +399,7 @@ export class TaskRun {
   close(): void {
     if (this.#isStopped()) return
     this.#hasStopped = true
-    for (const write of this.#writes) write.abort()
+    for (const request of this.#requests) request.abort()
     this.#parts?.feeds.close()
     this.#batch = new Batch(this.#partBytes)
     this.#flushingBytes = undefined

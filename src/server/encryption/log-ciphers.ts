@@ -88,6 +88,10 @@ export class StoreLogCiphers implements LogCiphers {
     return new FileSealer(logKey).seal(path, bytes)
   }
 
+  openFile(logKey: Uint8Array, path: string, stored: Uint8Array): Promise<Uint8Array | undefined> {
+    return new FileSealer(logKey).open(path, Buffer.from(stored))
+  }
+
   async #dataKeyOf(info: FileEncryptionInfo, { dataKey, masterKeys }: ReadingKeys): Promise<Uint8Array> {
     if (info.plainTextDataKey !== undefined) {
       if (dataKey !== undefined) return dataKey

@@ -22,7 +22,9 @@ import { S3Backend } from './s3-backend.js'
 const nameBytesMax = 512
 const suffixes = /\.(sst|token)$/
 /** Other programs use these suffixes too, so such a file must also be where a log backup puts it. */
-const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/[\w-]+\.(log|meta|json))$/
+const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/(\d+-\d+\/)?[\w-]+\.(log|meta|json))$/
+/** A store reads these, and never writes them, to recognize the location of a log backup. */
+const locationFiles = ['backupmeta', 'location.json']
 const defaultRetryMs = 300_000
 
 const noop: Backend = {
@@ -150,7 +152,7 @@ class CheckedStorage implements ExternalStorage {
   async read(name: string, bytesMax: number, signal: AbortSignal, offset?: number): Promise<Buffer> {
     const parts: Buffer[] = []
     await this.#backend.stream(
-      checked(name),
+      locationFiles.includes(name) ? name : checked(name),
       async chunks => {
         parts.length = 0
         for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(chunk)

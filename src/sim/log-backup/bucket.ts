@@ -20,7 +20,7 @@ export class Bucket {
   readonly files = new Map<string, Uint8Array>()
   /** Every write that has taken effect, in order. */
   readonly writes: { readonly path: string; readonly bytes: Uint8Array }[] = []
-  /** Until this time of the scheduler, every write fails. */
+  /** Until this time of the scheduler, every request fails. */
   downUntilMs = 0
   failureChance = 0
   meanDelayMs = 5
@@ -31,7 +31,11 @@ export class Bucket {
   ) {}
 
   hostOf(env: SimEnv, settings: LogBackupSettings, isV1 = false): LogBackupHost {
-    const storage = { write: (path: string, bytes: Uint8Array) => this.#write(env, path, bytes), close: () => {} }
+    const storage = {
+      write: (path: string, bytes: Uint8Array) => this.#write(env, path, bytes),
+      read: (path: string) => this.#read(env, path),
+      close: () => {},
+    }
     return {
       settings: () => settings,
       codec: plainCodec,
@@ -42,6 +46,24 @@ export class Bucket {
       isV1: () => isV1,
       load: () => Promise.resolve({ TaskRun }),
     }
+  }
+
+  /** It sees the file as it is at some moment before the response. */
+  #read(env: SimEnv, path: string): Promise<Uint8Array> {
+    const { random, world } = this
+    const fails = world.scheduler.now < this.downUntilMs || random.chance(this.failureChance)
+    const delayMs = random.exponential(this.meanDelayMs)
+    return new Promise((resolve, reject) => {
+      world.scheduler.after(delayMs / 2, () => {
+        const bytes = this.files.get(path)
+        const respond = (): void => {
+          if (fails) reject(new ExternalStorageError('unavailable', 'the simulated storage has failed'))
+          else if (bytes === undefined) reject(new ExternalStorageError('missing', `there is no ${path}`))
+          else resolve(bytes)
+        }
+        world.scheduler.after(delayMs / 2, () => env.post(0, respond))
+      })
+    })
   }
 
   #write(env: SimEnv, path: string, bytes: Uint8Array): Promise<void> {

@@ -1,0 +1,202 @@
+/**
+ * Checks, around each write of a store, that the storage is the task's location and that no other cluster writes to it.
+ *
+ * A copy of all data folders has the same ids, the same task and the same credentials as the original, so nothing inside a cluster can
+ * tell that it is a copy. Only the location can. Its checkpoint files are copies of PD's checkpoint, which never goes back, so:
+ *
+ * - a file that is ahead of PD comes from another cluster;
+ * - so does this store's own file, if it is ahead of where this run began and the run has not written it.
+ *
+ * Neither can follow from a restart, a new PD leader or a write that arrives late, which only leave older checkpoints. A store reports
+ * nothing before its first check, so the PD of a copy cannot catch up with the files unnoticed.
+ *
+ * A directory can also become another one under the same path, when a mount is missing or exchanged. So there the store checks after a
+ * write too, and also that the directory is not an older copy of the location. Such a failure passes once the directory is back.
+ */
+import { equalBytes } from '../../common/encoding/bytes.js'
+import type { Ts } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { LogTask } from '../../wire/log-backup-messages.js'
+import { metaPathsOf, parseMetaName } from '../format/continuous.js'
+import type { LogFile, LogLayout, StoredCheckpoint } from './log-layouts.js'
+
+/** The log must never be continued by this cluster. */
+export class OtherWriterError extends Error {
+  override readonly name = 'OtherWriterError'
+}
+
+export interface GuardPorts {
+  readonly storeId: number
+  readonly layout: LogLayout
+  /** The path, if the location is a directory. */
+  readonly directory: string | undefined
+  /** PD's latest description of the task. */
+  readonly task: () => LogTask
+  /** PD's checkpoint, or before the first the task's start. */
+  readonly checkpointTs: () => Ts
+  /** Updates both. @returns false if PD did not respond */
+  readonly sync: () => Promise<boolean>
+  readonly storeIds: () => Promise<readonly number[]>
+  /** @returns undefined if the file is missing or cannot be decrypted */
+  readonly read: (path: string) => Promise<Uint8Array | undefined>
+  /** The first bytes of a file as it is stored. @returns undefined if it is missing */
+  readonly peek: (path: string) => Promise<Uint8Array | undefined>
+  readonly write: (file: LogFile) => Promise<void>
+}
+
+type Found = StoredCheckpoint & { readonly storeId: number; readonly bytes: Uint8Array }
+
+/** What a directory must hold. */
+interface Expected {
+  /** A checkpoint file that has reached this timestamp. */
+  readonly storedTs: Ts
+  /** These `.meta` files, unless a checkpoint file names them: then `prune` may have deleted them. */
+  readonly heads: readonly string[]
+  readonly paths: readonly string[]
+}
+
+/** The number of its own checkpoint files that a run recognizes. It takes all before them for its own. */
+const attemptsMax = 16
+/** The document that `karst backup` writes to a location before it starts a task. */
+const identityPath = 'location.json'
+
+const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
+
+export class LocationGuard {
+  readonly #ports: GuardPorts
+  readonly #storeIds = new Set<number>()
+  /** The store whose checkpoint file was the newest. Undefined until a check has passed. */
+  #newestId: number | undefined
+  /** This cluster may have written this store's checkpoint file with any timestamp up to here. */
+  #ownUpToTs: Ts
+  readonly #attempts: (LogFile & { readonly ts: Ts })[] = []
+  #head: string
+  #hasSeenMarker = false
+  /** It stays while checks fail, so that a file system which caches for a long time can catch up with it. */
+  #neededTs: Ts | undefined
+  /** The newest checkpoint that was in the location at the first check, or that this run has written. */
+  storedTs = tsZero
+
+  constructor(ports: GuardPorts) {
+    this.#ports = ports
+    this.#ownUpToTs = ports.checkpointTs()
+    this.#head = ports.layout.head
+  }
+
+  get hasPassed(): boolean {
+    return this.#newestId !== undefined
+  }
+
+  /** Writes the files of a flush, or only checks if there are none. @throws OtherWriterError, or an error that may pass */
+  async writeFlush(files: readonly LogFile[]): Promise<void> {
+    const { layout, directory, write } = this.#ports
+    await this.#check({})
+    for (const file of files) await write(file)
+    if (files.length === 0) return
+    if (directory !== undefined) await this.#check({ paths: files.map(({ path }) => path) })
+    this.#head = layout.head
+  }
+
+  /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
+  async writeCheckpoint(task: LogTask): Promise<void> {
+    const { layout, directory, write } = this.#ports
+    const file = layout.checkpointFile(task)
+    await this.#check({ heads: task.heads })
+    if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
+      this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
+    await write(file)
+    if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
+    this.storedTs = task.checkpointTs
+  }
+
+  async #check({ storedTs = tsZero, heads = [], paths = [] }: Partial<Expected>): Promise<void> {
+    const { storeId, task, storeIds } = this.#ports
+    this.#neededTs ??= laterTs(task().storedTs, this.storedTs)
+    const expected = { storedTs: laterTs(storedTs, this.#neededTs), heads: [this.#head, ...heads], paths }
+    // Two checkpoint files are usually enough, however many stores there are.
+    if (this.#newestId === undefined || (await this.#lackOf([storeId, this.#newestId], expected)) !== undefined) {
+      for (const id of await storeIds()) this.#storeIds.add(id)
+      const lack = await this.#lackOf([storeId, ...this.#storeIds], expected)
+      if (lack !== undefined)
+        throw new Error(
+          `${this.#ports.directory ?? 'the storage'} is not the location of the task: ${lack}. Mount the location or put ` +
+            'its files back. If it is lost, stop the task and start a new one',
+        )
+    }
+    this.#neededTs = undefined
+  }
+
+  /** @returns what shows that the storage is not the location; undefined if it is */
+  async #lackOf(storeIds: readonly number[], expected: Expected): Promise<string | undefined> {
+    const { storeId, layout, directory, peek, write } = this.#ports
+    const { marker } = layout
+    const [markerStart, found] = await Promise.all([peek(marker.path), this.#readCheckpoints(storeIds)])
+    if (markerStart !== undefined && !marker.isOwn(markerStart)) return `its ${marker.path} is that of another cluster`
+    if (markerStart === undefined && !(await this.#mayLackMarker(found))) return `it has no ${marker.path}`
+    await this.#checkWriters(found)
+    const lack = directory === undefined ? undefined : await this.#missingOf(found, expected)
+    if (lack !== undefined) return lack
+    if (markerStart === undefined && marker.bytes !== undefined) await write({ path: marker.path, bytes: marker.bytes })
+    this.#hasSeenMarker ||= markerStart !== undefined
+    const newestTs = newestTsOf(found)
+    if (!this.hasPassed && newestTs <= this.#ports.task().checkpointTs) this.storedTs = newestTs
+    this.#newestId = found.find(({ checkpointTs }) => checkpointTs === newestTs)?.storeId ?? storeId
+    return undefined
+  }
+
+  async #readCheckpoints(storeIds: readonly number[]): Promise<Found[]> {
+    const { layout, read } = this.#ports
+    const reads = [...new Set(storeIds)].map(async storeId => {
+      const bytes = await read(layout.checkpointPath(storeId))
+      const checkpoint = bytes && layout.readCheckpoint(bytes)
+      return bytes === undefined || checkpoint === undefined ? [] : [{ ...checkpoint, storeId, bytes }]
+    })
+    return (await Promise.all(reads)).flat()
+  }
+
+  /** A log of `karst backup` has no marker when it begins, or if release 0.5.0 has written it so far. */
+  async #mayLackMarker(found: readonly Found[]): Promise<boolean> {
+    const { layout, directory, task, peek } = this.#ports
+    // BR's marker matters only for a directory, and stores need not be allowed to read BR's bucket.
+    if (layout.marker.bytes === undefined) return directory === undefined
+    if (this.#hasSeenMarker || (found.length === 0 && task().checkpointTs !== tsZero)) return false
+    return directory === undefined || (await peek(identityPath)) !== undefined
+  }
+
+  /** @throws OtherWriterError */
+  async #checkWriters(found: readonly Found[]): Promise<void> {
+    const { storeId, layout, checkpointTs, sync, write } = this.#ports
+    const own = found.find(one => one.storeId === storeId && one.checkpointTs > this.#ownUpToTs)
+    let foreign = own && !this.#attempts.some(({ bytes }) => equalBytes(bytes, own.bytes)) ? own : undefined
+    const last = this.#attempts.at(-1)
+    // The other cluster has replaced a later checkpoint, whose points must stay restorable.
+    if (foreign !== undefined && last !== undefined && foreign.checkpointTs < last.ts) await write(last)
+    if (foreign === undefined && newestTsOf(found) > checkpointTs()) {
+      if (!(await sync()))
+        throw new Error("PD did not respond, so the location's checkpoint cannot be compared with it")
+      foreign = found.find(one => one.checkpointTs > checkpointTs())
+    }
+    if (foreign === undefined) return
+    throw new OtherWriterError(
+      `the location is ahead of this cluster, or has another writer: ${layout.checkpointPath(foreign.storeId)} has the ` +
+        `checkpoint ${foreign.checkpointTs}, which this cluster did not write. One of two clusters was started from a copy of ` +
+        "the other's data folders. The log stays restorable. Start a new log, in a location of its own if the other cluster still runs",
+    )
+  }
+
+  async #missingOf(found: readonly Found[], { storedTs, heads, paths }: Expected): Promise<string | undefined> {
+    const { layout, peek } = this.#ports
+    if (newestTsOf(found) < storedTs) return `its checkpoint is ${newestTsOf(found)}, and ${storedTs} was written`
+    const published = new Set(found.flatMap(one => one.heads))
+    const metaFiles = [...new Set(heads)].flatMap(name => (published.has(name) ? [] : (parseMetaName(name) ?? [])))
+    const wanted = [
+      ...metaFiles.map(file => metaPathsOf(file).map(path => `${layout.folder}/${path}`)),
+      ...paths.map(path => [path]),
+    ]
+    const lacks = wanted.map(async places => {
+      for (const path of places) if ((await peek(path)) !== undefined) return undefined
+      return `it has no ${places[0]!}`
+    })
+    return (await Promise.all(lacks)).find(lack => lack !== undefined)
+  }
+}

@@ -1,0 +1,257 @@
+// A store writes only to its task's location, and only while no copy of its cluster does.
+import t from 'tap'
+import type { Test } from 'tap'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import type { Ts } from '../../src/common/ids.js'
+import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
+import { codecOf } from '../../src/kvproto/proto-codec.js'
+import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
+import { encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { describeFailure } from '../../src/logbackup/task-info.js'
+import { putOp } from '../../src/pd/api.js'
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
+import { Bucket, plainCodec } from '../../src/sim/log-backup/bucket.js'
+import { play } from '../pd/cluster-kit.js'
+import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { folder, SimLog } from './kit.js'
+
+type Files = ReadonlyMap<string, Uint8Array>
+
+const directory = { local: { path: '/backups' } }
+const oneStore: Partial<Shape> = { stores: 1, pd: { maxReplicas: 1 } }
+const put = (c: Cluster, key: string): Promise<unknown> =>
+  c.client().transact(txn => Promise.resolve(txn.put(key, 'v')))
+const checkpointOf = async (c: Cluster): Promise<Ts> => (await c.pd.controlLogBackup({})).task!.checkpointTs
+
+/** A location, and what the stores see instead of it while it is not mounted. */
+class Mounts {
+  readonly log = new SimLog()
+  #other: Bucket | undefined
+  #isMisled = false
+
+  readonly host: SimLog['host'] = (env, c) => {
+    const real = this.log.host(env, c)
+    const other = (this.#other ??= new Bucket(c, c.random.fork('other'))).hostOf(env, this.log.settings)
+    const openStorage: typeof real.openStorage = async (...args) => {
+      const [right, wrong] = [await real.openStorage(...args), await other.openStorage(...args)]
+      const current = (): typeof right => (this.#isMisled ? wrong : right)
+      return {
+        read: (...request) => current().read(...request),
+        write: (...request) => {
+          this.beforeWrite?.(request[0])
+          return current().write(...request)
+        },
+        close: () => {},
+      }
+    }
+    return { ...real, openStorage }
+  }
+  beforeWrite: ((path: string) => void) | undefined
+
+  get strayWrites(): number {
+    return this.#other!.writes.length
+  }
+
+  mount(files: Files): void {
+    this.#other!.files.clear()
+    for (const [path, bytes] of files) this.#other!.files.set(path, bytes)
+    this.#isMisled = true
+  }
+
+  restore(): void {
+    this.#isMisled = false
+  }
+}
+
+function withMounts(
+  t: Test,
+  shape: Partial<Shape>,
+  script: (c: Cluster, mounts: Mounts) => Promise<void>,
+): Promise<void> {
+  const mounts = new Mounts()
+  return play(t, { members: 1, stores: 3, logBackup: mounts.host, ...shape }, c => {
+    mounts.log.bucket.files.set('location.json', utf8('{}'))
+    return script(c, mounts)
+  })
+}
+
+async function restart(c: Cluster, ...names: string[]): Promise<void> {
+  for (const name of names) c.kill(name)
+  await Promise.all(names.map(name => (name.startsWith('pd') ? c.startMember(name) : c.startStore(name))))
+}
+
+async function startBrTask(c: Cluster): Promise<void> {
+  await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
+  const keys = keysOfTask('pitr')
+  const task = { storage: directory, startTs: await c.pd.tso(1) }
+  const info = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo').encode(task)
+  const success = [
+    putOp({ key: keyBytes(keys.info), value: info }),
+    putOp({ key: keyBytes(`${keys.ranges}t`), value: utf8('u') }),
+  ]
+  await c.members.get(c.leader)!.etcd.txn({ compare: [], success, failure: [] })
+}
+
+async function failureOf(c: Cluster): Promise<string> {
+  await c.until('the end', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
+  const { task, failures } = await c.pd.controlLogBackup({})
+  return [task!.endReason, ...failures.map(describeFailure)].join()
+}
+
+t.test('a cluster that was started from a copy leaves the location as it is, and ends its task', async t => {
+  // A second run with the same seed has the state that a copy of all folders would have.
+  const untilTheCopy = async (c: Cluster, log: SimLog): Promise<void> => {
+    await log.start(c)
+    await put(c, 'before')
+    await log.catchUp(c)
+  }
+  let original: Files = new Map()
+  await withMounts(t, {}, async (c, { log }) => {
+    await untilTheCopy(c, log)
+    await put(c, 'after')
+    await log.catchUp(c)
+    original = new Map(log.bucket.files)
+  })
+  await withMounts(t, {}, async (c, { log }) => {
+    await untilTheCopy(c, log)
+    const stores = [...c.stores.keys()]
+    for (const name of stores) c.kill(name)
+    await c.sleep(60_000)
+    for (const [path, bytes] of original) log.bucket.files.set(path, bytes)
+    const writes = log.bucket.writes.length
+    await Promise.all(stores.map(name => c.startStore(name)))
+    await put(c, 'of the copy')
+    t.match(await failureOf(c), /the location is ahead of this cluster/)
+    t.match((await c.pd.getHealth()).problems.map(({ kind }) => kind).join(), 'log-backup-failed')
+    await c.sleep(20_000)
+    t.same([log.bucket.writes.length, await log.rows()], [writes, { before: 'v', after: 'v' }])
+  })
+})
+
+t.test("another writer is noticed even if it is behind, and does not take the log's points with it", t =>
+  withMounts(t, oneStore, async (c, { log }) => {
+    await log.start(c)
+    await log.catchUp(c)
+    const earlier = log.checkpoint!
+    await put(c, 'k')
+    await log.catchUp(c)
+    await c.sleep(500)
+    const path = `${folder}/checkpoints/${c.storeIds.get('store-1')!}.json`
+    const checkpointTs = (earlier.checkpointTs + 1n) as Ts
+    log.bucket.files.set(path, encodeCheckpoint({ ...earlier, checkpointTs }, plainCodec))
+    t.match(await failureOf(c), /has another writer/)
+    t.same(await log.rows(), { k: 'v' })
+  }),
+)
+
+t.test('restarts, new PD leaders and writes that arrive late are not taken for a copy', t =>
+  withMounts(t, { members: 3 }, async (c, { log }) => {
+    await log.start(c)
+    log.bucket.failureChance = 0.1
+    const expected: Record<string, string> = {}
+    for (let round = 0; round < 8; round++) {
+      await put(c, `k${round}`)
+      expected[`k${round}`] = 'v'
+      await c.sleep(c.random.below(3_000))
+      const stores = [...c.stores.keys()]
+      await restart(c, ...[[c.leader], stores.slice(0, 1), stores, [...c.members.keys(), ...stores]][round % 4]!)
+      await log.catchUp(c)
+      const { path, bytes } = c.random.pick(log.bucket.writes.filter(write => write.path.endsWith('.json')))!
+      log.bucket.files.set(path, bytes)
+    }
+    await log.catchUp(c)
+    t.same([(await c.pd.controlLogBackup({})).task!.isPaused, await log.rows()], [false, expected])
+  }),
+)
+
+t.test('the checkpoint waits while a store sees another directory, and the log is whole afterwards', t =>
+  withMounts(t, {}, async (c, mounts) => {
+    const { log } = mounts
+    await log.start(c, directory)
+    const expected: Record<string, string> = { first: 'v' }
+    const olderCopy = new Map(log.bucket.files)
+    await put(c, 'first')
+    await log.catchUp(c)
+    await c.sleep(2_000)
+    const directories = { empty: new Map(), foreign: new Map([['location.json', utf8('{}')]]), olderCopy }
+    for (const [name, files] of Object.entries<Files>(directories)) {
+      for (const when of ['running', 'restarted', 'writing']) {
+        const key = `${name} while ${when}`
+        const strays = mounts.strayWrites
+        if (when !== 'writing') mounts.mount(files)
+        else
+          mounts.beforeWrite = path => {
+            if (!path.endsWith('.meta')) return
+            mounts.mount(files)
+            mounts.beforeWrite = undefined
+          }
+        if (when === 'restarted') await restart(c, ...c.stores.keys())
+        const before = await c.pd.tso(1)
+        await put(c, key)
+        expected[key] = 'v'
+        await c.sleep(7_000)
+        t.match((await c.pd.controlLogBackup({})).problems.join(), /\/backups is not the location of the task/, key)
+        if (when !== 'writing') t.same([mounts.strayWrites, (await checkpointOf(c)) <= before], [strays, true], key)
+        mounts.restore()
+        await log.catchUp(c)
+        t.same(await log.rows(), expected, key)
+        await c.sleep(2_000)
+      }
+    }
+  }),
+)
+
+t.test('a log that release 0.5.0 began is continued', t =>
+  withMounts(t, oneStore, async (c, { log }) => {
+    await log.start(c, directory)
+    await put(c, 'old')
+    await log.catchUp(c)
+    c.kill('store-1')
+    const { files } = log.bucket
+    files.delete(`${folder}/started.token`)
+    for (const [path, bytes] of [...files])
+      if (path.endsWith('.meta') && files.delete(path)) files.set(path.replace(/\/\d+-\d+\//, '/'), bytes)
+    await c.startStore('store-1')
+    await put(c, 'new')
+    await log.catchUp(c)
+    t.same([await log.rows(), files.has(`${folder}/started.token`)], [{ old: 'v', new: 'v' }, true])
+  }),
+)
+
+t.test("a task of br log writes only beside its cluster's backupmeta, and not behind a later checkpoint", t =>
+  withMounts(t, oneStore, async (c, mounts) => {
+    const { bucket, settings } = mounts.log
+    settings.maxFlushIntervalMs = 2_500
+    const backupmeta = (clusterId: bigint): Uint8Array => {
+      const bytes = [0x08]
+      for (let rest = clusterId; rest > 0n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0))
+      return Uint8Array.of(...bytes, 0x12, 0)
+    }
+    await c.pd.tso(1)
+    bucket.files.set('backupmeta', backupmeta(c.pd.clusterId!))
+    const client = connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe })
+    const metaFiles = (): number => [...bucket.files.keys()].filter(path => path.endsWith('.meta')).length
+    const directories = [new Map(), new Map([['backupmeta', backupmeta(c.pd.clusterId! ^ 1n)]]), new Map(bucket.files)]
+    for (const [at, files] of (directories as Files[]).entries()) {
+      mounts.mount(files)
+      if (at === 0) await startBrTask(c)
+      const before = await c.pd.tso(1)
+      await client.transact(txn => Promise.resolve(txn.put(encodeBytes(utf8(`t${at}`)), 'v')))
+      const after = await c.pd.tso(1)
+      await c.sleep(15_000)
+      t.match((await c.pd.controlLogBackup({})).problems, [/is not the location of the task/])
+      t.same([mounts.strayWrites, (await checkpointOf(c)) <= before], [0, true])
+      mounts.restore()
+      await c.until('the checkpoint', async () => (await c.pd.controlLogBackup({})).task!.storedTs >= after)
+      t.equal(metaFiles(), at + 1)
+    }
+    c.kill('store-1')
+    await c.sleep(5_000)
+    const later = Buffer.alloc(8)
+    later.writeBigUInt64LE(await c.pd.tso(1))
+    bucket.files.set(`v1/global_checkpoint/${c.storeIds.get('store-1')!}.ts`, later)
+    await c.startStore('store-1')
+    t.match(await failureOf(c), /the location is ahead of this cluster/)
+  }),
+)
