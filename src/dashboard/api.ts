@@ -25,7 +25,7 @@ export interface StoreRow extends StoreStatus {
   readonly labels: Readonly<Record<string, string>>
   /** The zone with the labels above it, such as `eu/z1`. Absent if that is just the `zone` label. */
   readonly zone?: string
-  /** The most severe condition that applies: `up`, `slow`, `low space`, `disk full`, `no answer`, or its liveness. */
+  /** The most severe condition that applies: its `label` in the table of conditions, `no answer`, or the store's liveness. */
   readonly condition: string
   readonly capacityBytes: number
   readonly availableBytes: number

@@ -1,4 +1,5 @@
 /** The cluster's problems, grouped by cause and ordered worst first. */
+import { conditionTable } from '../common/cluster/conditions.js'
 import type { ClusterHealth } from '../wire/messages.js'
 import type { Cause, MemberRow, StoreRow } from './api.js'
 import type { Availability } from './availability.js'
@@ -7,14 +8,11 @@ import { isSilent, plural } from './format.js'
 const namesMax = 8
 
 /** PD's problem kinds about stores, worst first, with the text for several stores. */
-const storeKinds: Readonly<Record<string, string>> = {
-  'store-disk-full': 'have a full disk',
-  'store-slow': 'have a slow disk',
-  'store-low-space': 'are short of space',
-  'store-clock': "have a clock that differs from PD's",
-  'store-unheard': "have not reported since PD's election",
-  'store-offline': 'are offline: their replicas are being moved away',
-}
+const storeKinds: Readonly<Record<string, string>> = Object.fromEntries(
+  Object.values(conditionTable).flatMap(({ problem, plural: text }) =>
+    problem === undefined || text === undefined ? [] : [[problem, text]],
+  ),
+)
 /** Problem kinds that `Availability` and the stores' conditions already show. */
 const covered = [
   'store-down',

@@ -1,17 +1,11 @@
 /** Formats figures and untrusted text, the same way on the page and in a terminal. */
+import { bytesText, rounded, scaled } from '../common/metrics/number-text.js'
 import type { KeyLabel, Overview, RangeLabel, SlowRow, StoreRow } from './api.js'
 
-/** Rounds to three significant digits, or to an integer from 100 on. */
-export const rounded = (value: number): number => (value >= 100 ? Math.round(value) : Number(value.toPrecision(3)))
-
-function scaled(value: number, base: number, units: readonly string[]): string {
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, value)) / Math.log2(base)))
-  return `${rounded(value / base ** power)}${units[power]}`
-}
+export { bytesText, rounded }
 
 export const countText = (count: number | null = null): string =>
   count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
-export const bytesText = (bytes: number): string => scaled(bytes, 1_024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB'])
 
 export function durationText(ms: number | null = null): string {
   if (ms === null) return '–'

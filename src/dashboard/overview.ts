@@ -1,3 +1,4 @@
+import { conditionTable } from '../common/cluster/conditions.js'
 import { zoneNameOf } from '../common/cluster/nodes.js'
 import { nodeStatuses } from '../pd/core/node-status.js'
 import { noteOf, recordOf } from '../pd/core/operator-history.js'
@@ -116,12 +117,11 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
   }
 }
 
-function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowSpace, stats }: StoreHealth): string {
+function conditionOf({ leadership, probes }: Survey, { storeId, liveness }: StoreHealth): string {
   if (liveness === 'down' || liveness === 'disconnected') return liveness
   if (probes.get(storeId)?.isResponsive === false) return 'no answer'
-  if (stats.isDiskFull) return 'disk full'
-  if (leadership.health.isSlow({ storeId, liveness })) return 'slow'
-  return isLowSpace ? 'low space' : liveness
+  const { conditions } = leadership.coordinator.cluster.conditions.of(storeId)
+  return conditions.flatMap(({ kind }) => conditionTable[kind].label ?? [])[0] ?? liveness
 }
 
 /** The last rates of a region that has stopped serving are not current. */

@@ -6,6 +6,8 @@ import { tsZero } from '../common/keys/ts-codec.js'
 import type { ClusterHealth, HealthProblem, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
+import { findingsOf, problemOf } from './core/findings.js'
+import type { Finding } from './core/findings.js'
 import { PatrolPace } from './core/patrol-pace.js'
 import { regionViolations, rulesOf } from './core/placement.js'
 import { problemsMax, RegionCensus } from './core/region-census.js'
@@ -16,6 +18,7 @@ import { matchedVoters } from './core/rules/unmatched.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { isLowSpace } from './core/store-space.js'
+import type { StoreVerdict } from './core/store-verdict.js'
 import { inconsistentRegions } from './inconsistent-regions.js'
 import { Lazy } from './scheduling/replica-scheduler.js'
 import { stalledReplicaProblems } from './stalled-replicas.js'
@@ -28,8 +31,9 @@ export interface HealthPort {
   readonly stores: () => ReadonlyMap<StoreId, StoreView>
   readonly nowMs: () => number
   readonly circumstances: () => string
-  readonly isSlow: (store: StoreId) => boolean
   readonly ruleProblems: () => readonly HealthProblem[]
+  readonly verdicts: () => ReadonlyMap<StoreId, StoreVerdict>
+  readonly memberFindings: (() => readonly Finding[]) | undefined
   readonly gcProblems: () => readonly HealthProblem[]
 }
 
@@ -39,8 +43,6 @@ const regionsPerStep = 4_096
 const heartbeatsMissedMax = 3
 /** The region heartbeat interval that is assumed for a store that does not report its own. */
 const regionHeartbeatMsDefault = 10_000
-/** A larger clock offset is reported as a problem. Wall clocks decide TTLs, which are in seconds. */
-const clockAheadMsMax = 2_000
 
 /** Cluster health as PD's leader derives it from heartbeats: region leaders, store liveness and current problems. */
 export class Health {
@@ -147,8 +149,9 @@ export class Health {
     const first = [
       ...this.#restoreProblems(),
       ...inconsistentRegions(stores),
-      ...this.#storeProblems(stores),
       ...this.#port.ruleProblems(),
+      ...this.findings().flatMap(finding => problemOf(finding) ?? []),
+      ...this.#versionProblems(),
       ...this.#port.gcProblems(),
       ...this.logBackupProblems(),
     ]
@@ -187,9 +190,13 @@ export class Health {
     return stores
   }
 
-  /** True if the store's disk is much slower than the others. False for a store without recent heartbeats. */
-  isSlow({ storeId, liveness }: Pick<StoreHealth, 'storeId' | 'liveness'>): boolean {
-    return liveness === 'up' && this.#port.isSlow(storeId)
+  /** The conditions of all stores except tombstones, and of PD's members. */
+  findings(): readonly Finding[] {
+    const { verdicts, state, memberFindings } = this.#port
+    const ofStores = [...verdicts()]
+      .filter(([storeId]) => state().stores.get(storeId)?.state !== 'tombstone')
+      .flatMap(([storeId, { conditions }]) => findingsOf({ storeId }, conditions))
+    return [...ofStores, ...(memberFindings?.() ?? [])]
   }
 
   #restoreProblems(): readonly HealthProblem[] {
@@ -197,40 +204,13 @@ export class Health {
     return record === undefined ? [] : [{ kind: 'restore-unfinished', subject: 0, text: unfinishedRestoreText(record) }]
   }
 
-  #storeProblems(stores: readonly StoreHealth[]): readonly HealthProblem[] {
-    const problems: HealthProblem[] = []
+  #versionProblems(): readonly HealthProblem[] {
     const versions = new Map<string, StoreId[]>()
-    for (const { storeId, liveness, silentMs, isLowSpace: isLow, clockAheadMs, stats } of stores) {
-      const add = (kind: string, text: string): void => {
-        problems.push({ kind, subject: storeId, text: `store ${storeId} ${text}` })
-      }
-      const meta = this.#port.state().stores.get(storeId)
-      versions.set(meta?.version ?? '', [...(versions.get(meta?.version ?? '') ?? []), storeId])
-      if (meta?.state === 'offline') add('store-offline', 'is offline: its replicas are being moved away')
-      if (liveness === 'unheard')
-        add('store-unheard', `has not reported since PD's election, ${Math.round(silentMs / 1_000)} s ago`)
-      else if (liveness !== 'up')
-        add(`store-${liveness}`, `is ${liveness}: no heartbeat for ${Math.round(silentMs / 1_000)} s`)
-      const freeText = `${Math.round(stats.availableBytes / 2 ** 20)} MiB of ${Math.round(stats.capacityBytes / 2 ** 20)} MiB are free`
-      if (stats.isDiskFull) add('store-disk-full', `has a full disk: ${freeText}`)
-      else if (isLow) add('store-low-space', `is short of space: ${freeText}`)
-      if (this.isSlow({ storeId, liveness })) {
-        const { syncMs = 0, applyMs = 0 } = stats.load ?? {}
-        add(
-          'store-slow',
-          `has a slow disk: ${Math.round(syncMs)} ms for a sync of its log, ${Math.round(applyMs)} ms for its engine`,
-        )
-      }
-      if (Math.abs(clockAheadMs) > clockAheadMsMax) {
-        const way = clockAheadMs > 0 ? 'ahead of' : 'behind'
-        add('store-clock', `has a clock that is ${Math.abs(clockAheadMs / 1_000).toFixed(1)} s ${way} PD's`)
-      }
-    }
-    if (versions.size > 1) {
-      const text = [...versions].map(([version, ids]) => `${version} on store ${ids.join(', ')}`).join('; ')
-      problems.push({ kind: 'versions', subject: 0, text: `stores run different versions: ${text}` })
-    }
-    return problems
+    for (const { storeId, state, version } of this.#port.state().stores.values())
+      if (state !== 'tombstone') versions.set(version, [...(versions.get(version) ?? []), storeId])
+    if (versions.size <= 1) return []
+    const text = [...versions].map(([version, ids]) => `${version} on store ${ids.join(', ')}`).join('; ')
+    return [{ kind: 'versions', subject: 0, text: `stores run different versions: ${text}` }]
   }
 }
 

@@ -1,16 +1,21 @@
+import { groupOf } from '../common/cluster/conditions.js'
+import { findingMetrics } from './core/findings.js'
 import type { Leadership } from './leadership.js'
 
-/** The PD leader's lag and latency metrics, for /metrics. */
+/** The PD leader's metrics of lag, latency and conditions, for /metrics. */
 export function lagMetrics({ health, coordinator, gc }: Leadership): Record<string, number> {
+  const findings = health.findings()
+  const slow = new Set(findings.filter(({ kind }) => groupOf(kind) === 'disk-speed').map(one => one.subject.storeId))
   const metrics: Record<string, number> = {
     pd_gc_lag_seconds: gc.lagMs / 1_000,
     pd_gc_hold_unmoved_seconds: gc.unmovedMs / 1_000,
+    ...findingMetrics(findings),
     ...coordinator.roundTimes.metrics('pd_scheduler_round_seconds'),
     ...coordinator.operatorTimes.metrics('pd_operator_seconds'),
   }
   for (const store of health.stores()) {
     metrics[`pd_store_silent_seconds{store="${store.storeId}"}`] = store.silentMs / 1_000
-    metrics[`pd_store_slow{store="${store.storeId}"}`] = Number(health.isSlow(store))
+    metrics[`pd_store_slow{store="${store.storeId}"}`] = Number(slow.has(store.storeId))
   }
   return metrics
 }

@@ -13,6 +13,7 @@ import { BoundaryRepair } from './scheduling/boundary-repair.js'
 import { Coordinator } from './scheduling/coordinator.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import type { Finding } from './core/findings.js'
 import { Flows } from './core/flows.js'
 import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
@@ -54,6 +55,8 @@ export interface LeadershipPort {
   /** The features of this build, and those that the members have reported (undefined if a member has not). */
   readonly ownFeatures: bigint
   readonly memberFeatures: () => readonly (bigint | undefined)[]
+  /** The conditions of PD's members. */
+  readonly memberFindings?: (() => readonly Finding[]) | undefined
   /** Proposes a command to PD's Raft group. `done` runs once, in a later event-loop iteration. */
   readonly propose: (command: PdCommand, done: (result: Proposed) => void) => void
 }
@@ -152,8 +155,9 @@ export class Leadership {
       stores: () => this.scheduler.storeViews(),
       nowMs: () => this.#nowMs,
       circumstances: this.#circumstances,
-      isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
       ruleProblems: () => this.placement.problems(this.scheduler.storeViews()),
+      verdicts: () => this.coordinator.cluster.conditions.refresh(),
+      memberFindings: port.memberFindings,
       gcProblems: () => this.gc.problems(),
     })
     this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)
@@ -210,7 +214,7 @@ export class Leadership {
       requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
       busyPercentOf: region => this.coordinator.cluster.heat.busyPercentOf(region),
       isOverdue: store => liveness.isOverdue(store, this.#nowMs),
-      troubleOf: store => this.coordinator.cluster.conditions.troubleOf(store),
+      troubleOf: store => this.coordinator.cluster.conditions.of(store).trouble,
       nodeOf: store => state().nodes.of(store),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
@@ -329,6 +333,11 @@ export class Leadership {
     this.tree.putRegion(region, region.peers[0]!.peerId, this.#nowMs)
   }
 
+  storeRegisters(id: StoreId): void {
+    const { stores, idBound } = this.#port.state()
+    if (!stores.has(id) && id <= idBound) this.liveness.onJoining(id, this.#nowMs)
+  }
+
   storeHeartbeat(stats: StoreStats, incarnation: number): RequestError | undefined {
     const known = this.#port.state().stores.get(stats.storeId)
     if (known === undefined) return invalid(`store ${stats.storeId} is not known; it must register first`)
@@ -346,7 +355,7 @@ export class Leadership {
     this.flows.onHeartbeat(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.onHeartbeat(stats.storeId, incarnation, traffic)
     this.liveness.onHeartbeat({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
-    this.coordinator.onStoreHeartbeat(stats.storeId, load, stats.isDiskFull)
+    this.coordinator.onStoreHeartbeat(stats.storeId, load)
     return undefined
   }
 

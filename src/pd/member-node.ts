@@ -6,6 +6,8 @@ import type { Member } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import { findingsOf } from './core/findings.js'
+import type { Finding } from './core/findings.js'
 import type { PdVoter } from './core/member-hosts.js'
 import type { EtcdMember } from './etcd/etcd-replica.js'
 import type { Leadership, Proposed } from './leadership.js'
@@ -63,3 +65,11 @@ export const votersOf = ({ group, directory, state, preference }: MemberNode): r
       const isResponding = group.isAlive(id) && preference.degradationOf(id) !== diskStalls
       return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding }
     })
+
+/** The conditions that the members have last reported. */
+export const memberFindingsOf = (node: MemberNode): readonly Finding[] =>
+  node
+    .members()
+    .flatMap(({ memberId, name }) =>
+      findingsOf({ member: { memberId, name } }, node.directory.conditions.get(memberId) ?? []),
+    )

@@ -1,4 +1,5 @@
 import type { Env } from '../common/env.js'
+import type { Condition } from '../common/cluster/conditions.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'
@@ -23,6 +24,7 @@ import { LeaderPreference } from './group/leader-preference.js'
 import { Leadership } from './leadership.js'
 import type { Proposed } from './leadership.js'
 import { MemberDirectory } from './group/member-directory.js'
+import { memberFindingsOf } from './member-node.js'
 import type { MemberNode } from './member-node.js'
 import { recordChanges } from './member-settings.js'
 import { PdServer } from './pd-server.js'
@@ -50,6 +52,8 @@ export interface PdDependencies {
   /** Opens a channel to a member's peer URL, for requests outside Raft. If absent, no such requests are sent. */
   readonly openChannel?: (url: string) => RpcChannel
   readonly config?: Partial<PdConfig>
+  /** The detectors of this member's host, polled once a second. */
+  readonly detectConditions?: (() => readonly Condition[]) | undefined
   /** Called on a failed invariant or a disk error. The node has already stopped, and the process must exit. */
   readonly onFatal: (error: Error) => void
   /** The features that this member supports. Default: all features of this build. */
@@ -178,7 +182,7 @@ export class PdNode implements MemberNode {
     this.directory = new MemberDirectory(deps.members, () => this.#state.members)
     this.directory.setPeerUrls(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
     this.directory.machineNames.set(deps.memberId, deps.machineNames ?? [])
-    this.#greetings = new Greetings(this, deps.openChannel)
+    this.#greetings = new Greetings(this, deps.openChannel, deps.detectConditions)
     this.regions = new RegionFollower(deps.env.clock)
     this.heat = new HeatFollower(deps.env)
     this.#memberFeatures.set(deps.memberId, this.#features)
@@ -408,6 +412,7 @@ export class PdNode implements MemberNode {
         sinceContactMs: this.#group.sinceContactMs,
         notLeader: () => this.notLeader(),
         ownFeatures: this.#features,
+        memberFindings: () => memberFindingsOf(this),
         memberFeatures: () => this.#membersFeatures(),
         propose: (command, done) => {
           this.propose(command, done)

@@ -210,11 +210,12 @@ export class PdServer {
       IsBootstrapped: this.#asLeader<'IsBootstrapped'>((_leadership, _request, respond) => {
         respond(ok({ bootstrapped: this.#node.state.isBootstrapped }))
       }),
-      Bootstrap: this.#asLeader<'Bootstrap'>((_leadership, { store, region }, respond) => {
+      Bootstrap: this.#asLeader<'Bootstrap'>((leadership, { store, region }, respond) => {
         if (store.state === 'other') {
           respond(err(unknownState))
           return
         }
+        leadership.storeRegisters(store.storeId)
         this.#propose(
           { kind: 'bootstrap', store, region },
           value => {
@@ -288,7 +289,7 @@ export class PdServer {
           () => {
             const refusal = leadership.storeHeartbeat(stats, incarnation)
             if (refusal === undefined) leadership.features.onReport(stats.storeId, features)
-            respond(refusal === undefined ? ok(this.#storeResponse(leadership)) : err(refusal))
+            respond(refusal === undefined ? ok(this.#storeResponse(leadership, stats.storeId)) : err(refusal))
           },
         )
       }),
@@ -306,6 +307,7 @@ export class PdServer {
         : incarnation !== 0 && store.state === 'up'
           ? { kind: 'registerStore', store, incarnation, previous }
           : { kind: 'putStore', store }
+    leadership.storeRegisters(store.storeId)
     const isThere = leadership.features.registers()
     this.#node.propose(command, result => {
       isThere()
@@ -411,7 +413,10 @@ export class PdServer {
     return this.#node.env.clock.monotonicMs()
   }
 
-  #storeResponse({ liveness, dispatch, gc, placement, coordinator, tsoGaps }: Leadership): Responses['StoreHeartbeat'] {
+  #storeResponse(
+    { liveness, dispatch, gc, placement, coordinator, tsoGaps }: Leadership,
+    to: StoreId,
+  ): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
     const { features, tsoBoundMs, position, hostParents, historySinceMs } = this.#node.state
     return {
@@ -428,6 +433,7 @@ export class PdServer {
       hostParents,
       historySinceMs,
       tsoGapsMs: boundsOfGaps(tsoGaps.gaps),
+      slowScore: coordinator.cluster.conditions.of(to).slowScore,
       barredStoreIds: this.liveStores()
         .map(store => store.storeId)
         .filter(id => coordinator.leaderBar(id) !== undefined),

@@ -1,4 +1,5 @@
 import { StorageError } from '../common/errors.js'
+import type { Condition } from '../common/cluster/conditions.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
@@ -403,6 +404,8 @@ export interface StoreDependencies {
   readonly pd: StorePd
   /** The locations of the other stores. If omitted, all count as near, stable and equally fit to lead. */
   readonly topology?: Topology
+  /** The detectors of the store's host, polled once a second. */
+  readonly detectConditions?: (() => readonly Condition[]) | undefined
   /** The checksum for Raft snapshots. Default: wire/crc32c.ts, which is several times slower than the addon's. */
   readonly checksum?: Checksum | undefined
   readonly evaluator: ApplyEvaluator

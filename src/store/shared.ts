@@ -4,6 +4,7 @@ import type { StorageError } from '../common/errors.js'
 import { Histogram } from '../common/metrics/histogram.js'
 import type { PeerId, RegionId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
+import { ConditionTracker } from '../common/cluster/condition-tracker.js'
 import { TrafficMeter } from '../common/cluster/traffic.js'
 import { guardRecordIn } from '../engine/api.js'
 import type { Engine, RaftLog } from '../engine/api.js'
@@ -178,6 +179,7 @@ export class StoreShared {
   readonly traffic: TrafficMeter
   readonly busy = new BusyWatch()
   readonly foreground: ForegroundLoad
+  readonly conditions = new ConditionTracker()
   readonly disks: DiskStates
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch

@@ -260,7 +260,12 @@ class Store implements StoreApi {
     if (disk.space.capacityBytes === 0) disk.update(this.#shared.deps.diskSpace?.())
     const { inconsistentReplicas } = this.checks.schedule
     const now = { isBusy: this.isBusy, receiving: snapshots.receiver.count, sending: snapshots.sender.count }
-    return { ...storeStats(this.#shared, disk, now), ...applyWatch.stats(), inconsistentReplicas }
+    return {
+      ...storeStats(this.#shared, disk, now),
+      ...applyWatch.stats(),
+      inconsistentReplicas,
+      conditions: this.#shared.conditions.reported,
+    }
   }
 
   metrics(): Readonly<Record<string, number>> {

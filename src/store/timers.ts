@@ -5,8 +5,8 @@ import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { LogGc } from './gc/log-gc.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { ApplyWatch } from './health/apply-watch.js'
-import { DiskMonitor } from './health/disk-monitor.js'
 import type { DiskWatch } from './health/disk-watch.js'
+import { HealthMonitor } from './health/health-monitor.js'
 import { sampleLatency } from './heartbeat/load-report.js'
 import type { HandOver } from './peer/hand-over.js'
 import { PeerTicks } from './peer/peer-ticks.js'
@@ -42,7 +42,7 @@ export class StoreTimers {
   readonly #stats: () => StoreStats
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
-  readonly #diskMonitor: DiskMonitor
+  readonly #health: HealthMonitor
 
   /** @param polled  they are called in this order */
   constructor(ports: TimerPorts, polled: readonly Polled[], stats: () => StoreStats) {
@@ -51,7 +51,7 @@ export class StoreTimers {
     this.#stats = stats
     this.#ticks = new PeerTicks(ports)
     this.#logGc = new LogGc(ports.shared)
-    this.#diskMonitor = new DiskMonitor(ports)
+    this.#health = new HealthMonitor(ports)
   }
 
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
@@ -134,10 +134,10 @@ export class StoreTimers {
     shared.backlog.update(stats)
     shared.foreground.sample(now)
     const hasLoadChanged = sampleLatency(shared)
-    const isShort = this.#diskMonitor.run(stats)
+    const hasHealthChanged = this.#health.run(stats)
     const hasLinkChanged = shared.neighbours.poll()
     const hasStallChanged = applyWatch.poll(now)
-    if (hasLoadChanged || isShort || hasLinkChanged || hasStallChanged) this.#sendStoreHeartbeat()
+    if (hasLoadChanged || hasHealthChanged || hasLinkChanged || hasStallChanged) this.#sendStoreHeartbeat()
     shared.pins.poll(now)
     quarantine.poll()
     for (const part of this.#polled) part.poll(now)

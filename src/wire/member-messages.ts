@@ -1,5 +1,6 @@
 /** Messages about PD's own Raft group. schemas/pd_members.fbs describes each field. */
 import type { StoreId } from '../common/ids.js'
+import type { ReportedCondition } from '../common/cluster/conditions.js'
 
 export interface Member {
   readonly name: string
@@ -75,6 +76,7 @@ export interface MemberResponses {
     /** How the responder is degraded, for an operator. */
     readonly degradation?: string | undefined
     readonly machineNames?: readonly string[] | undefined
+    readonly conditions?: readonly ReportedCondition[] | undefined
   }
   SyncHeat: { readonly column: Uint8Array | undefined }
 }

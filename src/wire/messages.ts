@@ -3,6 +3,7 @@
  * byte fields of a decoded message are views into the received frame, which the receiver owns.
  */
 import type { ServerError } from '../common/errors.js'
+import type { ReportedCondition } from '../common/cluster/conditions.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { LedSummary } from '../common/cluster/led-regions.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
@@ -142,6 +143,8 @@ export interface StoreStats {
   readonly stalledReplicaCount?: number | undefined
   /** The replicas that differed in the last consistency check of a region on this store. */
   readonly inconsistentReplicas?: readonly InconsistentReplica[] | undefined
+  /** The conditions that the store has detected itself. */
+  readonly conditions?: readonly ReportedCondition[] | undefined
 }
 
 export interface RegionBeat {
@@ -224,6 +227,8 @@ export interface HealthProblem {
   readonly kind: string
   readonly subject: number
   readonly text: string
+  /** What an operator should do, if the text does not say it. */
+  readonly advice?: string | undefined
 }
 
 /** The cluster's current problems, as the PD leader sees them. */
@@ -458,6 +463,8 @@ interface NarrowedResponses
     readonly placementDigest?: number | undefined
     /** Stores that should receive no leaders. */
     readonly barredStoreIds?: readonly StoreId[] | undefined
+    /** The slow score in PD's verdict on this store, from 1 to 100. 0 or absent: not known. */
+    readonly slowScore?: number | undefined
     /** The labels above `host` by which PD groups stores into nodes. */
     readonly hostParents?: readonly string[] | undefined
     /** The cluster has a log backup task, which the store gets with SyncLogBackup. */

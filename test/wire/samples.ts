@@ -233,6 +233,7 @@ const stats = {
   ],
   stalledReplicaCount: 1,
   inconsistentReplicas: [{ regionId: regionId(9), storeId: storeId(2) }],
+  conditions: [{ kind: 'links-slow', detail: '900 ms' }],
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 
@@ -654,6 +655,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       isUnfit: true,
       degradation: 'slow',
       machineNames: ['a', 'b'],
+      conditions: [{ kind: 'a later kind', detail: '' }],
     },
   ],
   GetGcStatus: [gcStatus],

@@ -3,7 +3,12 @@ import { listText } from '../../common/error-text.js'
 import type { ClusterHealth } from '../../wire/messages.js'
 
 export interface ListedProblems {
-  readonly problems: readonly { readonly kind: string; readonly subject: number | string; readonly text: string }[]
+  readonly problems: readonly {
+    readonly kind: string
+    readonly subject: number | string
+    readonly text: string
+    readonly advice?: string | undefined
+  }[]
   /** The number of all problems. PD lists only the first ones. */
   readonly problemCount: number
   readonly health: Pick<ClusterHealth, 'withDownReplicas' | 'withPendingReplicas' | 'withoutLeader'> | null
@@ -48,13 +53,14 @@ export function problemLines(
 ): string[] {
   const downRegions = new Set(problems.filter(({ kind }) => kind === down).map(({ subject }) => subject))
   const groups = new Map<string, Group>()
-  for (const [at, { kind, subject, text }] of problems.entries()) {
+  for (const [at, { kind, subject, text, advice }] of problems.entries()) {
     // A replica that does not respond also falls behind.
     if (kind === pending && downRegions.has(subject)) continue
     const grouping = groupings[kind]
     for (const store of grouping?.stores?.exec(text)?.[1]?.split(', ') ?? ['']) {
       const key = grouping === undefined ? String(at) : `${kind} ${store}`
-      if (!groups.has(key)) groups.set(key, { kind, store, first: text, subjects: [] })
+      if (!groups.has(key))
+        groups.set(key, { kind, store, first: advice === undefined ? text : `${text}; ${advice}`, subjects: [] })
       groups.get(key)!.subjects.push(subject)
     }
   }

@@ -103,7 +103,9 @@ function Disks({ stores }: { readonly stores: readonly StoreRow[] }) {
   const rowOf = (all: readonly StoreRow[]) => {
     const responding = all.filter(store => !isSilent(store))
     const total = (of: (store: StoreRow) => number): number => (sum(responding, of) * all.length) / responding.length
-    const trouble = responding.find(({ condition }) => ['disk full', 'slow', 'low space'].includes(condition))
+    const trouble = responding.find(({ condition }) =>
+      ['disk hangs', 'disk full', 'slow', 'low space'].includes(condition),
+    )
     return [
       all.map(store => store.storeId).join(', '),
       <Badge word={responding.length === 0 ? 'unknown' : (trouble?.condition ?? 'up')} />,

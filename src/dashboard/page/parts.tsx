@@ -166,7 +166,7 @@ export const Figure = ({ name, value, note, tone }: FigureProps) => (
 const tones = {
   good: ['up', 'done', 'leader', 'available'],
   plain: ['voter', 'running', 'follower'],
-  bad: ['no answer', 'disconnected', 'down', 'disk full', 'unavailable', 'missing', 'cut off'],
+  bad: ['no answer', 'disconnected', 'down', 'disk full', 'disk hangs', 'unavailable', 'missing', 'cut off'],
 }
 export const toneOf = (word: string): string =>
   Object.entries(tones).find(([, words]) => words.includes(word))?.[0] ?? 'warn'

@@ -33,6 +33,8 @@ import { unsupportedCommands } from './unsupported.js'
 
 export interface TikvServiceOptions extends StoreCallsOptions {
   readonly destroyRange: DestroyRange
+  /** From 1 to 100. TiKV's clients avoid a store from 80 on. Default: 1. */
+  readonly slowScore?: () => number
   readonly coprocessor?: Coprocessor
   /** If absent, the port does not serve BR's raw puts of schema keys. */
   readonly imports?: Pick<ImportPorts, 'external'>
@@ -111,13 +113,12 @@ const storeCommands = (calls: StoreCalls, options: TikvServiceOptions): UnaryCal
     const regions = (await splitInParts(calls, calls.contextOf(context), keys, caller)).map(regionOut)
     return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
   }),
-  /** The store does not report its slowness here, so the score is constant. */
   GetHealthFeedback: () =>
     Promise.resolve({
       healthFeedback: {
         storeId: BigInt(options.storeId()),
         feedbackSeqNo: BigInt(Math.floor(options.env.clock.wallMs())),
-        slowScore: 1,
+        slowScore: options.slowScore?.() ?? 1,
       },
     }),
   GetStoreSafeTS: async ({ keyRange }, caller) => {

@@ -37,6 +37,7 @@ interface LastHeartbeat {
 /** Tracks each store's last heartbeat on the leader's monotonic clock. Starts empty in each leadership. */
 export class StoreLiveness {
   readonly #lastHeartbeats = new Map<StoreId, LastHeartbeat>()
+  readonly #joinedAtMs = new Map<StoreId, number>()
 
   constructor(
     readonly config: LivenessConfig,
@@ -56,7 +57,13 @@ export class StoreLiveness {
     })
   }
 
+  /** A new store is silent only since it registered, however long this leader has led. */
+  onJoining(storeId: StoreId, nowMs: number): void {
+    this.#joinedAtMs.set(storeId, nowMs)
+  }
+
   forget(storeId: StoreId): void {
+    this.#joinedAtMs.delete(storeId)
     this.#lastHeartbeats.delete(storeId)
   }
 
@@ -113,7 +120,7 @@ export class StoreLiveness {
   }
 
   silentMs(storeId: StoreId, nowMs: number): number {
-    return nowMs - (this.#lastHeartbeats.get(storeId)?.atMs ?? this.sinceMs)
+    return nowMs - (this.#lastHeartbeats.get(storeId)?.atMs ?? this.#joinedAtMs.get(storeId) ?? this.sinceMs)
   }
 
   /** True if the store has missed a heartbeat. That is enough to cancel work that can be retried, but not to move replicas. */

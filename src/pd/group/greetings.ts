@@ -1,5 +1,8 @@
 import { storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
+import { ConditionTracker } from '../../common/cluster/condition-tracker.js'
+import { knownConditions } from '../../common/cluster/conditions.js'
+import type { Condition } from '../../common/cluster/conditions.js'
 import { ok } from '../../common/result.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -35,13 +38,20 @@ export class Greetings {
   readonly #lastSeen = new Map<number, string>()
   /** Since when this member has had no leader, and when that is logged next. */
   #isolation: { readonly sinceMs: number; dueMs: number } | undefined
+  readonly #detect: () => readonly Condition[]
+  readonly #conditions = new ConditionTracker()
   #dueMs = 0
   /** The monotonic time at which this member learned that it was removed. */
   removedAtMs: number | undefined
 
   /** @param openChannel  if undefined, this member answers greetings but sends none */
-  constructor(node: MemberNode, openChannel: ((url: string) => RpcChannel) | undefined) {
+  constructor(
+    node: MemberNode,
+    openChannel: ((url: string) => RpcChannel) | undefined,
+    detect: () => readonly Condition[] = () => [],
+  ) {
     this.#node = node
+    this.#detect = detect
     this.#openChannel = openChannel
   }
 
@@ -69,6 +79,7 @@ export class Greetings {
         memberId,
         members,
         machineNames,
+        conditions: this.#conditions.reported,
         isRemoved: isOut && isLeader && group.areMembersSettled,
         ...preference.report(),
       }),
@@ -93,6 +104,8 @@ export class Greetings {
     this.#dueMs = this.#nowMs + greetMs
     const { memberId, directory, preference } = this.#node
     preference.sampleEventLoop()
+    this.#conditions.poll(this.#detect(), greetMs)
+    directory.conditions.set(memberId, this.#conditions.reported)
     const others = new Set([...this.#node.members().map(member => member.memberId), ...directory.listedIds])
     others.delete(memberId)
     for (const id of this.#channels.keys()) if (!others.has(id)) this.#hangUp(id)
@@ -145,7 +158,10 @@ export class Greetings {
       const { memberId, members, isRemoved } = response.result.value
       // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
       if (memberId !== id) directory.failed(id, url)
-      else directory.machineNames.set(id, response.result.value.machineNames ?? [])
+      else {
+        directory.machineNames.set(id, response.result.value.machineNames ?? [])
+        directory.conditions.set(id, knownConditions(response.result.value.conditions))
+      }
       if (members.some(member => member.isLeader)) directory.listed(members)
       else directory.mentioned(members)
       if (!isRemoved || this.removedAtMs !== undefined) return

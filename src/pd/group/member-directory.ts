@@ -1,4 +1,5 @@
 import type { PdMember } from '../core/records.js'
+import type { Condition } from '../../common/cluster/conditions.js'
 
 /**
  * The addresses of PD's members. Any source can be stale: the configuration after a member has moved, the replicated state
@@ -15,6 +16,8 @@ export class MemberDirectory {
   #mentioned: readonly PdMember[] = []
   /** What each member has reported about its machine (core/member-hosts.ts). */
   readonly machineNames = new Map<number, readonly string[]>()
+  /** Each member's conditions, as of its last greeting. */
+  readonly conditions = new Map<number, readonly Condition[]>()
   readonly #inUse = new Map<number, string>()
 
   constructor(configured: readonly PdMember[], recorded: () => ReadonlyMap<number, PdMember>) {

@@ -31,7 +31,7 @@ import { isTuning } from '../core/schedule/tuning.js'
 import { withdrawalReason } from '../core/schedule/withdrawal.js'
 import type { StoreLiveness } from '../core/store-liveness.js'
 import { NodeKeeper } from './node-keeper.js'
-import { pollIntervalMs } from './operator-dispatch.js'
+import { notTakenText, pollIntervalMs } from './operator-dispatch.js'
 import type { RegionMerger } from './region-merger.js'
 import type { ReplicaScheduler } from './replica-scheduler.js'
 
@@ -103,7 +103,7 @@ export class Coordinator {
       isLed,
       labels,
       heat: new HotRegions(tree),
-      conditions: new StoreConditions(settings, () => port.state().nodes, config.slowRecoveryMs),
+      conditions: new StoreConditions({ config, tree, liveness, state: port.state, nowMs: () => this.nowMs }),
       cooldowns: new Cooldowns(config.cooldownMs),
       splits: new SplitQueue(),
       joiningOn: store => checker.learners.on(store),
@@ -160,10 +160,11 @@ export class Coordinator {
   }
 
   round(): Round {
+    this.cluster.conditions.refresh()
     return new Round(this.cluster, this.#port.checker.storeViews(), this.nowMs)
   }
   leaderBar(store: StoreId): string | undefined {
-    return this.cluster.conditions.leaderBar(store)
+    return this.cluster.conditions.of(store).leaderBar
   }
 
   /** Why the store totals are still incomplete in this leadership. A silent store is waited for until it counts as disconnected. */
@@ -287,9 +288,9 @@ export class Coordinator {
 
   // --- heartbeats --------------------------------------------------------------------------------------------------
 
-  onStoreHeartbeat(store: StoreId, load: StoreLoad | undefined, isDiskFull: boolean): void {
+  onStoreHeartbeat(store: StoreId, load: StoreLoad | undefined): void {
     if (this.#knowsAll) this.#reportedWeights.set(store, this.#port.tree.byStore.weightOn(store))
-    this.cluster.conditions.onHeartbeat(store, load, this.nowMs, isDiskFull)
+    this.cluster.conditions.onHeartbeat(store, load, this.nowMs)
     if (load !== undefined) this.cluster.heat.onHeartbeat(store, load, this.nowMs)
   }
 
@@ -319,9 +320,10 @@ export class Coordinator {
     this.moves.observe(before, after, nowMs)
     if (before.confVer !== after.confVer) cooldowns.changed(regionId, 'replica', nowMs)
     if (from === to || from === undefined || to === undefined) return
+    conditions.refusals.succeeded(from, to)
     heat.leaderMoved(regionId, from, to, nowMs)
     // No cooldown after an eviction: the store may get its leaders back as soon as it can lead again.
-    if (conditions.leaderBar(from) === undefined) cooldowns.changed(regionId, 'leader', nowMs)
+    if (conditions.of(from).leaderBar === undefined) cooldowns.changed(regionId, 'leader', nowMs)
     const pending = operators.pendingOf(regionId)
     if (pending === undefined && before.term > 0) conditions.doubt(from, 'has lost a leader')
     if (
@@ -344,8 +346,10 @@ export class Coordinator {
     if (source !== 'scheduler' || outcome === 'done') return
     // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
-    if (operator.kind === 'transferLeader')
-      conditions.doubt(operator.peer.storeId, 'did not complete a leader transfer')
+    if (operator.kind !== 'transferLeader') return
+    const [from, to] = [this.#port.tree.byId(operator.regionId)?.leaderStore, operator.peer.storeId]
+    conditions.doubt(to, 'did not complete a leader transfer')
+    if (from !== undefined && detail === notTakenText(to)) conditions.refusals.failed(from, to, nowMs)
   }
 
   /** Called when the store is a tombstone. */

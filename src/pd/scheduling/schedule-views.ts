@@ -14,6 +14,7 @@ import type {
   StoreStatus,
 } from '../../wire/schedule-messages.js'
 import type { Coordinator } from './coordinator.js'
+import { problemOf, stopBars } from '../core/findings.js'
 import { pdQuorumObstacles } from '../core/member-hosts.js'
 import type { PdVoter } from '../core/member-hosts.js'
 import { nodeStatuses } from '../core/node-status.js'
@@ -56,7 +57,7 @@ function storeStatus(coordinator: Coordinator, round: Round, store: StoreSums): 
     regions,
     regionBytes: tree.byStore.bytesOn(id),
     requests,
-    slowScore: conditions.slow.scoreOf(id),
+    slowScore: conditions.of(id).slowScore,
     limit: limits.limitOf(id),
     leaderBar: leaderTargetRefusal(round, store) ?? '',
     progress: progress.progressOf(id, state, round.nowMs),
@@ -189,7 +190,7 @@ function explainRegion(leadership: Leadership, id: RegionId): Explained {
   return ok({ facts, obstacles: [], decisions })
 }
 
-function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id: StoreId): Explained {
+function explainStore({ coordinator, health, tree, scheduler: checker }: Leadership, id: StoreId): Explained {
   const round = coordinator.round()
   const store = round.stores.get(id)
   if (store === undefined)
@@ -207,6 +208,7 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
       ? `it leads ${leaders} of its ${regions} regions, which hold ${Math.round(regionBytes / 2 ** 20)} MiB`
       : `what it holds is not known: ${unknown}`,
     `it serves ${requests} requests/s; its slow score is ${slowScore === 0 ? 'not known' : `${slowScore} of 100`}`,
+    ...health.findings().flatMap(one => (one.subject.storeId === id ? (problemOf(one)?.text ?? []) : [])),
     `leaders: ${leaderBar || 'it can receive more'}`,
     `replicas: ${replicaTargetRefusal(round, store) ?? moveDelay(round, store, 'add') ?? 'it can receive more'}`,
   ]
@@ -224,7 +226,7 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
 
 /** Explains a node's state and what blocks its removal or, with `node-stop`, what blocks stopping it for a while. */
 function explainNode(
-  { coordinator, nodes, tree }: Leadership,
+  { coordinator, health, nodes, tree }: Leadership,
   name: string,
   subject: 'node' | 'node-stop',
   voters: readonly PdVoter[],
@@ -244,6 +246,9 @@ function explainNode(
     ...(subject === 'node'
       ? removalObstacles(round, stores)
       : [
+          ...stopBars(
+            health.findings().filter(one => node.stores.some(store => store.storeId === one.subject.storeId)),
+          ),
           ...stopObstacles(round, node),
           ...pdQuorumObstacles(node, nodes.all, voters, other => plannedAbsence(round, other)),
         ]),

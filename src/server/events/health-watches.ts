@@ -1,7 +1,8 @@
 /** What happens to a cluster by itself: failures, restarts, elections and backups. */
 import type { StoreId } from '../../common/ids.js'
-import { bytesText, plural } from '../../dashboard/format.js'
+import { plural } from '../../dashboard/format.js'
 import type { StoreHealth } from '../../wire/messages.js'
+import { conditionWatches } from './condition-watches.js'
 import { error, info, warn } from './draft.js'
 import type { Draft } from './draft.js'
 import type { ClusterView, Watch } from './watch.js'
@@ -14,9 +15,9 @@ export const ofStore = (subject: string, draft: Draft | undefined): Draft | unde
 
 const isSilent = (liveness: string | undefined): boolean => liveness === 'disconnected' || liveness === 'down'
 
-/** A new leader calls a store `unheard` until it counts as down, however long ago it stopped. */
-function livenessOf({ isSettled }: ClusterView, { liveness, stats }: StoreHealth): string | undefined {
-  if (liveness === 'unheard') return isSettled ? 'disconnected' : undefined
+/** A store is `unheard` until it counts as down, whether it stopped before this leader's election or is only just joining. */
+function livenessOf({ leadership }: ClusterView, { liveness, silentMs, stats }: StoreHealth): string | undefined {
+  if (liveness === 'unheard') return silentMs >= leadership.config.storeDisconnectMs ? 'disconnected' : undefined
   return liveness === 'up' && stats.load?.isStopping === true ? 'stopping' : liveness
 }
 
@@ -85,42 +86,6 @@ const nodeLiveness: Watch = {
   },
 }
 
-function diskWatch(
-  name: string,
-  valueOf: (view: ClusterView, store: StoreHealth) => string,
-  drafts: (free: string) => Partial<Record<string, Draft>>,
-): Watch {
-  return {
-    name,
-    read: view =>
-      view.leadership.health.stores().map(store => {
-        const value = store.liveness === 'up' ? valueOf(view, store) : undefined
-        return [String(store.storeId), value === 'ok' && !view.isSettled ? undefined : value]
-      }),
-    describe({ subject, before, after }, { leadership }) {
-      if (before === '' && after === 'ok') return undefined
-      const { availableBytes = 0, capacityBytes = 0 } = leadership.liveness.statsOf(Number(subject) as StoreId) ?? {}
-      return ofStore(subject, drafts(`${bytesText(availableBytes)} of ${bytesText(capacityBytes)} are free`)[after])
-    },
-  }
-}
-
-const diskSpace = diskWatch(
-  'disk-space',
-  (_view, { stats, isLowSpace }) => (stats.isDiskFull ? 'full' : isLowSpace ? 'low' : 'ok'),
-  free => ({
-    full: error('disk-full', `has a full disk: ${free}`),
-    low: warn('disk-low', `is short of space: ${free}`),
-    ok: info('disk-recovered', `has space again: ${free}`),
-  }),
-)
-
-const diskSpeed = diskWatch(
-  'disk-speed',
-  ({ leadership }, store) => (leadership.health.isSlow(store) ? 'slow' : 'ok'),
-  () => ({ slow: warn('disk-slow', 'has a slow disk'), ok: info('disk-recovered', 'no longer has a slow disk') }),
-)
-
 const availability: Watch = {
   name: 'availability',
   holdMs: briefMs,
@@ -184,8 +149,7 @@ export const healthWatches: readonly Watch[] = [
   memberLiveness,
   storeLiveness,
   nodeLiveness,
-  diskSpace,
-  diskSpeed,
+  ...conditionWatches,
   availability,
   replication,
   brJobs,

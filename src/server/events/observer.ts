@@ -65,14 +65,15 @@ export class Observer {
     const isBaseline = this.#recorded.size === 0
     this.#seenChanges = changes
     for (const watch of [storeStarts, ...adminWatches]) {
-      const drafts = this.#compare(watch)
+      const drafts = this.#compare(watch, this.#view())
       if (!isBaseline) this.#record(watch === storeStarts ? drafts : drafts.map(draft => ({ ...draft, by })))
     }
   }
 
   observeHealth(): void {
     this.#record(this.#countRepairs())
-    for (const watch of healthWatches) this.#record(this.#compare(watch))
+    const view = this.#view()
+    for (const watch of healthWatches) this.#record(this.#compare(watch, view))
   }
 
   /** Fills in the name that the event's node has now. */
@@ -111,11 +112,14 @@ export class Observer {
     return this.#recorded.get(watch)!
   }
 
-  /** Records a watch's new values. @returns their events */
-  #compare(watch: Watch): Draft[] {
+  #view(): ClusterView {
     const { leadership } = this
     const isSettled = this.#nowMs - leadership.liveness.sinceMs >= leadership.config.storeDisconnectMs
-    const view = { node: this.#node, leadership, isSettled, logBackup: this.#logBackup }
+    return { node: this.#node, leadership, isSettled, logBackup: this.#logBackup }
+  }
+
+  /** Records a watch's new values. @returns their events */
+  #compare(watch: Watch, view: ClusterView): Draft[] {
     const recorded = this.#recordedOf(watch.name)
     const values = new Map(watch.read(view, subject => recorded.get(subject) ?? ''))
     for (const subject of recorded.keys()) if (!values.has(subject)) values.set(subject, '')

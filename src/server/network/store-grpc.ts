@@ -53,6 +53,7 @@ export interface StoreGrpcHost {
   /** The store's id; 0 until it has joined its cluster. */
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
+  readonly slowScore: () => number
   /** The store's advertised native address. */
   readonly address: string
 }
@@ -187,6 +188,7 @@ export class StoreGrpc {
             env,
             handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers,
             storeId,
+            slowScore: this.#host.slowScore,
             clusterId,
             destroyRange,
             storeAddresses,

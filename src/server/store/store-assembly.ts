@@ -40,7 +40,7 @@ import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
 import { spoken } from '../../wire/features.js'
 import type { Feature } from '../../wire/features.js'
-import type { Hello, StoreMeta } from '../../wire/messages.js'
+import type { Hello, Responses, StoreMeta } from '../../wire/messages.js'
 import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
 import { automaticChecks } from './automatic-checks.js'
@@ -91,6 +91,7 @@ export interface StorePlace
   /** The memory for Raft messages that wait to be sent. Absent: the default. */
   readonly raftQueueBytes?: number
   readonly diskSpace?: StoreDependencies['diskSpace']
+  readonly detectConditions?: StoreDependencies['detectConditions']
   /** Absent: the store takes no part in log backup. */
   readonly logBackup?: LogBackupHost | undefined
   readonly onFatal: (error: Error) => void
@@ -122,6 +123,7 @@ export class StoreAssembly {
   readonly #v1: V1Transactions
   #links: ReturnType<typeof createRaftLinks> | undefined
   #checks: RegionChecks | undefined
+  #pdSlowScore = 0
   identity: StoreIdentity | undefined
   /** This process's incarnation, set once PD has accepted it. */
   incarnation: number | undefined
@@ -192,6 +194,11 @@ export class StoreAssembly {
   /** The request handlers, for callers in this process. */
   get handlers(): RpcHandlers {
     return this.#endpoint.handlers
+  }
+
+  /** The slow score in PD's last verdict on this store, from 1 to 100. */
+  get slowScore(): number {
+    return Math.max(1, this.#pdSlowScore)
   }
 
   /** The stream of committed changes; undefined until the store has started. */
@@ -410,6 +417,15 @@ export class StoreAssembly {
     return pd
   }
 
+  #onPdResponse(response: Responses['StoreHeartbeat']): void {
+    // A PD that was rebuilt without this store may report an earlier time.
+    this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
+    this.#tsoGaps = gapsOfBounds(response.tsoGapsMs)
+    savePdFacts(this.#place.raftLog, response)
+    this.#pdSlowScore = response.slowScore ?? 0
+    if (response.hasLogTask === true) this.logBackup?.onTaskExists()
+  }
+
   #create(
     storeId: StoreId,
     incarnation: number,
@@ -437,13 +453,9 @@ export class StoreAssembly {
         this.knownStores = stores
       },
       onResponse: response => {
-        // A PD that was rebuilt without this store may report an earlier time.
-        this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
-        this.#tsoGaps = gapsOfBounds(response.tsoGapsMs)
-        savePdFacts(raftLog, response)
         topology.learn(response)
         topology.locatePaths(storeId)
-        if (response.hasLogTask === true) this.logBackup?.onTaskExists()
+        this.#onPdResponse(response)
       },
       resolved: () => this.txns?.resolved(),
       takeQueueMs: () => this.latencies.takeQueueMs(),
@@ -496,6 +508,7 @@ export class StoreAssembly {
       links: worsen?.(links) ?? links,
       pd: adapter,
       topology,
+      detectConditions: this.#place.detectConditions,
       checksum,
       bulkChannel: to => directory.bulkChannel(to),
       evaluator: rawEvaluator,

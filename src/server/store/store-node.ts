@@ -415,6 +415,7 @@ export class StoreNode implements StorePageSource {
         env: this.env,
         handlers,
         storeId: () => this.storeId,
+        slowScore: () => this.#assembly?.slowScore ?? 1,
         clusterId: () => this.clusterId,
         name: this.#options.name,
         log: this.#options.log,

@@ -1,22 +1,9 @@
 import type { StoreId } from '../../common/ids.js'
+import { DiskState } from '../../common/cluster/conditions.js'
 import type { Message } from '../../raft/types.js'
-import { diskStateIn, withDiskState } from '../peer/heartbeat-signals.js'
+import { diskStateIn, quorumRttIn, withDiskState, withQuorumRtt } from '../peer/heartbeat-signals.js'
 
-/** The condition of a store's disk, from best to worst. The numbers are part of the protocol between stores. */
-export const DiskState = {
-  Healthy: 0,
-  /** The store cannot reach PD. In an outage of PD all stores have this state, so it must not hide a slow disk. */
-  WithoutPd: 1,
-  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums. */
-  Slow: 2,
-  /** The free space is below the reserve, so the store rejects client writes that store a value. */
-  Full: 3,
-  /** The free space is so low that the store also refuses entries from other leaders. */
-  Exhausted: 4,
-  /** A log sync does not return. */
-  Hung: 5,
-} as const
-export type DiskState = (typeof DiskState)[keyof typeof DiskState]
+export { DiskState }
 
 /** Completes "its disk …" for each state. */
 export const diskStateText = [
@@ -37,9 +24,10 @@ export const diskStateText = [
 export class DiskStates {
   readonly #storeId: StoreId
   /** The last report of each store, and its age in polls. */
-  readonly #reports = new Map<StoreId, { state: DiskState; age: number }>()
+  readonly #reports = new Map<StoreId, { state: DiskState; age: number; quorumRttMs: number }>()
   #listedFull: ReadonlySet<StoreId> = new Set()
   own: DiskState = DiskState.Healthy
+  ownQuorumRttMs = 0
   /** Whether another store is known to lack space. */
   isAnyOtherFull = false
 
@@ -59,6 +47,11 @@ export class DiskStates {
     return this.#reports.get(storeId)?.state ?? DiskState.Healthy
   }
 
+  /** How far another store has reported to be from its quorums; 0 if it is near, or runs an older release. */
+  quorumRttMsOf(storeId: StoreId): number {
+    return this.#reports.get(storeId)?.quorumRttMs ?? 0
+  }
+
   get isAnyReportedDegraded(): boolean {
     return [...this.#reports.values()].some(({ state }) => state !== DiskState.Healthy)
   }
@@ -76,19 +69,21 @@ export class DiskStates {
 
   /** Adds this store's state to an outgoing heartbeat response. */
   marked(message: Message): Message {
-    return withDiskState(message, this.own)
+    return withQuorumRtt(withDiskState(message, this.own), this.ownQuorumRttMs)
   }
 
   onMessage(from: StoreId, message: Message): void {
     const reported = diskStateIn(message)
     if (reported === undefined) return
     const state = Math.min(reported, DiskState.Hung) as DiskState
+    const quorumRttMs = quorumRttIn(message)
     const report = this.#reports.get(from)
     if (report?.state === state) {
       report.age = 0
+      report.quorumRttMs = quorumRttMs
       return
     }
-    this.#reports.set(from, { state, age: 0 })
+    this.#reports.set(from, { state, age: 0, quorumRttMs })
     this.#update()
   }
 

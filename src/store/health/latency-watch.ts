@@ -43,6 +43,11 @@ export class LatencyWatch {
     this.#fastestMs = Infinity
   }
 
+  /** The latest second's value; Infinity if it had no operation. */
+  get lastMs(): number {
+    return this.#seconds.at(-1) ?? Infinity
+  }
+
   /** The latency, or 0 if there were too few operations to measure it. */
   get ms(): number {
     const measured = this.#seconds.filter(ms => ms < Infinity).sort((left, right) => left - right)

@@ -1,12 +1,28 @@
 import type { StoreId } from '../../common/ids.js'
+import type { Sign } from '../../common/cluster/condition-tracker.js'
+import { conditionTable, DiskState } from '../../common/cluster/conditions.js'
 import { haveMajority, keepsVote } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { HandOver } from '../peer/hand-over.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
-import { DiskState } from './disk-states.js'
+import type { Turn } from '../turn.js'
+import { slowSyncMs } from './detectors.js'
+import { TargetProbes } from './target-probes.js'
 
-type Shared = Pick<StoreShared, 'activeLeaders' | 'disks' | 'later' | 'peers' | 'timetable'>
+type Shared = Pick<
+  StoreShared,
+  | 'activeLeaders'
+  | 'conditions'
+  | 'deps'
+  | 'disks'
+  | 'env'
+  | 'later'
+  | 'neighbours'
+  | 'peers'
+  | 'supports'
+  | 'timetable'
+>
 
 /**
  * A round starts at most this many transfers. The target may not be connected to the other voters yet, and the transport
@@ -16,41 +32,88 @@ const roundPeersMax = 64
 const roundMs = 25
 /** A store whose last report is this many polls old is asked for a new one. */
 const probeAge = 2
+/** A target must sync this many times faster. Single syncs of equally slow disks differ by less. */
+const fasterFactor = 4
+/** A target must be this many times nearer to its quorums. */
+const nearerFactor = 2
 
 /**
- * Transfers a store's leaders away while its disk is degraded. It needs neither PD nor a write to that disk.
+ * Transfers a store's leaders away while it has a condition with a `signal`. It needs neither PD nor a write to its own disk.
  *
- * A leader moves only to a store that has recently reported a strictly better disk. Leaders therefore never move in
- * circles, and they stay where they are if all disks are equally bad.
+ * A leader moves only to a store that has recently reported a strictly better state. If the cause is slowness, that store must also
+ * have been measured as clearly better since the slowdown began. Leaders therefore never move in circles, and they stay where they
+ * are if all machines slow down together.
  */
 export class LeaderEviction {
   readonly #shared: Shared
   readonly #handOver: HandOver
+  readonly #probes: TargetProbes
   readonly #queue = new Set<Peer>()
   #isRoundScheduled = false
-  #state: DiskState = DiskState.Healthy
+  #signs: readonly Sign[] = []
 
-  constructor(shared: Shared, handOver: HandOver) {
+  constructor(shared: Shared, handOver: HandOver, turn: Turn) {
     this.#shared = shared
     this.#handOver = handOver
+    this.#probes = new TargetProbes(shared, turn, () => {
+      this.#evictAll()
+    })
   }
 
-  /** Call it once per poll. @param state  leaders move to stores whose disks are better than this */
-  poll(state: DiskState): void {
-    const { disks, activeLeaders, peers } = this.#shared
-    this.#state = state
-    if (disks.own !== DiskState.Healthy || disks.isAnyReportedDegraded) this.#probe()
-    if (state === DiskState.Healthy) return this.#queue.clear()
-    // Regions with recent requests go first.
-    for (const peer of [...activeLeaders, ...peers.values()]) if (peer.isLeader) this.#queue.add(peer)
+  /** Call it once per poll, after the conditions are updated. */
+  poll(): void {
+    const { conditions, disks } = this.#shared
+    // A 0.4.0 store always reports a healthy state, and would get all leaders in an outage of PD. It lacks this feature.
+    this.#signs = conditions.evicting.filter(
+      ({ kind }) => kind !== 'pd-unreachable' || this.#shared.supports('nodeState'),
+    )
+    if (disks.own !== DiskState.Healthy || disks.isAnyReportedDegraded) this.#requestReports()
+    // Probes go on while a condition is held, because they are also writes with which this store measures its own disk.
+    const probed = conditions.active.filter(({ kind }) => conditionTable[kind].comparedBy === 'sync')
+    if (probed.length === 0) this.#probes.clear()
+    else
+      this.#probes.start(this.#leaders(), peer =>
+        otherVoters(peer).filter(({ storeId }) => probed.some(sign => this.#reportsBetter(storeId, sign))),
+      )
+    this.#evictAll()
+  }
+
+  /** Regions with recent requests come first. */
+  #leaders(): readonly Peer[] {
+    const { activeLeaders, peers } = this.#shared
+    return [...new Set([...activeLeaders, ...peers.values()])].filter(peer => peer.isLeader && peer.runsRaft)
+  }
+
+  #evictAll(): void {
+    if (this.#signs.length === 0) return this.#queue.clear()
+    for (const peer of this.#leaders()) this.#queue.add(peer)
     if (!this.#isRoundScheduled) this.#round()
+  }
+
+  /** Slowness does not override an operator's order to keep leaders off a store. */
+  #reportsBetter(store: StoreId, { kind }: Sign): boolean {
+    const { disks, deps } = this.#shared
+    const { signal = DiskState.Healthy } = conditionTable[kind]
+    return disks.of(store) < signal && !(signal === DiskState.Slow && deps.topology?.isBarred(store) === true)
+  }
+
+  #isMeasuredBetter(store: StoreId, { kind, ms = 0 }: Sign): boolean {
+    const { comparedBy, signal } = conditionTable[kind]
+    if (comparedBy === undefined) return true
+    if (comparedBy === 'distance') return nearerFactor * this.#shared.disks.quorumRttMsOf(store) <= ms
+    const syncMs = this.#probes.syncMsOf(store)
+    return (signal === DiskState.Hung || (syncMs < slowSyncMs && ms >= slowSyncMs)) && fasterFactor * syncMs < ms
+  }
+
+  #isBetter(store: StoreId): boolean {
+    return this.#signs.some(sign => this.#reportsBetter(store, sign) && this.#isMeasuredBetter(store, sign))
   }
 
   /**
    * Wakes one hibernating leader for each store that has not reported lately. Its heartbeat brings a report. A healthy store
    * asks only the degraded ones: if their reports expired, it would accept PD's transfers to them.
    */
-  #probe(): void {
+  #requestReports(): void {
     const { disks, peers, timetable } = this.#shared
     const probed = new Set<StoreId>()
     for (const peer of peers.values()) {
@@ -84,7 +147,7 @@ export class LeaderEviction {
     const { disks } = this.#shared
     if (!peer.isLeader || !peer.runsRaft || peer.isPreparingTransfer || peer.node.leadTransferee !== 0) return 'done'
     const voters = otherVoters(peer)
-    const better = voters.filter(one => disks.of(one.storeId) < this.#state && this.#couldCommit(peer, one))
+    const better = voters.filter(one => this.#isBetter(one.storeId) && this.#couldCommit(peer, one))
     if (better.length === 0) return 'done'
     const excluded = voters.filter(one => !better.includes(one) || disks.ageOf(one.storeId) === Infinity)
     if (excluded.length === voters.length) return 'retry'

@@ -4,8 +4,8 @@ import { isJoint, keepsVote, votes } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import { DiskState, diskStateText } from '../health/disk-states.js'
-import type { DiskStates } from '../health/disk-states.js'
 import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
 
 const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 
@@ -130,9 +130,15 @@ type Step = Operator | { readonly kind: 'transferLeader'; readonly peer: PeerRef
  * Rejects a leader transfer to a worse disk, which would transfer it straight back, and a change of voters that would
  * leave the majority on full or hung disks.
  */
-export function validateDisks({ region }: Peer, step: Step, disks: DiskStates): string | undefined {
+export function validateDisks(
+  { region }: Peer,
+  step: Step,
+  { disks, deps }: Pick<StoreShared, 'deps' | 'disks'>,
+): string | undefined {
   if (step.kind === 'transferLeader') {
     const state = disks.of(step.peer.storeId)
+    // A slow store does not return leaders to a store that PD bars, as for maintenance.
+    if (state === DiskState.Slow && deps.topology?.isBarred(deps.storeId) === true) return undefined
     return state > disks.own ? `the disk of store ${step.peer.storeId} ${diskStateText[state]}` : undefined
   }
   const voters = region!.peers.filter(votes)

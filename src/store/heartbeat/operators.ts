@@ -134,7 +134,7 @@ export class Operators {
       return 'the region is the target of a merge in progress'
     return (
       validateOperator(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax) ??
-      validateDisks(peer, operator, this.#shared.disks)
+      validateDisks(peer, operator, this.#shared)
     )
   }
 

@@ -62,7 +62,7 @@ export class HandOver {
     if (target.peerId === peer.peerId) return done(undefined)
     const refusal =
       validateTransfer(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax) ??
-      validateDisks(peer, { kind: 'transferLeader', peer: target }, this.#shared.disks)
+      validateDisks(peer, { kind: 'transferLeader', peer: target }, this.#shared)
     if (refusal !== undefined) return done({ kind: 'ServerIsBusy', reason: refusal, backoffMs: 1_000 })
     if (!this.handOver(peer, target))
       return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })

@@ -10,6 +10,7 @@
  *   damaged rows   response                    `reject`   false: none are known
  *   sleep index    heartbeat and response      `index`    0: stay awake
  *   disk state     response                    `logTerm`  0: healthy
+ *   distance       response                    `commit`   0: near its quorums
  *
  * This encoding is released. Other message types use the same fields for Raft, so each function checks the type. `rejectHint` is not
  * free either: it carries the group's timing (raft/group-timing.ts).
@@ -45,3 +46,9 @@ export const withDiskState = (message: Message, state: number): Message =>
 
 /** @returns the sender's `DiskState`, which may be one of a later release; undefined if the message does not say */
 export const diskStateIn = (message: Message): number | undefined => (isResponse(message) ? message.logTerm : undefined)
+
+/** @param ms  the round-trip time from the sender's store to its quorums, as a whole number */
+export const withQuorumRtt = (message: Message, ms: number): Message =>
+  ms > 0 && isResponse(message) ? { ...message, commit: logIndex(ms) } : message
+
+export const quorumRttIn = (message: Message): number => (isResponse(message) ? message.commit : 0)

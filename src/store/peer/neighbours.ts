@@ -11,11 +11,8 @@ const silentPollsMax = 2
 const forgottenPolls = 60
 /** Followers send each other nothing, so only a redial at this interval shows that a store with a common region is back. */
 const redialPolls = 20
-/**
- * A leader that is this far from its quorum has no lease, so a transactional write holds its latches for two round trips.
- * A few commands on one key then outlast a client's time limit.
- */
-const remoteMs = 700
+/** A store whose neighbours are all nearer than this does not examine its regions for their distance. */
+const nearMs = 150
 const sampledRegionsMax = 16
 
 /** The parts of StoreShared that `Neighbours` needs. */
@@ -59,16 +56,20 @@ export class Neighbours {
     return this.#known.get(id)?.stability.isFailing === true
   }
 
-  /** Whether most of a sample of this store's regions have no quorum near it. A store that was never measured is near. */
-  get isRemote(): boolean {
-    if (this.farthestMs < remoteMs) return false
-    let [sampled, remote] = [0, 0]
+  /**
+   * The round-trip time to a quorum that most of a sample of this store's regions have at least; 0 if all stores are near.
+   * A store that was never measured is near.
+   */
+  get quorumRttMs(): number {
+    if (this.farthestMs < nearMs) return 0
+    const sample: number[] = []
     for (const { region } of this.#shared.peers.values()) {
       if (region === undefined) continue
-      if (!haveMajority(region.peers, one => this.rttMs(one.storeId) < remoteMs)) remote++
-      if (++sampled === sampledRegionsMax) break
+      const reachesQuorum = (ms: number): boolean => haveMajority(region.peers, one => this.rttMs(one.storeId) <= ms)
+      const quorums = region.peers.map(one => this.rttMs(one.storeId)).filter(reachesQuorum)
+      if (quorums.length > 0 && sample.push(Math.min(...quorums)) === sampledRegionsMax) break
     }
-    return 2 * remote > sampled
+    return sample.sort((left, right) => left - right)[(sample.length - 1) >> 1] ?? 0
   }
 
   /** Whether a store is in another zone than this one. False if either has no `zone` label. */

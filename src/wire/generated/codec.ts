@@ -18,6 +18,7 @@ import { flattenKeyError, restoreKeyError } from '../txn-variants.js'
 import { flattenOperator, flattenServerError, restoreOperator, restoreServerError } from '../variants.js'
 import type { FrameWriter } from '../frame-writer.js'
 import * as layouts from './layouts.js'
+import type * as plain from './messages.js'
 
 function writeEpoch(w: FrameWriter, at: number, v: Epoch): void {
   w.setU64(at + 0, v.confVer)
@@ -1810,6 +1811,21 @@ export function readInconsistentReplica(r: BodyReader, t: number): NonNullable<S
   }
 }
 
+export function writeReportedCondition(w: FrameWriter, v: plain.ReportedCondition): number {
+  const t = w.table(layouts.reportedConditionLayout)
+  w.string(t + 4, v.kind)
+  w.string(t + 8, v.detail)
+  return t
+}
+
+export function readReportedCondition(r: BodyReader, t: number): plain.ReportedCondition {
+  const vt = r.vtable(t)
+  return {
+    kind: r.string(t, vt, 4),
+    detail: r.string(t, vt, 6),
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -1818,10 +1834,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 140, v.isBusy ? 1 : 0)
+  w.setU8(t + 144, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 141, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 145, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -1834,7 +1850,7 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
-  w.setU8(t + 142, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 146, v.hasV1Transactions ? 1 : 0)
   if (v.links === undefined) w.absent(t, 44)
   else {
     const list = w.offsetVector(t + 120, v.links.length)
@@ -1853,6 +1869,11 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else {
     const list = w.offsetVector(t + 136, v.inconsistentReplicas.length)
     for (let i = 0; i < v.inconsistentReplicas.length; i++) w.link(list + i * 4, writeInconsistentReplica(w, v.inconsistentReplicas[i]!))
+  }
+  if (v.conditions === undefined) w.absent(t, 54)
+  else {
+    const list = w.offsetVector(t + 140, v.conditions.length)
+    for (let i = 0; i < v.conditions.length; i++) w.link(list + i * 4, writeReportedCondition(w, v.conditions[i]!))
   }
   return t
 }
@@ -1885,6 +1906,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     stalledReplicas: r.tables(t, vt, 48, readStalledReplica),
     stalledReplicaCount: r.fieldU32OrNone(t, vt, 50),
     inconsistentReplicas: r.tables(t, vt, 52, readInconsistentReplica),
+    conditions: r.tables(t, vt, 54, readReportedCondition),
   }
 }
 
@@ -2200,7 +2222,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 52, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 56, writePdPosition(w, v.position))
-  w.setU8(t + 76, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 80, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 60, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2208,13 +2230,15 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 68, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 77, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 81, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
   else w.u64s(t + 72, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 78, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 82, v.hasEndedLogTask ? 1 : 0)
+  if (v.slowScore === undefined) w.absent(t, 38)
+  else w.setU32(t + 76, v.slowScore)
   return t
 }
 
@@ -2237,6 +2261,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     historySinceMs: r.fieldU64OrNone(t, vt, 32) as never,
     tsoGapsMs: r.u64sOrNone(t, vt, 34) as never,
     hasEndedLogTask: r.fieldU8(t, vt, 36) !== 0,
+    slowScore: r.fieldU32OrNone(t, vt, 38),
   }
 }
 
@@ -2533,6 +2558,8 @@ export function writeHealthProblem(w: FrameWriter, v: HealthProblem): number {
   w.string(t + 12, v.kind)
   w.setU64(t + 4, v.subject)
   w.string(t + 16, v.text)
+  if (v.advice === undefined) w.absent(t, 10)
+  else w.string(t + 20, v.advice)
   return t
 }
 
@@ -2542,6 +2569,7 @@ export function readHealthProblem(r: BodyReader, t: number): HealthProblem {
     kind: r.string(t, vt, 4),
     subject: r.fieldU64(t, vt, 6) as never,
     text: r.string(t, vt, 8),
+    advice: r.stringOrNone(t, vt, 10),
   }
 }
 
@@ -2898,15 +2926,20 @@ export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMemb
     const list = w.offsetVector(t + 24, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
-  w.setU8(t + 36, v.isRemoved ? 1 : 0)
+  w.setU8(t + 40, v.isRemoved ? 1 : 0)
   if (v.majorityRttMs === undefined) w.absent(t, 12)
   else w.setF64(t + 12, v.majorityRttMs)
   if (v.isUnfit === undefined) w.absent(t, 14)
-  else w.setU8(t + 37, v.isUnfit ? 1 : 0)
+  else w.setU8(t + 41, v.isUnfit ? 1 : 0)
   if (v.degradation === undefined) w.absent(t, 16)
   else w.string(t + 28, v.degradation)
   if (v.machineNames === undefined) w.absent(t, 18)
   else w.strings(t + 32, v.machineNames)
+  if (v.conditions === undefined) w.absent(t, 20)
+  else {
+    const list = w.offsetVector(t + 36, v.conditions.length)
+    for (let i = 0; i < v.conditions.length; i++) w.link(list + i * 4, writeReportedCondition(w, v.conditions[i]!))
+  }
   return t
 }
 
@@ -2920,6 +2953,7 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
     isUnfit: r.fieldU8(t, vt, 14) !== 0,
     degradation: r.stringOrNone(t, vt, 16),
     machineNames: r.strings(t, vt, 18),
+    conditions: r.tables(t, vt, 20, readReportedCondition),
   }
 }
 

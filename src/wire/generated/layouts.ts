@@ -1105,8 +1105,16 @@ export const inconsistentReplicaLayout: Layout = {
   ],
 }
 
+export const reportedConditionLayout: Layout = {
+  name: 'ReportedCondition', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'kind', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'detail', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 144, vtable: [54, 144, 4, 12, 20, 28, 36, 44, 140, 100, 104, 141, 52, 60, 68, 76, 108, 84, 92, 112, 116, 142, 120, 124, 128, 132, 136],
+  name: 'StoreStats', isResponse: false, tableBytes: 148, vtable: [56, 148, 4, 12, 20, 28, 36, 44, 144, 100, 104, 145, 52, 60, 68, 76, 108, 84, 92, 112, 116, 146, 120, 124, 128, 132, 136, 140],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1133,6 +1141,7 @@ export const storeStatsLayout: Layout = {
     { path: 'stalledReplicas', slot: 48, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => stalledReplicaLayout },
     { path: 'stalledReplicaCount', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'inconsistentReplicas', slot: 52, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => inconsistentReplicaLayout },
+    { path: 'conditions', slot: 54, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => reportedConditionLayout },
   ],
 }
 
@@ -1275,7 +1284,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 80, vtable: [38, 80, 36, 40, 44, 48, 4, 12, 20, 52, 56, 76, 60, 64, 68, 77, 28, 72, 78],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 84, vtable: [40, 84, 36, 40, 44, 48, 4, 12, 20, 52, 56, 80, 60, 64, 68, 81, 28, 72, 82, 76],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1294,6 +1303,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'historySinceMs', slot: 32, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoGapsMs', slot: 34, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'hasEndedLogTask', slot: 36, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'slowScore', slot: 38, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1446,11 +1456,12 @@ export const storeHealthLayout: Layout = {
 }
 
 export const healthProblemLayout: Layout = {
-  name: 'HealthProblem', isResponse: false, tableBytes: 20, vtable: [10, 20, 12, 4, 16],
+  name: 'HealthProblem', isResponse: false, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
   fields: [
     { path: 'kind', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'subject', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'text', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'advice', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1629,7 +1640,7 @@ export const greetMemberRequestLayout: Layout = {
 }
 
 export const greetMemberResponseLayout: Layout = {
-  name: 'GreetMemberResponse', isResponse: true, tableBytes: 40, vtable: [20, 40, 20, 4, 24, 36, 12, 37, 28, 32],
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 44, vtable: [22, 44, 20, 4, 24, 40, 12, 41, 28, 32, 36],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1639,6 +1650,7 @@ export const greetMemberResponseLayout: Layout = {
     { path: 'isUnfit', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'degradation', slot: 16, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'machineNames', slot: 18, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'conditions', slot: 20, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => reportedConditionLayout },
   ],
 }
 

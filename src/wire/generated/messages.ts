@@ -616,6 +616,10 @@ export interface ControlLogBackupResponse {
   readonly recoveredMs?: number | undefined
   readonly tsoGapsMs?: readonly number[] | undefined
 }
+export interface ReportedCondition {
+  readonly kind: string
+  readonly detail: string
+}
 export interface GetMembersResponse {
   readonly clusterId: bigint
   readonly members: readonly (Member)[]
@@ -664,6 +668,7 @@ export interface StoreHeartbeatResponse {
   readonly historySinceMs?: number | undefined
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly hasEndedLogTask?: boolean | undefined
+  readonly slowScore?: number | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -823,6 +828,7 @@ export interface GreetMemberResponse {
   readonly isUnfit?: boolean | undefined
   readonly degradation?: string | undefined
   readonly machineNames?: readonly string[] | undefined
+  readonly conditions?: readonly (ReportedCondition)[] | undefined
 }
 export interface SyncRegionsRequest {
   readonly term: number

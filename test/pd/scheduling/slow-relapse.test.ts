@@ -42,6 +42,7 @@ t.test("a relapsed store's longer wait does not delay the eviction of another st
   for (const atMs of [0, 3_000]) report(first, 1, atMs)
   const next = (evicted?: typeof first): unknown => slow.next(evicted, () => false)
   t.equal(next(first), undefined)
+  report(healthy, 1, 2_000)
   for (const atMs of [0, 3_000]) report(second, 1_000, atMs)
   t.same(next(first), { kind: 'recovered', storeId: first })
   t.same(next(), { kind: 'slow', storeId: second })

@@ -18,7 +18,7 @@ export const evictLeaders = (storesOf: (round: Round) => readonly StoreId[], idl
     storesOf(round)
       .flatMap(id => round.stores.get(id) ?? [])
       .map(store => {
-        const reason = round.cluster.conditions.leaderBar(store.storeId) ?? ''
+        const reason = round.cluster.conditions.of(store.storeId).leaderBar ?? ''
         for (const region of round.sample(store, 'led', batchMax))
           if (store.transfers < batchMax) evict(round, decisions, region, reason)
         return `${reason}; it leads ${round.cluster.tree.countsOf(store.storeId).leaders} regions`
@@ -33,9 +33,11 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   const givesWay = pending?.source === 'scheduler' && pending.operator.kind === 'addLearner'
   if (!givesWay && !decisions.accepts(regionId, 0, busyRefusal(round, region))) return
   const from = round.leaderOf(region)
+  const isBest = from !== undefined && round.cluster.conditions.leaderBarIn(region, from.storeId) === undefined
+  if (!decisions.accepts(regionId, 0, isBest ? 'no other replica is on a better store' : undefined)) return
   const isSibling = ({ view: { node } }: StoreSums): boolean => node !== undefined && node === from?.view.node
   // Treat the other stores of a stopping node as stopping too, although they may not have reported it yet.
-  const isStopping = from !== undefined && round.cluster.conditions.stopping.includes(from.storeId)
+  const isStopping = from !== undefined && round.cluster.conditions.has(from.storeId, 'stopping')
   const able = round
     .followersOf(region)
     .filter(to =>

@@ -3,6 +3,7 @@
  * lasting, and a *delay* ends when other moves finish.
  */
 import type { StoreId } from '../../../common/ids.js'
+import { conditionTable } from '../../../common/cluster/conditions.js'
 import { peerViewOf } from '../peer-view.js'
 import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
@@ -36,21 +37,26 @@ export function illRefusal({ cluster: { config }, views }: Round, region: Region
   return regionViolations(region, views, config, rulesOf(config, region.peerCount))[0]
 }
 
-export function absenceRefusal({ storeId, view: { meta, liveness } }: StoreSums): string | undefined {
-  if (meta.state !== 'up') return `store ${storeId} is ${meta.state}`
-  return liveness === 'up' ? undefined : `store ${storeId} is ${liveness}`
-}
-
 // --- leaders -----------------------------------------------------------------------------------------------------
 
-export function leaderTargetRefusal(round: Round, store: StoreSums): string | undefined {
+/** @param region  if given, only its voters count as alternatives to a slow store */
+export function leaderTargetRefusal(round: Round, store: StoreSums, region?: RegionRecord): string | undefined {
   const { conditions } = round.cluster
   const { storeId } = store
-  const refusal = absenceRefusal(store) ?? conditions.leaderBar(storeId)
+  const { absence, leaderBar } = conditions.of(storeId)
+  const refusal = absence ?? (region === undefined ? leaderBar : conditions.leaderBarIn(region, storeId))
   if (refusal !== undefined) return refusal
   const share = conditions.slow.shareOf(storeId, round.nowMs)
   const hasEnough = share < 1 && store.leaders >= share * meanOf(round.serving, one => one.leaders)
   return hasEnough ? `store ${storeId} was slow, and gets its leaders back gradually` : undefined
+}
+
+/** An election on a slow disk stops a region for several syncs, which better balance does not pay for. */
+function electionRefusal({ cluster }: Round, store: StoreId): string | undefined {
+  const isSlow = cluster.conditions
+    .of(store)
+    .conditions.some(({ kind }) => conditionTable[kind].slowsElections === true)
+  return isSlow ? `an election on the slow disk of store ${store} would take too long` : undefined
 }
 
 /** Why this store could not take over the leadership now, regardless of the placement rules. */
@@ -60,7 +66,15 @@ export function transfereeRefusal(round: Round, region: RegionRecord, store: Sto
   if (peer?.role !== 'voter') return `store ${storeId} has no voter of this region`
   if (region.down.some(down => down.peerId === peer.peerId)) return `its replica on store ${storeId} does not respond`
   if (region.pending.includes(peer.peerId)) return `its replica on store ${storeId} has not caught up`
-  return leaderTargetRefusal(round, store) ?? round.cluster.conditions.suspicionOf(storeId)
+  const { conditions } = round.cluster
+  const from = region.leaderStore
+  const isEviction = from !== undefined && conditions.of(from).leaderBar !== undefined
+  return (
+    leaderTargetRefusal(round, store, isEviction ? region : undefined) ??
+    (isEviction ? undefined : electionRefusal(round, storeId)) ??
+    conditions.suspicionOf(storeId) ??
+    conditions.refusals.refusal(from, storeId, round.nowMs, isEviction)
+  )
 }
 
 export function grantRefusal({ cluster }: Round, { leaderStore: store }: RegionRecord): string | undefined {
@@ -108,11 +122,8 @@ export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0):
   const { conditions, config } = round.cluster
   const space = spaceAfter(round, store, bytes)
   const isShort = isLowSpace(space, view.regions, config) || !hasSpaceFor(space, 0)
-  return (
-    absenceRefusal(store) ??
-    conditions.unhealthyReason(storeId) ??
-    (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : undefined)
-  )
+  const { absence, replicaBar } = conditions.of(storeId)
+  return absence ?? (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : replicaBar)
 }
 
 export function moveDelay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined {

@@ -85,7 +85,7 @@ export class Round {
     this.stores = sumsOf(views, tree, heat, nowMs)
     this.serving = [...this.stores.values()].filter(({ view }) => view.meta.state === 'up' && view.liveness === 'up')
     this.leading = this.serving.filter(
-      ({ storeId }) => conditions.leaderBar(storeId) === undefined && !conditions.isGranted(storeId),
+      ({ storeId }) => conditions.of(storeId).leaderBar === undefined && !conditions.isGranted(storeId),
     )
     this.ranges = settings().schedulers.filter(one => one.kind === 'scatter-range' && !one.isPaused)
     for (const { steps, at, operator, source } of operators.all()) {

@@ -11,6 +11,8 @@ const wellScore = 50
 const slowFactor = 4
 /** A store counts as slow only once all its reports for this long have been slow. */
 const confirmMs = 2_500
+/** Latencies are medians of several seconds, so another store's report shows a common slowdown up to this much later. */
+const lagMs = 1_500
 /**
  * Some stores are slow only while they lead. An eviction within `relapsePeriods` recovery periods of the last recovery
  * is a relapse, which multiplies the time that the next recovery takes.
@@ -27,6 +29,7 @@ interface Pace extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
   /** The start of the current run of slow (or healthy) reports; Infinity if the last report was not one. */
   readonly slowSinceMs: number
   readonly wellSinceMs: number
+  readonly isConfirmed: boolean
 }
 
 /**
@@ -46,28 +49,36 @@ export class SlowStores {
 
   onHeartbeat(store: StoreId, load: StoreLoad, atMs: number): void {
     const [syncMs, applyMs] = [measured(load.syncMs), measured(load.applyMs)]
-    const ratio = Math.max(this.#ratio(store, 'syncMs', syncMs), this.#ratio(store, 'applyMs', applyMs))
+    const ratioTo = (sinceMs: number): number =>
+      Math.max(this.#ratio(store, 'syncMs', syncMs, sinceMs), this.#ratio(store, 'applyMs', applyMs, sinceMs))
+    const ratio = ratioTo(-Infinity)
     const score = ratio === 0 ? 0 : Math.max(1, Math.min(slowScore, Math.floor(slowScore * ratio)))
     const before = this.#paces.get(store)
+    const slowSinceMs = score === slowScore ? Math.min(atMs, before?.slowSinceMs ?? atMs) : Infinity
+    const isConfirmed =
+      atMs - slowSinceMs >= confirmMs && (before?.isConfirmed === true || ratioTo(slowSinceMs + lagMs) >= 1)
     this.#paces.set(store, {
       syncMs,
       applyMs,
       score,
       atMs,
-      slowSinceMs: score === slowScore ? Math.min(atMs, before?.slowSinceMs ?? atMs) : Infinity,
+      slowSinceMs,
+      isConfirmed,
       wellSinceMs: score < wellScore ? Math.min(atMs, before?.wellSinceMs ?? atMs) : Infinity,
     })
   }
 
-  /** The ratio of `ms` to the store's slow threshold; 0 if there is no active node to compare with. */
-  #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number): number {
+  /** The ratio of `ms` to the store's slow threshold; 0 if no active node has reported since `sinceMs`. */
+  #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number, sinceMs: number): number {
     if (slowScore * ms < wellScore * slowMsMin[of]) return ms / slowMsMin[of]
     const nodes = this.nodes()
     const median = medianOf(
       nodes.all
         .filter(node => node !== nodes.of(store))
         .flatMap(({ stores }) => {
-          const active = stores.flatMap(({ storeId }) => this.#paces.get(storeId) ?? []).filter(pace => pace.syncMs > 0)
+          const active = stores
+            .flatMap(({ storeId }) => this.#paces.get(storeId) ?? [])
+            .filter(pace => pace.syncMs > 0 && pace.atMs >= sinceMs)
           return medianOf(active.map(pace => pace[of])) ?? []
         }),
     )
@@ -82,10 +93,9 @@ export class SlowStores {
     return this.scoreOf(store) === slowScore
   }
 
-  /** True if the store has been slow in every report for `confirmMs`. */
+  /** True if the store has been slow in every report for `confirmMs`, also against what the others measured after it slowed down. */
   isConfirmed(store: StoreId): boolean {
-    const pace = this.#paces.get(store)
-    return pace !== undefined && pace.atMs - pace.slowSinceMs >= confirmMs
+    return this.#paces.get(store)?.isConfirmed === true
   }
 
   /**

@@ -14,7 +14,7 @@ export const isInMaintenance = (isOn: (scheduler: string) => boolean, node: Node
 /** Why a node's host may stop at any moment, although it still responds. */
 export function plannedAbsence({ cluster: { conditions, settings } }: Round, node: NodeView): string | undefined {
   if (isInMaintenance(name => settings().isOn(name), node)) return `node ${node.name} is in maintenance`
-  return node.stores.every(({ storeId }) => conditions.stopping.includes(storeId))
+  return node.stores.every(({ storeId }) => conditions.has(storeId, 'stopping'))
     ? `node ${node.name} is stopping`
     : undefined
 }
@@ -32,7 +32,7 @@ export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView):
         ? `store ${id} is ${view.liveness}`
         : liveness.isOverdue(id, nowMs)
           ? `store ${id} has missed a heartbeat`
-          : conditions.stopping.includes(id)
+          : conditions.has(id, 'stopping')
             ? `store ${id} is stopping`
             : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node)
               ? `node ${view.node.name} is in maintenance`

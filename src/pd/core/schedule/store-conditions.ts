@@ -1,41 +1,138 @@
 import type { StoreId } from '../../../common/ids.js'
+import type { ConditionKind } from '../../../common/cluster/conditions.js'
+import { keepsVote } from '../../../common/cluster/region.js'
+import type { StoreMeta } from '../../../wire/messages.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
 import type { Nodes } from '../nodes.js'
+import type { RegionRecord } from '../region-record.js'
+import type { RegionTree } from '../region-tree.js'
+import type { StoreLiveness } from '../store-liveness.js'
+import { isLowSpace, noSpaceKnown } from '../store-space.js'
+import type { SpaceConfig } from '../store-space.js'
+import { leaderBarAmong, verdictsOf } from '../store-verdict.js'
+import type { StoreFacts, StoreVerdict } from '../store-verdict.js'
+import { evictionOf } from './scheduler-names.js'
 import type { SchedulingState } from './scheduling-state.js'
 import { SlowStores } from './slow-stores.js'
+import { TransferRefusals } from './transfer-refusals.js'
 
-/** The reasons to avoid a store that is up. Checkers and schedulers share it, so they agree on which stores may lead. */
+export interface ConditionsPort {
+  readonly config: SpaceConfig & { readonly slowRecoveryMs: number }
+  readonly tree: RegionTree
+  readonly liveness: StoreLiveness
+  readonly nowMs: () => number
+  readonly state: () => {
+    /** Counts the changes of the other fields. */
+    readonly changes: number
+    readonly stores: ReadonlyMap<StoreId, StoreMeta>
+    readonly nodes: Nodes
+    readonly scheduling: SchedulingState
+  }
+}
+
+/** What depends only on time or on region counts may be this old in a verdict. */
+const verdictAgeMsMax = 100
+
+const unknownStore: StoreVerdict = {
+  conditions: [],
+  absence: 'PD does not know the store',
+  leaderBar: undefined,
+  replicaBar: undefined,
+  trouble: undefined,
+  handicap: Infinity,
+  slowScore: 0,
+}
+
+/** Gathers the facts for the stores' verdicts (../store-verdict.ts), and keeps the verdicts until a fact changes. */
 export class StoreConditions {
   readonly slow: SlowStores
-  readonly #settings: () => SchedulingState
-  readonly #nodes: () => Nodes
-  readonly #stopping = new Set<StoreId>()
-  readonly #full = new Set<StoreId>()
+  readonly refusals = new TransferRefusals()
+  readonly #port: ConditionsPort
   readonly #doubts = new Map<StoreId, string>()
+  /** What mattered in each store's last heartbeat. */
+  readonly #signatures = new Map<StoreId, string>()
+  #cached: { verdicts: ReadonlyMap<StoreId, StoreVerdict>; atMs: number; changes: number } | undefined
 
-  constructor(settings: () => SchedulingState, nodes: () => Nodes, slowRecoveryMs: number) {
-    this.#settings = settings
-    this.#nodes = nodes
-    this.slow = new SlowStores(slowRecoveryMs, nodes)
+  constructor(port: ConditionsPort) {
+    this.#port = port
+    this.slow = new SlowStores(port.config.slowRecoveryMs, () => port.state().nodes)
+  }
+
+  /** Computes the verdicts anew. */
+  refresh(): ReadonlyMap<StoreId, StoreVerdict> {
+    const [{ changes, stores }, atMs] = [this.#port.state(), this.#port.nowMs()]
+    const slowNode = this.#slowNode
+    const verdicts = verdictsOf([...stores.values()].map(meta => this.#factsOf(meta, slowNode, atMs)))
+    this.#cached = { verdicts, atMs, changes }
+    return verdicts
+  }
+
+  get #verdicts(): ReadonlyMap<StoreId, StoreVerdict> {
+    const cached = this.#cached
+    const isCurrent =
+      cached?.changes === this.#port.state().changes && this.#port.nowMs() - cached.atMs < verdictAgeMsMax
+    return isCurrent ? cached.verdicts : this.refresh()
+  }
+
+  get #slowNode(): readonly StoreId[] {
+    const { scheduling, nodes } = this.#port.state()
+    return scheduling.slowStore === undefined ? [] : nodes.storesWith(scheduling.slowStore)
+  }
+
+  #factsOf(meta: StoreMeta, slowNode: readonly StoreId[], nowMs: number): StoreFacts {
+    const { liveness, tree, config, state } = this.#port
+    const [{ nodes, scheduling }, id] = [state(), meta.storeId]
+    const stats = liveness.statsOf(id)
+    return {
+      meta,
+      stats,
+      liveness: liveness.of(id, nowMs),
+      silentMs: liveness.silentMs(id, nowMs),
+      isLowSpace: isLowSpace(nodes.spaceOf(id, stats ?? noSpaceKnown), tree.countsOf(id).regions, config),
+      clockAheadMs: liveness.clockAheadMs(id),
+      score: this.slow.scoreOf(id),
+      isSlower: this.slow.isConfirmed(id),
+      evictsSlow: scheduling.isOn('evict-slow-store'),
+      slowStore: slowNode.includes(id) ? scheduling.slowStore : undefined,
+      isEvicted: scheduling.isOn(evictionOf(id)),
+    }
+  }
+
+  of(store: StoreId): StoreVerdict {
+    return this.#verdicts.get(store) ?? unknownStore
+  }
+  has(store: StoreId, kind: ConditionKind): boolean {
+    return this.of(store).conditions.some(one => one.kind === kind)
+  }
+
+  /** Why the store should not lead this region. A slow store may, if none of the other voters is better. */
+  leaderBarIn(region: RegionRecord, store: StoreId): string | undefined {
+    const verdict = this.of(store)
+    if (verdict.leaderBar === undefined) return undefined
+    const voters = region.peers().filter(keepsVote)
+    return leaderBarAmong(
+      verdict,
+      voters.map(peer => this.of(peer.storeId)),
+    )
   }
 
   get stopping(): readonly StoreId[] {
-    return [...this.#stopping]
+    return [...this.#verdicts.keys()].filter(store => this.#signatures.has(store) && this.has(store, 'stopping'))
   }
-
-  /** The stores of the node that evict-slow-store keeps leaders off. */
+  /** The stores that evict-slow-store moves leaders off. */
   get evictedAsSlow(): readonly StoreId[] {
-    const { slowStore } = this.#settings()
-    return slowStore === undefined ? [] : this.#nodes().storesWith(slowStore)
+    return this.#slowNode.filter(store => this.of(store).leaderBar !== undefined)
   }
 
-  onHeartbeat(store: StoreId, load: StoreLoad | undefined, nowMs: number, isDiskFull: boolean): void {
+  /** Call it after `liveness` has recorded the heartbeat. */
+  onHeartbeat(store: StoreId, load: StoreLoad | undefined, nowMs: number): void {
     this.#doubts.delete(store)
-    if (isDiskFull) this.#full.add(store)
-    else this.#full.delete(store)
-    if (load?.isStopping === true) this.#stopping.add(store)
-    else this.#stopping.delete(store)
     if (load !== undefined) this.slow.onHeartbeat(store, load, nowMs)
+    const { isDiskFull, conditions = [] } = this.#port.liveness.statsOf(store)!
+    const signature = [isDiskFull, load?.isStopping, this.slow.isSlow(store), ...conditions.map(one => one.kind)].join()
+    const wasAbsent = this.#cached?.verdicts.get(store)?.absence !== undefined
+    if (wasAbsent || signature !== this.#signatures.get(store)) this.#cached = undefined
+    this.#signatures.set(store, signature)
   }
 
   /** Marks a store as suspect until its next heartbeat. A dead store looks alive for a while, and emptier than all the others. */
@@ -46,36 +143,14 @@ export class StoreConditions {
     return this.#doubts.get(store)
   }
 
-  /** Why the store should receive neither leaders nor replicas. */
-  unhealthyReason(store: StoreId): string | undefined {
-    const settings = this.#settings()
-    if (this.#stopping.has(store)) return `store ${store} is stopping`
-    const isSlow = settings.slowStore === store || (settings.isOn('evict-slow-store') && this.slow.isSlow(store))
-    if (isSlow) return `store ${store} is slow`
-    return this.evictedAsSlow.includes(store)
-      ? `store ${store} is on the node of the slow store ${settings.slowStore}`
-      : undefined
-  }
-
-  /** Why the store should receive no leaders. */
-  leaderBar(store: StoreId): string | undefined {
-    if (this.#settings().isOn(`evict-leader-${store}`)) return `the leaders of store ${store} are evicted`
-    return this.troubleOf(store)
-  }
-
-  /** Why the store is unhealthy, or that its disk is full. */
-  troubleOf(store: StoreId): string | undefined {
-    return this.unhealthyReason(store) ?? (this.#full.has(store) ? `store ${store} has a full disk` : undefined)
-  }
-
   isGranted(store: StoreId): boolean {
-    return this.#settings().isOn(`grant-leader-${store}`)
+    return this.#port.state().scheduling.isOn(`grant-leader-${store}`)
   }
 
   forget(store: StoreId): void {
-    this.#stopping.delete(store)
-    this.#full.delete(store)
+    this.#signatures.delete(store)
     this.#doubts.delete(store)
     this.slow.forget(store)
+    this.refusals.forget(store)
   }
 }

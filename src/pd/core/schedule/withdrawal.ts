@@ -1,7 +1,6 @@
 import { scatterName } from '../../../wire/schedule-messages.js'
 import type { PendingOperator } from '../operators.js'
 import { peerViewOf } from '../peer-view.js'
-import { absenceRefusal } from './filters.js'
 import type { Round } from './round.js'
 
 /** Why a scheduler's operator should be cancelled. Checked every round: a region has one operator slot, which a repair may need. */
@@ -17,11 +16,9 @@ export function withdrawalReason(round: Round, { operator, steps, at, by = '' }:
   for (const step of steps.slice(at)) {
     if (step.kind !== 'addLearner' && step.kind !== 'transferLeader') continue
     const { storeId } = step.peer
-    const store = round.stores.get(storeId)
     const refusal =
-      store === undefined
-        ? `there is no store ${storeId}`
-        : (absenceRefusal(store) ?? (step.kind === 'transferLeader' ? conditions.leaderBar(storeId) : undefined))
+      conditions.of(storeId).absence ??
+      (step.kind === 'transferLeader' ? conditions.leaderBarIn(region, storeId) : undefined)
     if (refusal !== undefined) return refusal
   }
   if (operator.kind !== 'addLearner') return undefined

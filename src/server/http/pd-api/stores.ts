@@ -93,7 +93,7 @@ function storeJson(call: Call, store: StoreMeta): object {
       region_weight: weights.region,
       region_score: mibOf(tree.byStore.weightOn(id)) / weights.region,
       region_size: mibOf(tree.byStore.bytesOn(id)),
-      slow_score: Math.round(cluster.conditions.slow.scoreOf(id)),
+      slow_score: cluster.conditions.of(id).slowScore,
       sending_snap_count: stats?.snapshotsSending,
       receiving_snap_count: stats?.snapshotsReceiving,
       is_busy: stats?.isBusy ?? false,

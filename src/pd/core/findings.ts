@@ -1,0 +1,41 @@
+/** The form in which conditions are reported: as problems, events, metrics, and obstacles to a stop. */
+import { adviceFor, conditionTable, conditionText, groupOf } from '../../common/cluster/conditions.js'
+import type { Condition, Subject } from '../../common/cluster/conditions.js'
+import type { HealthProblem } from '../../wire/messages.js'
+
+export interface Finding extends Condition {
+  readonly subject: Subject
+}
+
+/** A cause is named once: of each group, only the worst condition counts. @param conditions  worst first */
+export const findingsOf = (subject: Subject, conditions: readonly Condition[]): Finding[] =>
+  conditions
+    .filter(({ kind }, at) => conditions.findIndex(one => groupOf(one.kind) === groupOf(kind)) === at)
+    .map(condition => ({ ...condition, subject }))
+
+export function problemOf(finding: Finding): HealthProblem | undefined {
+  const [{ problem: kind, advice }, { subject }] = [conditionTable[finding.kind], finding]
+  if (kind === undefined) return undefined
+  return {
+    kind,
+    subject: subject.storeId ?? subject.member?.memberId ?? 0,
+    text: conditionText(finding, subject),
+    ...(advice !== undefined && { advice: adviceFor(advice, subject) }),
+  }
+}
+
+/** Why the subjects of these findings must not be stopped, each with its advice. */
+export const stopBars = (findings: readonly Finding[]): string[] =>
+  findings
+    .filter(({ kind }) => conditionTable[kind].barsStop === true)
+    .map(finding => {
+      const { advice } = conditionTable[finding.kind]
+      const text = conditionText(finding, finding.subject)
+      return advice === undefined ? text : `${text}; ${adviceFor(advice, finding.subject)}`
+    })
+
+export function findingMetrics(findings: readonly Finding[]): Record<string, number> {
+  const labelOf = ({ storeId, member }: Subject): string =>
+    storeId !== undefined ? `,store="${storeId}"` : member !== undefined ? `,member="${member.memberId}"` : ''
+  return Object.fromEntries(findings.map(({ kind, subject }) => [`pd_condition{kind="${kind}"${labelOf(subject)}}`, 1]))
+}

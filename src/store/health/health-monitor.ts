@@ -1,0 +1,140 @@
+import { HungDiskError } from '../../common/errors.js'
+import type { Sign } from '../../common/cluster/condition-tracker.js'
+import { adviceFor, conditionTable, DiskState } from '../../common/cluster/conditions.js'
+import type { EngineStats } from '../../engine/api.js'
+import { storeLimits } from '../config.js'
+import { diskMsOf } from '../heartbeat/load-report.js'
+import type { HandOver } from '../peer/hand-over.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+import { hungMsMin, signsOf } from './detectors.js'
+import type { Vitals } from './detectors.js'
+import type { DiskWatch } from './disk-watch.js'
+import { LeaderEviction } from './leader-eviction.js'
+
+type Shared = Pick<
+  StoreShared,
+  | 'activeLeaders'
+  | 'applyLatency'
+  | 'busy'
+  | 'conditions'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'disks'
+  | 'env'
+  | 'later'
+  | 'neighbours'
+  | 'peers'
+  | 'supports'
+  | 'syncLatency'
+  | 'timetable'
+>
+
+/** The store exits when a log sync has hung for this long. */
+const exitMs = 45_000
+
+interface HealthMonitorPorts {
+  readonly shared: Shared
+  readonly turn: Turn
+  readonly handOver: HandOver
+  readonly disk: DiskWatch
+}
+
+/**
+ * Takes the store's measurements once per poll, runs the detectors, and acts on the resulting conditions: it logs them, signals
+ * them to other stores, and evicts leaders. Durations are counted in polls, so that a paused process is not mistaken for a hung disk.
+ */
+export class HealthMonitor {
+  readonly #ports: HealthMonitorPorts
+  readonly #eviction: LeaderEviction
+  /** The number of completed syncs at the last poll, if one was in progress then. */
+  #syncsWhileWaiting: number | undefined
+  #unflushedMs = 0
+  /** The log events that have been written for the present conditions, with the event of their end. */
+  #logged = new Map<string, string | undefined>()
+
+  constructor(ports: HealthMonitorPorts) {
+    this.#ports = ports
+    this.#eviction = new LeaderEviction(ports.shared, ports.handOver, ports.turn)
+  }
+
+  /**
+   * @returns whether PD should get a heartbeat now, because a condition has changed or some store is short of space
+   * @throws HungDiskError when the store must exit
+   */
+  run(stats: EngineStats): boolean {
+    const { shared, disk, handOver } = this.#ports
+    const { conditions, disks } = shared
+    const vitals = this.#measure(stats)
+    const signs = [...signsOf(vitals), ...(shared.deps.detectConditions?.() ?? [])]
+    const { begun, ended } = conditions.poll(signs, storeLimits.pollMs)
+    const { active } = conditions
+    this.#log(active, vitals)
+    // An overdue sync is signalled while it lasts. It warns leaders whose own syncs are about to count as hung.
+    const least = vitals.hungMs > 0 ? DiskState.Slow : DiskState.Healthy
+    disks.own = Math.max(least, ...active.map(({ kind }) => conditionTable[kind].signal ?? 0)) as DiskState
+    disks.ownQuorumRttMs = vitals.quorumRttMs
+    disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
+    this.#eviction.poll()
+    if (disks.own >= DiskState.Slow) this.#failOrphanedWrites()
+    return disk.isUrgent || [...begun, ...ended].some(({ kind }) => conditionTable[kind].isLocal !== true)
+  }
+
+  #measure({ isOutOfSpace, memtableBytes }: EngineStats): Vitals {
+    const { shared, disk, turn } = this.#ports
+    const { config, counters, busy, syncLatency, applyLatency, neighbours, deps } = shared
+    disk.update(deps.diskSpace?.(), isOutOfSpace)
+    const hungMs = this.#syncsWhileWaiting === counters.syncs ? counters.diskHungMs + storeLimits.pollMs : 0
+    counters.diskHungMs = hungMs
+    this.#syncsWhileWaiting = turn.isSyncing ? counters.syncs : undefined
+    if (hungMs >= exitMs)
+      throw new HungDiskError('io', `a sync of the raft log has not returned for ${hungMs / 1_000} s`)
+    this.#unflushedMs = memtableBytes >= config.memtableBytesMax ? this.#unflushedMs + storeLimits.pollMs : 0
+    return {
+      disk,
+      hungMs,
+      syncMs: Math.round(diskMsOf(syncLatency, busy)),
+      lastSyncMs: syncLatency.lastMs,
+      applyMs: Math.round(diskMsOf(applyLatency, busy)),
+      unflushedMs: this.#unflushedMs,
+      quorumRttMs: Math.round(neighbours.quorumRttMs),
+      isPdUnreachable: deps.pd.isUnreachable === true,
+      heartbeatMs: Math.min(config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax),
+    }
+  }
+
+  /** Conditions that share a log event are logged once. A hung sync is logged again and again, until the store exits. */
+  #log(active: readonly Sign[], { hungMs }: Vitals): void {
+    const { shared, disk } = this.#ports
+    const before = this.#logged
+    this.#logged = new Map()
+    for (const { kind, detail, fields = { detail } } of active) {
+      const { log, advice = '' } = conditionTable[kind]
+      if (log === undefined || this.#logged.has(log[0])) continue
+      this.#logged.set(log[0], log[1])
+      if (kind === 'disk-hung') {
+        if (hungMs % hungMsMin === 0)
+          shared.env.log('warn', log[0], { seconds: hungMs / 1_000, endsAfterSeconds: exitMs / 1_000 })
+      } else if (!before.has(log[0])) {
+        shared.env.log('warn', log[0], { ...fields, advice: adviceFor(advice, { storeId: shared.deps.storeId }) })
+      }
+    }
+    for (const [begin, end] of before) {
+      if (end === undefined || this.#logged.has(begin)) continue
+      shared.env.log('info', end, begin === 'store.disk-full' ? { availableBytes: disk.space.availableBytes } : {})
+    }
+  }
+
+  /** A former leader may never apply its last proposals. Their clients learn that now, and not only after a timeout. */
+  #failOrphanedWrites(): void {
+    const { shared, turn } = this.#ports
+    const beforeMs = shared.env.clock.monotonicMs() - storeLimits.pollMs
+    const reason = "the store's disk is degraded, and it no longer leads"
+    for (const { isLeader, pending } of shared.peers.values()) {
+      if (isLeader) continue
+      pending.giveUpInvisible(reason, turn.callbacks, beforeMs)
+      pending.timeOut(reason, turn.callbacks, beforeMs)
+    }
+  }
+}
