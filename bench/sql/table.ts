@@ -24,10 +24,12 @@ export interface SqlOutcome extends Readonly<Record<FigureName, Compared>> {
 
 /** @param measurements  of one row at one concurrency. Only the rounds that both sides finished count. */
 export function sqlOutcomesOf(name: string, measurements: readonly Measurement[]): SqlOutcome[] {
-  const own = measurements.filter(one => one.system === 'karst' && one.client !== baselineClient)
+  const runsOf = (system: string, isBaseline: boolean): Measurement[] =>
+    measurements.filter(one => one.system === system && (one.client === baselineClient) === isBaseline)
+  const own = runsOf('karst', false)
   const others = [
-    { against: 'before', runs: measurements.filter(one => one.system === 'before') },
-    { against: findStatement(name)?.baseline?.title, runs: measurements.filter(one => one.client === baselineClient) },
+    { against: 'before', runs: runsOf('before', false) },
+    { against: findStatement(name)?.baseline?.title, runs: runsOf('karst', true) },
   ].filter(({ runs }) => runs.length > 0)
   return (others.length > 0 ? others : [undefined]).flatMap(other => {
     const pairs = own

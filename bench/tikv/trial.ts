@@ -26,7 +26,10 @@ type SystemName = 'karst' | 'tikv' | 'before'
 
 export interface TrialPlan<Outcome> {
   readonly systems: readonly SystemName[]
-  /** Whether karst also runs the baselines of the statements that have one. */
+  /**
+   * Whether the statements' baselines run too. Every system runs them, although only karst's are reported: a baseline leaves background
+   * work behind, such as a new region and code to compile again, which the next round of the statement pays for.
+   */
   readonly hasBaselines: boolean
   /** @param measurements  of one row at one concurrency */
   outcomesOf(row: TikvRow, measurements: readonly Measurement[]): readonly Outcome[]
@@ -110,13 +113,7 @@ export class Trial<Outcome> {
       if (program === undefined) return new GoSide(name, cluster, regions)
       const flags = kind === 'statements' ? withoutCoprocessorCache(folder) : []
       const tidb = await TidbProcess.spawn({ program, folder: join(folder, 'tidb'), pd: cluster.pd, flags })
-      return new SqlSide(
-        name,
-        cluster,
-        tidb,
-        new Tpcc(tidb.port, warehouses, signal),
-        this.plan.hasBaselines && name === 'karst',
-      )
+      return new SqlSide(name, cluster, tidb, new Tpcc(tidb.port, warehouses, signal), this.plan.hasBaselines)
     } catch (error) {
       await cluster.stop()
       throw error

@@ -29,6 +29,7 @@ const measured = (system: string, client: string, round: number, serverCpuUs: nu
 t.test('a statement is compared with the other checkout and with its baseline, round by round', async t => {
   const own = [measured('karst', 'mysql2', 1, 300), measured('karst', 'mysql2', 2, 900)]
   const others = [
+    measured('before', 'baseline', 2, 50),
     measured('before', 'mysql2', 2, 1_800),
     measured('before', 'mysql2', 1, 600),
     measured('karst', 'baseline', 2, 300),
