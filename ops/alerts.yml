@@ -201,6 +201,29 @@ groups:
           summary: 'The log backup can restore nothing of the last {{ $value | humanizeDuration }}'
           runbook: 'karst backup status shows whether the task is paused, and which store cannot write. Its GC barrier (karst ctl gc) expires after 24 h.'
 
+      - alert: KarstMasterKeyLost
+        expr: karst_pd_condition{kind="master-key-lost"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'A store or PD member has lost its master key, and would lose its data if it stopped'
+          runbook: 'Stop nothing. karst ctl status names the process and the key. Put that key or a new one in its place, and run karst ctl encryption reseal.'
+
+      - alert: KarstEncryptionIncomplete
+        expr: karst_pd_condition{kind=~"plaintext|plaintext-left|rotation-failed"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'A store or PD member of an encrypted cluster has the condition {{ $labels.kind }}'
+          runbook: 'karst ctl status names the process and what to do. karst ctl encryption lists the bytes under each key.'
+
+      - alert: KarstRuleUnmatched
+        expr: karst_pd_condition{kind="rule-unmatched"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'No store has the labels of a placement rule'
+          runbook: 'karst ctl status names the rule. Label a store, or change the rule.'
+
       - alert: KarstCertificateExpiring
         expr: karst_tls_certificate_expiry_seconds < 14 * 86400
         for: 1m

@@ -6,7 +6,7 @@ import { tsZero } from '../common/keys/ts-codec.js'
 import type { ClusterHealth, HealthProblem, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
-import { findingsOf, problemOf } from './core/findings.js'
+import { findingsOf, problemOf, withEncryptionCompared } from './core/findings.js'
 import type { Finding } from './core/findings.js'
 import { PatrolPace } from './core/patrol-pace.js'
 import { regionViolations, rulesOf } from './core/placement.js'
@@ -31,7 +31,8 @@ export interface HealthPort {
   readonly stores: () => ReadonlyMap<StoreId, StoreView>
   readonly nowMs: () => number
   readonly circumstances: () => string
-  readonly ruleProblems: () => readonly HealthProblem[]
+  /** Describes the placement rules that no store matches, if any. */
+  readonly unmatchedRules: () => string | undefined
   readonly verdicts: () => ReadonlyMap<StoreId, StoreVerdict>
   readonly memberFindings: (() => readonly Finding[]) | undefined
   readonly gcProblems: () => readonly HealthProblem[]
@@ -149,7 +150,6 @@ export class Health {
     const first = [
       ...this.#restoreProblems(),
       ...inconsistentRegions(stores),
-      ...this.#port.ruleProblems(),
       ...this.findings().flatMap(finding => problemOf(finding) ?? []),
       ...this.#versionProblems(),
       ...this.#port.gcProblems(),
@@ -190,13 +190,15 @@ export class Health {
     return stores
   }
 
-  /** The conditions of all stores except tombstones, and of PD's members. */
+  /** The conditions of all stores except tombstones, of PD's members, and of the cluster. */
   findings(): readonly Finding[] {
     const { verdicts, state, memberFindings } = this.#port
     const ofStores = [...verdicts()]
       .filter(([storeId]) => state().stores.get(storeId)?.state !== 'tombstone')
       .flatMap(([storeId, { conditions }]) => findingsOf({ storeId }, conditions))
-    return [...ofStores, ...(memberFindings?.() ?? [])]
+    const detail = this.#port.unmatchedRules()
+    const ofCluster = findingsOf({}, detail === undefined ? [] : [{ kind: 'rule-unmatched', detail }])
+    return withEncryptionCompared([...ofStores, ...(memberFindings?.() ?? []), ...ofCluster])
   }
 
   #restoreProblems(): readonly HealthProblem[] {

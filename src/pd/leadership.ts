@@ -155,7 +155,7 @@ export class Leadership {
       stores: () => this.scheduler.storeViews(),
       nowMs: () => this.#nowMs,
       circumstances: this.#circumstances,
-      ruleProblems: () => this.placement.problems(this.scheduler.storeViews()),
+      unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
       verdicts: () => this.coordinator.cluster.conditions.refresh(),
       memberFindings: port.memberFindings,
       gcProblems: () => this.gc.problems(),

@@ -5,6 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
+import { conditionTable } from '../../common/cluster/conditions.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { commandTls, tlsEnvironment } from '../../server/network/command-tls.js'
 import { httpGet } from '../../server/network/http-get.js'
@@ -64,8 +65,11 @@ export const nodeOn = (nodes: readonly LiveNode[], address: string): LiveNode | 
   nodes.find(node => storesOn([node], address).length > 0) ??
   nodes.find(node => node.stores.some(store => store.host === address))
 
-/** Stores have different versions throughout a rolling upgrade. */
-const harmlessKinds = ['versions']
+/** Stores have different versions throughout a rolling upgrade, as they differ in encryption while it is turned on. */
+const harmlessKinds = [
+  'versions',
+  ...Object.values(conditionTable).flatMap(({ allowsRestarts, problem }) => (allowsRestarts && problem) ?? []),
+]
 const responseMsMax = 10_000
 const outputBytesMax = 64 << 20
 

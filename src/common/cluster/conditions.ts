@@ -64,6 +64,8 @@ export interface ConditionRow {
   readonly barsReplicas?: Bar
   /** The process must not be stopped, because it could not start again. */
   readonly barsStop?: true
+  /** The problem does not hold up a rolling restart, which may be its cure. */
+  readonly allowsRestarts?: true
   /** The store sends no heartbeats, or is being removed. */
   readonly isAbsence?: true
   /** Elections need the disk, so balancers send no leader here, even if all stores are alike. */
@@ -138,6 +140,18 @@ const rows = {
     remedy: 'elects other leaders',
     advice: 'start the store, or check its network',
     isAbsence: true,
+  },
+  'master-key-lost': {
+    text: 'would lose its data if it stopped',
+    plural: 'would lose their data if they stopped',
+    problem: 'master-key-lost',
+    event: ['error', 'master-key-lost'],
+    endEvent: ['master-key-available', 'can open its data at its next start again'],
+    alert: 'KarstMasterKeyLost',
+    remedy: 'keeps serving with the keys in memory, and refuses maintenance',
+    advice:
+      'do not stop it. Put the master key back, or put a new one in its place, and run `karst ctl encryption reseal {flag}`',
+    barsStop: true,
   },
   'disk-hung': {
     ...diskSpeed,
@@ -220,6 +234,75 @@ const rows = {
     endEvent: ['clock-recovered', "has a clock that agrees with PD's again"],
     remedy: "expires keys by the cluster's clock",
     advice: "synchronize the host's clock",
+  },
+  'certificate-unusable': {
+    text: 'could not start with its TLS files',
+    plural: 'could not start with their TLS files',
+    problem: 'certificate-unusable',
+    event: ['warn', 'certificate-unusable'],
+    endEvent: ['certificate-usable', 'can use its TLS files again'],
+    alert: 'KarstCertificateReloadFailing',
+    remedy: 'keeps using the files that it loaded last, and refuses maintenance',
+    advice: 'correct the files before it restarts; it reloads them by itself',
+    barsStop: true,
+    // A certificate and its key are not replaced at the same moment.
+    afterMs: 10_000,
+  },
+  'certificate-expiring': {
+    text: 'has a TLS certificate with less than 14 days left',
+    plural: 'have a TLS certificate with less than 14 days left',
+    problem: 'certificate-expiring',
+    event: ['warn', 'certificate-expiring'],
+    endEvent: ['certificate-renewed', 'has a renewed TLS certificate'],
+    alert: 'KarstCertificateExpiring',
+    remedy: 'reloads the files when they change',
+    advice: 'replace the files that security.cert-path, key-path and ca-path name',
+    allowsRestarts: true,
+  },
+  'rotation-failed': {
+    text: 'has failed to rotate an encryption key',
+    plural: 'have failed to rotate an encryption key',
+    problem: 'rotation-failed',
+    event: ['warn', 'rotation-failed'],
+    endEvent: ['rotation-recovered', 'no longer fails to rotate its encryption keys'],
+    alert: 'KarstEncryptionIncomplete',
+    remedy: 'keeps the old key, and tries again within ten minutes',
+    advice: 'keep the old master key, remove the cause, and run `karst ctl encryption rotate {flag}`',
+  },
+  /** Every process that does not encrypt reports it. It is a problem only while another reports `encrypted` (pd/core/findings.ts). */
+  plaintext: {
+    text: 'stores plaintext, although others in the cluster encrypt',
+    plural: 'store plaintext, although others in the cluster encrypt',
+    problem: 'plaintext',
+    event: ['warn', 'plaintext'],
+    endEvent: ['plaintext-ended', 'no longer differs from the others in encryption'],
+    alert: 'KarstEncryptionIncomplete',
+    remedy: 'nothing: it receives replicas like the others',
+    advice: 'set security.encryption in its file and restart it; `karst ctl encryption` shows who encrypts',
+    allowsRestarts: true,
+  },
+  'plaintext-left': {
+    text: 'still has plaintext from before it encrypted',
+    plural: 'still have plaintext from before they encrypted',
+    problem: 'plaintext-left',
+    event: ['info', 'plaintext-left'],
+    endEvent: ['plaintext-rewritten', 'has no plaintext left'],
+    alert: 'KarstEncryptionIncomplete',
+    remedy: 'encrypts new files only',
+    advice: 'run `karst ctl encryption rewrite {flag}`',
+    allowsRestarts: true,
+  },
+  encrypted: { text: 'encrypts its data' },
+  /** Of the whole cluster (pd/core/rules/unmatched.ts). */
+  'rule-unmatched': {
+    text: 'cannot obey a placement rule',
+    problem: 'rule-unmatched',
+    event: ['warn', 'rule-unmatched'],
+    endEvent: ['rule-matched', 'has a store for each placement rule again'],
+    alert: 'KarstRuleUnmatched',
+    remedy: "leaves the rule's voters where they are, and replaces lost ones where the other rules allow",
+    advice: 'label a store, or change the rule; `karst ctl placement show` lists the rules',
+    allowsRestarts: true,
   },
   unheard: {
     group: 'liveness',

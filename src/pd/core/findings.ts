@@ -13,6 +13,12 @@ export const findingsOf = (subject: Subject, conditions: readonly Condition[]): 
     .filter(({ kind }, at) => conditions.findIndex(one => groupOf(one.kind) === groupOf(kind)) === at)
     .map(condition => ({ ...condition, subject }))
 
+/** Plaintext is a fault only beside encryption, and encryption is none. */
+export function withEncryptionCompared(findings: readonly Finding[]): readonly Finding[] {
+  const dropped = findings.some(({ kind }) => kind === 'encrypted') ? 'encrypted' : 'plaintext'
+  return findings.filter(({ kind }) => kind !== dropped)
+}
+
 export function problemOf(finding: Finding): HealthProblem | undefined {
   const [{ problem: kind, advice }, { subject }] = [conditionTable[finding.kind], finding]
   if (kind === undefined) return undefined

@@ -42,6 +42,16 @@ function nodesOfVoters(nodes: readonly NodeView[], voters: readonly PdVoter[]): 
   })
 }
 
+/** The voters that run on a node's host. */
+export function votersOnHostOf(
+  node: NodeView,
+  nodes: readonly NodeView[],
+  voters: readonly PdVoter[],
+): readonly PdVoter[] {
+  const hosts = nodesOfVoters(nodes, voters)
+  return voters.filter((_voter, at) => hosts[at]!.includes(node))
+}
+
 /**
  * Why stopping a node's host would cost PD its quorum; empty if it would not.
  * @param absenceOf  why another node counts as stopped

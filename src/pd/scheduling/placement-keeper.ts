@@ -7,7 +7,7 @@ import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
-import type { HealthProblem, Requests } from '../../wire/messages.js'
+import type { Requests } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
@@ -116,10 +116,10 @@ export class PlacementKeeper {
     return this.#digests.get(rules)!
   }
 
-  /** One problem for all rules that no store matches. */
-  problems(stores: ReadonlyMap<StoreId, StoreView>): readonly HealthProblem[] {
-    const text = unmatchedText(this.rules.inForce, stores)
-    return text === undefined ? [] : [{ kind: 'rule-unmatched', subject: 0, text }]
+  /** Describes the rules in force that no store matches; undefined if there are none. */
+  unmatched(stores: () => ReadonlyMap<StoreId, StoreView>): string | undefined {
+    const { labelled } = this.rules
+    return labelled.length === 0 ? undefined : unmatchedText(labelled, stores())
   }
 
   change({ rules }: Requests['SetPlacement'], done: Done): void {
@@ -128,14 +128,14 @@ export class PlacementKeeper {
     }
     const parsed = parsePlacement(rules)
     const mistake = parsed.ok
-      ? (this.#missing(parsed.value) ?? this.#validateKey(parsed.value) ?? this.#unmatched(parsed.value))
+      ? (this.#missing(parsed.value) ?? this.#validateKey(parsed.value) ?? this.#refuseUnmatched(parsed.value))
       : parsed.error
     if (mistake !== undefined || !parsed.ok) return done(err(invalid(mistake ?? '')))
     this.#propose({ kind: 'changePlacement', changes: parsed.value }, done)
   }
 
   /** A rule whose constraints stay as they are is accepted, because a bundle repeats all rules of its group. */
-  #unmatched(changes: readonly PlacementChange[]): string | undefined {
+  #refuseUnmatched(changes: readonly PlacementChange[]): string | undefined {
     const stores = [...this.#ports.state().stores.values()].filter(({ state }) => state !== 'tombstone')
     const labels = stores.map(store => store.labels)
     for (const change of changes) {

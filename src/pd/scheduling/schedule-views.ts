@@ -15,7 +15,8 @@ import type {
 } from '../../wire/schedule-messages.js'
 import type { Coordinator } from './coordinator.js'
 import { problemOf, stopBars } from '../core/findings.js'
-import { pdQuorumObstacles } from '../core/member-hosts.js'
+import type { Finding } from '../core/findings.js'
+import { pdQuorumObstacles, votersOnHostOf } from '../core/member-hosts.js'
 import type { PdVoter } from '../core/member-hosts.js'
 import { nodeStatuses } from '../core/node-status.js'
 import { noNodeText } from '../core/nodes.js'
@@ -240,15 +241,16 @@ function explainNode(
     return `store ${id} is ${state} and ${liveness}, and leads ${leaders} of its ${regions} regions${leaderBar && `; ${leaderBar}`}`
   })
   const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
+  const members = votersOnHostOf(node, nodes.all, voters)
+  const isOnHost = ({ subject: { storeId: id, member } }: Finding): boolean =>
+    node.stores.some(store => store.storeId === id) || members.some(voter => voter.name === member?.name)
   const obstacles = [
     ...(unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]),
     ...(coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : []),
     ...(subject === 'node'
       ? removalObstacles(round, stores)
       : [
-          ...stopBars(
-            health.findings().filter(one => node.stores.some(store => store.storeId === one.subject.storeId)),
-          ),
+          ...stopBars(health.findings().filter(isOnHost)),
           ...stopObstacles(round, node),
           ...pdQuorumObstacles(node, nodes.all, voters, other => plannedAbsence(round, other)),
         ]),

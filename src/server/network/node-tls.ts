@@ -6,12 +6,13 @@ import { commonNameOf, expiryMsOf, reloadMs, TlsConfigError, TlsCredentials } fr
 import type { LoadedTls } from '../../transport/tls/credentials.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { StartupError } from '../process/startup-error.js'
+import type { TlsFindings } from '../security-conditions.js'
 import { isLoopback } from './advertise.js'
 import { CountedLog } from './counted-log.js'
 import { caExpiryMs, certificateWarnings, checkNodeCertificate } from './node-certificate.js'
 
 /** The TLS of one node: its certificate, the roles of its clients, and their logs and metrics. */
-export class NodeTls {
+export class NodeTls implements TlsFindings {
   readonly credentials: TlsCredentials
   readonly acceptor: TlsAcceptor
   readonly #settings: TlsSettings
@@ -94,8 +95,11 @@ export class NodeTls {
     return roles.every(role => names[role].length === 0) ? 'admin' : roles.find(role => names[role].includes(name))
   }
 
-  /** When the certificate in use and its CA expire, on the wall clock. */
-  get expiryMs(): { readonly node: number; readonly ca: number } {
+  get reloadFailure(): string | undefined {
+    return this.credentials.reloadFailure
+  }
+
+  get expiryMs(): TlsFindings['expiryMs'] {
     const loaded = this.credentials.current
     // Finding the CA's path verifies signatures, which is too slow for every heartbeat.
     if (this.#expiry?.of !== loaded)

@@ -25,6 +25,7 @@ import { runtimeValues } from '../config/runtime-keys.js'
 import { openDashboard, withDashboard } from '../http/dashboard-pages.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
+import { securityConditions } from '../security-conditions.js'
 import { withEncryption } from '../encryption/encryption-handler.js'
 import { warnIfExposed } from '../network/node-tls.js'
 import type { NodeTls } from '../network/node-tls.js'
@@ -330,6 +331,7 @@ export class PdProcess implements PdPageSource {
       members,
       machineNames: machineNames(),
       config: settings.config,
+      detectConditions: () => securityConditions(storage.encryption?.findings, this.#tls, env.clock.wallMs()),
       onFatal: error => {
         const isRefused = error instanceof OutdatedPdError || error instanceof RemovedMemberError
         onFatal(isRefused ? new StartupError('memberRefused', error.message, { cause: error }) : error)

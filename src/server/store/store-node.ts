@@ -25,6 +25,7 @@ import type { LiveConfig } from '../config/live.js'
 import { updateStoreSettings } from '../config/store-schema.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { RecentLog } from '../diagnostics/recent-log.js'
+import { securityConditions } from '../security-conditions.js'
 import { withEncryption } from '../encryption/encryption-handler.js'
 import { ProcessEvents, sendAsStore } from '../events/process-events.js'
 import { exportHandler } from '../export/export-handler.js'
@@ -330,6 +331,7 @@ export class StoreNode implements StorePageSource {
         isV1: () => this.#grpc!.view('standard') !== '2',
         load: () => import('../../logbackup/store/task-run.js'),
       },
+      detectConditions: () => securityConditions(this.#storage?.encryption?.findings, this.#tls, env.clock.wallMs()),
       metaOf: storeId => this.#meta(storeId),
       onJoined: () => {
         this.#goOn()

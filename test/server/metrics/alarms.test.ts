@@ -3,10 +3,12 @@ import { readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import type { Test } from 'tap'
 import { LockCleaner } from '../../../src/client/txn/lock-cleaner.js'
+import { conditionTable } from '../../../src/common/cluster/conditions.js'
 import { composeTs, physicalOf } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import { findingMetrics } from '../../../src/pd/core/findings.js'
 import type { PdNode } from '../../../src/pd/pd-node.js'
 import { NodeTls } from '../../../src/server/network/node-tls.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
@@ -385,6 +387,23 @@ t.test('a certificate is about to expire, and its replacement is incomplete', as
   rmSync(ca.filesOf('for-13').keyPath)
   await waitFor('a failed reload', patienceMs, async () => expiring.metrics()['tls_reload_failing'] === 1 || undefined)
   expect(expiring, 'KarstCertificateExpiring', 'KarstCertificateReloadFailing')
+})
+
+t.test('a key is lost, encryption is incomplete, or a placement rule has no store', async t => {
+  const kinds = ['master-key-lost', 'rotation-failed', 'plaintext', 'plaintext-left', 'rule-unmatched'] as const
+  const firing = 'ALERTS{alertstate="firing",alertname!="KarstPdWithoutLeader"}'
+  const tests = kinds.map(kind => {
+    const [name] = Object.keys(findingMetrics([{ kind, detail: '', subject: {} }]))
+    const alarm = conditionTable[kind].alert!
+    fired.add(alarm)
+    const samples = [{ labels: `{alertname="${alarm}"}`, value: 1 }]
+    return {
+      interval: '1m',
+      input_series: [{ series: `karst_${name!}`, values: '1x70' }],
+      promql_expr_test: [{ expr: `group by (alertname) (${firing})`, eval_time: '65m', exp_samples: samples }],
+    }
+  })
+  t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests }), '')
 })
 
 t.test("a node's disk fails, and a store or a whole service keeps crashing", async t => {

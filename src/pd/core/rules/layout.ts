@@ -31,11 +31,15 @@ const rangeText = (start: string, end: string): string =>
 /** The key space, divided into ranges with the same rules. It is immutable, except for a cache for the most recent set of stores. */
 export class Layout {
   readonly #ranges: readonly KeyRules[]
+  /** The rules that apply to at least one key, and depend on labels. */
+  readonly labelled: readonly PlacementRule[]
   #stores: ReadonlyMap<StoreId, StoreView> | undefined
   readonly #places = new Map<string, Places>()
 
   private constructor(ranges: readonly KeyRules[]) {
     this.#ranges = ranges
+    const inForce = new Set(ranges.flatMap(range => range.rules))
+    this.labelled = [...inForce].filter(rule => rule.constraints.length > 0 || rule.isolationLevel !== '')
   }
 
   /** @returns the layout, or the reason why the rules are invalid */
@@ -94,11 +98,6 @@ export class Layout {
 
   get caresWhoLeads(): boolean {
     return this.#ranges.some(range => range.caresWhoLeads)
-  }
-
-  /** The rules that apply to at least one key. */
-  get inForce(): ReadonlySet<PlacementRule> {
-    return new Set(this.#ranges.flatMap(range => range.rules))
   }
 
   at(key: string): KeyRules {
