@@ -408,7 +408,9 @@ export class Turn {
     if (to === undefined) return
     this.#shared.counters.messagesOut++
     const isSteady = isSteadyMessage(peer, message)
-    const sent = peer.removals.withheld(peer, isSteady ? message : this.#shared.disks.marked(peer.withSignals(message)))
+    const allowed = peer.removals.withheld(peer, message)
+    // The signals come last, because they reuse fields that mean something else to Raft.
+    const sent = isSteady ? allowed : this.#shared.disks.marked(peer.withSignals(allowed))
     this.#shared.deps.links.send(to.storeId, peer.envelope(sent, to, isSteady))
   }
 
