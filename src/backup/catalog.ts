@@ -23,6 +23,8 @@ export interface Summary {
   readonly ts?: string
   readonly clusterId?: string
   readonly base?: string | undefined
+  /** As in the manifest. */
+  readonly log?: string | null
   readonly rows?: number
   readonly bytes?: number
   readonly storedBytes?: number
@@ -40,7 +42,7 @@ export const backupFolders = async (storage: BackupStorage): Promise<BackupFolde
     .reverse()
     .map(name => new BackupFolder(storage, name))
 
-export function summaryOf({ folder, manifest: { ts, clusterId, base, files } }: Backup): Summary {
+export function summaryOf({ folder, manifest: { ts, clusterId, base, files, log } }: Backup): Summary {
   const data = files.filter(({ kind }) => kind !== 'etcd')
   const total = (field: 'rows' | 'bytes'): number => data.reduce((sum, file) => sum + file[field], 0)
   return {
@@ -49,14 +51,18 @@ export function summaryOf({ folder, manifest: { ts, clusterId, base, files } }: 
     ts,
     clusterId,
     base: base?.name,
+    ...(log !== undefined && { log }),
     rows: total('rows'),
     bytes: total('bytes'),
     storedBytes: data.flatMap(storedFiles).reduce((sum, file) => sum + file.storedBytes, 0),
   }
 }
 
-/** Lists the backups, oldest first. It checks manifests and file sizes, but reads no data. */
-export async function listBackups(storage: BackupStorage): Promise<Summary[]> {
+/**
+ * Lists the backups, oldest first. It checks manifests, but reads no data.
+ * @param checksFiles  also lists the files of each backup, and checks their sizes
+ */
+export async function listBackups(storage: BackupStorage, checksFiles = true): Promise<Summary[]> {
   const found = new Map<string, Summary>()
   for (const folder of (await backupFolders(storage)).reverse()) {
     const { name } = folder
@@ -69,7 +75,7 @@ export async function listBackups(storage: BackupStorage): Promise<Summary[]> {
       const { base, files } = manifest
       const baseStatus = base === undefined ? 'complete' : (found.get(base.name)?.status ?? 'missing')
       const problem =
-        (await folder.checkSizes(files))[0]?.message ??
+        (checksFiles ? (await folder.checkSizes(files))[0]?.message : undefined) ??
         (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
       found.set(name, {
         ...summaryOf({ folder, manifest }),

@@ -5,8 +5,7 @@ import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import { continuousTaskName } from '../logbackup/etcd-keys.js'
-import { decodeTask, describeFailure, encodeContinuousTask } from '../logbackup/task-info.js'
-import type { TaskDefinition } from '../logbackup/task-info.js'
+import { describeFailure, encodeContinuousTask } from '../logbackup/task-info.js'
 import type { PdClient } from '../pd/api.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { LogTask } from '../wire/log-backup-messages.js'
@@ -18,6 +17,8 @@ import type { Created, CreateOptions } from './create.js'
 import { BackupError } from './errors.js'
 import { BackupFolder } from './format.js'
 import { checkOwner, writeIdentity } from './location.js'
+import { logCheckFolder } from './log/intervals.js'
+import { definitionOf, isAt, runningLog } from './log/running-log.js'
 import type { BackupStorage, SharedLocation } from './storage/api.js'
 import { StoreAccess } from './store-access.js'
 
@@ -50,15 +51,6 @@ function describeLocation(location: StorageLocation): string {
   if (location.kind !== 's3') return location.kind === 'noop' ? 'noop://' : location.path
   const { bucket, prefix, endpoint } = location
   return `s3://${bucket}/${prefix}${endpoint && ` at ${URL.canParse(endpoint) ? new URL(endpoint).origin : 'a malformed endpoint'}`}`
-}
-
-function definitionOf({ name, info }: LogTask): TaskDefinition | undefined {
-  try {
-    return decodeTask(name, info)
-  } catch {
-    // The stores pause such a task, and their error has the reason.
-    return undefined
-  }
 }
 
 const problemsOf = ({ task, problems, failures }: Control): string[] => [
@@ -140,20 +132,12 @@ export async function stopTask(
 
 /** Checks that all stores share the location with this command. @throws BackupError */
 async function sharedLocation(link: ClusterLink, storage: BackupStorage): Promise<SharedLocation> {
-  const { obstacle } = await StoreAccess.open(link, 'Export', new BackupFolder(storage, 'log-check'))
+  const { obstacle } = await StoreAccess.open(link, 'Export', new BackupFolder(storage, logCheckFolder))
   const location = obstacle === undefined ? await storage.location?.() : undefined
   if (location !== undefined) return location
   throw new BackupError(
     'StorageRefused',
     `the stores write a continuous backup themselves, and cannot use ${storage.describe('')}: ${obstacle ?? 'it is not shared'}`,
-  )
-}
-
-function isAt({ location }: TaskDefinition, { directory, s3 }: SharedLocation): boolean {
-  if (location.kind === 'directory') return s3 === undefined && location.path === directory
-  return (
-    location.kind === 's3' &&
-    (['endpoint', 'bucket', 'prefix'] as const).every(field => location[field] === s3?.[field])
   )
 }
 
@@ -187,7 +171,7 @@ async function ensureTask(
     task = undefined
   }
   let running = task && definitionOf(task)
-  if (task !== undefined && (running === undefined || !isAt(running, shared))) throw otherTask(task)
+  if (task !== undefined && (running === undefined || !isAt(running.location, shared))) throw otherTask(task)
   const logKeyOf = (folder: string): Uint8Array | undefined => storage.encryption?.logKeyOf(folder)
   if (running !== undefined && !equalBytes(running.logKey ?? emptyBytes, logKeyOf(running.folder) ?? emptyBytes))
     throw new BackupError(
@@ -253,6 +237,8 @@ export async function createContinuous(
   const { pd } = link
   await checkNotRestoring(link)
   const warnings: string[] = []
+  // A copy of a cluster must not start a second log beside the one that the original is writing.
+  await runningLog(link, storage)
   const isNew = await ensureTask(link, storage, options.usesNodeCredentials, warnings)
   const stillRuns = 'The task goes on trying: run this command again, or end it with `karst backup stop`'
   const { fromTs } = await storedPast(link, await pd.tso(1), isNew ? 'The task was removed' : stillRuns).catch(

@@ -16,6 +16,7 @@ import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
+import { runningLog } from './log/running-log.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -51,6 +52,7 @@ export async function createBackup(
   // This check needs the admin role, so a command without that role fails before any work or GC barrier.
   await checkNotRestoring(link)
   const identity = await checkOwner(storage, clusterId)
+  const log = await runningLog(link, storage)
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
   const barrier = new GcBarriers(link.pd, storage, identity ?? (await writeIdentity(storage, clusterId)))
   try {
@@ -93,6 +95,7 @@ export async function createBackup(
       clusterId,
       ...(plan.base && { base: plan.base }),
       karstVersion: options.karstVersion,
+      log,
       keyView: await link.keyView(),
       placement: await link.pd.getPlacement(),
       digest: sumDigests(parts.map(part => part.digest)),

@@ -72,6 +72,8 @@ export interface Part {
 /** The manifest of a backup, which is written last. A backup without it is incomplete. */
 export interface Manifest extends Header {
   readonly karstVersion: string
+  /** The folder of the log that the cluster was writing to this location, or null. Releases up to 0.5.0 do not record it. */
+  readonly log?: string | null
   /** The API version of the standard ports. */
   readonly keyView: string
   /** Placement rule groups, in PD's JSON format. */

@@ -1,23 +1,40 @@
-/** Deletes the backups and log files that no point of a recent period needs. */
+/**
+ * Deletes the backups and log files that no point of a recent period needs.
+ *
+ * A location may be a copy that is under way, or have lost files that can be put back. So something is deleted only if a file that is
+ * present shows it to be unneeded, and never because another one is absent.
+ */
 import { assert } from '../common/assert.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
-import { parseMetaName, prunableFiles, reachOf } from '../logbackup/format/continuous.js'
+import {
+  groupFolder,
+  groupOf,
+  groupSize,
+  logFolders,
+  parseMetaName,
+  placeOf,
+  prunableFiles,
+  reachOf,
+} from '../logbackup/format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../logbackup/format/continuous.js'
 import { listBackups, manifestPath, nameOf, planPath } from './catalog.js'
 import type { Summary } from './catalog.js'
 import { BackupError } from './errors.js'
 import { checkOneCluster } from './location.js'
-import { isRestorable, readLogs, timeText } from './log/intervals.js'
+import { isRestorable, logAt, logCheckFolder, readLogs, timeText } from './log/intervals.js'
 import type { Log } from './log/intervals.js'
 import type { LogFolder } from './log/log-folder.js'
+import { restorableOf } from './log/restorable.js'
 import type { BackupStorage } from './storage/api.js'
 
 export interface PruneOptions {
-  /** The length of the period, which ends at the newest restorable point. */
+  /** The length of the period, which ends at the newest restorable point, or at `nowMs` if that is earlier. */
   readonly keepMs: number
   readonly isDryRun: boolean
+  /** Default: this machine's clock. */
+  readonly nowMs?: number
 }
 
 export interface Pruned {
@@ -30,58 +47,110 @@ export interface Pruned {
   /** The number of all deleted files. */
   readonly files: number
   readonly isDryRun: boolean
-  /** Why nothing was deleted, if damage is the reason. */
+  /** Why less was deleted than usual, or nothing. */
   readonly warnings: readonly string[]
 }
 
 const batchFiles = 4_096
+/** The clocks of two machines may differ by this much without a warning. */
+const clockSlackMs = 60_000
 
 const tsOf = ({ ts }: Summary): Ts => BigInt(ts!) as Ts
 
 /**
  * It deletes in an order that leaves every listed point restorable, wherever it is interrupted: backups before the log
- * files that continue them, an incremental backup before its base, and the document that publishes files before those.
+ * files that continue them, an incremental backup before its base, and a log's checkpoints last, as they show its age.
  * @throws BackupError
  */
-export async function prune(storage: BackupStorage, { keepMs, isDryRun }: PruneOptions): Promise<Pruned> {
+export async function prune(storage: BackupStorage, options: PruneOptions): Promise<Pruned> {
+  const { keepMs, isDryRun, nowMs = Date.now() } = options
   await checkOneCluster(storage)
   const backups = await listBackups(storage)
   const logs = await readLogs(storage, backups)
   const complete = backups.filter(({ status }) => status === 'complete')
   if (complete.length === 0)
     throw new BackupError('NoBackup', `${storage.describe('')} has no complete backup, so nothing was deleted`)
-  const ends = [...complete.map(tsOf), ...logs.filter(isRestorable).map(({ checkpoint }) => checkpoint.checkpointTs)]
-  const newestTs = ends.reduce(laterTs, tsZero)
-  const cutTs = composeTs(Math.max(0, Math.floor(physicalOf(newestTs) - keepMs)), 0)
-  const kept = keptBackups(backups, logs, cutTs)
+  const warnings: string[] = []
+  let newestTs = complete.map(tsOf).reduce(laterTs, tsZero)
+  for (const log of logs.filter(isRestorable)) {
+    const { intervals, problem } = await restorableOf(log)
+    newestTs = laterTs(newestTs, intervals.at(-1)!.toTs)
+    if (problem !== undefined)
+      warnings.push(`${log.folder.name} keeps the files that a repair needs: ${problem.message}`)
+  }
+  // Either clock may be ahead: PD's timestamps stay so after one start with a wrong clock.
+  const cutTs = composeTs(Math.max(0, Math.floor(Math.min(physicalOf(newestTs), nowMs) - keepMs)), 0)
+  if (physicalOf(newestTs) - nowMs > clockSlackMs)
+    warnings.push("the newest point is ahead of this machine's clock, so the period was counted back from the clock")
+  const state = { backups, logs, cutTs, hasHadLog: (await storage.folders()).includes(logCheckFolder) }
+  const kept = keptBackups(state)
   assert(kept.has(complete.at(-1)!.name), 'the newest complete backup is never pruned')
   const result = { keptFrom: timeText(cutTs), newest: timeText(newestTs), isDryRun }
-  const warnings = blockingDamage(backups, logs, kept, cutTs).map(damage => `nothing can be deleted: ${damage}`)
-  if (warnings.length > 0) return { ...result, backups: [], logs: [], files: 0, warnings }
-  const keptTimes = backups.filter(({ name, ts }) => kept.has(name) && ts !== undefined).map(tsOf)
+  const blocking = blockingDamage(backups, logs, kept, cutTs).map(damage => `nothing can be deleted: ${damage}`)
+  if (blocking.length > 0) return { ...result, backups: [], logs: [], files: 0, warnings: blocking }
 
   const deleter = new Deleter(storage, isDryRun)
   const deleted = { backups: backups.map(({ name }) => name).filter(name => !kept.has(name)), logs: [] as string[] }
   // Without its plan, `create` does not take the rest of a backup for one to resume.
   for (const name of [...deleted.backups].reverse()) await deleter.folder(name, [planPath, manifestPath])
-  for (const { folder, checkpoint } of logs) {
-    // The task may still write to the newest log, and so reach backups that are beyond its checkpoint now.
-    const mayGrow = folder === logs.at(-1)!.folder || (checkpoint?.checkpointTs ?? tsZero) >= cutTs
-    const baseTs =
-      checkpoint && keptTimes.find(ts => ts >= checkpoint.fromTs && (mayGrow || ts <= checkpoint.checkpointTs))
-    if (baseTs !== undefined) await deleter.paths(await obsoleteFiles(folder, checkpoint!, baseTs))
-    else if (!mayGrow && folder.name < `log-${nameOf(cutTs)}`) {
-      const documents: string[] = []
-      for await (const name of folder.files('checkpoints')) documents.push(`checkpoints/${name}`)
-      await deleter.folder(folder.name, documents)
+  const left = backups.filter(({ name }) => kept.has(name))
+  for (const log of logs) {
+    const { folder, checkpoint, bases } = log
+    const isOver = hasEnded(log, state)
+    const isUsed = left.some(one => one.log === folder.name || bases.some(({ name }) => name === one.name))
+    // A store may still write to the newest log.
+    if (isOver && !isUsed && log !== logs.at(-1)) {
+      await deleter.folder(folder.name, [], `${logFolders.checkpoints}/`)
       deleted.logs.push(folder.name)
+    } else if (checkpoint !== undefined) {
+      const oldest = left.find(({ name }) => name >= nameOf(checkpoint.fromTs))
+      const baseTs = oldest?.ts === undefined ? undefined : tsOf(oldest)
+      // Without a base from before the period, one may be missing that needs the log's first files.
+      if (baseTs !== undefined && (isOver || baseTs <= cutTs))
+        await deleter.logFiles(folder.name, await obsoleteFiles(folder, checkpoint, baseTs))
     }
   }
   return { ...result, ...deleted, files: deleter.count, warnings }
 }
 
-/** The names of the backups that are in the period, or that a point of it needs. */
-function keptBackups(backups: readonly Summary[], logs: readonly Log[], cutTs: Ts): Set<string> {
+interface LocationState {
+  readonly backups: readonly Summary[]
+  readonly logs: readonly Log[]
+  /** The start of the period. */
+  readonly cutTs: Ts
+  /** A continuous backup was once started here. */
+  readonly hasHadLog: boolean
+}
+
+/**
+ * Whether a log is known to end before the period. Its checkpoint alone does not show that, because a later one may be missing. So
+ * another log must have begun by then, or a backup have been taken without it.
+ */
+function hasEnded(log: Log, { backups, logs, cutTs }: LocationState): boolean {
+  const { checkpoint, folder } = log
+  if (checkpoint !== undefined && checkpoint.checkpointTs >= cutTs) return false
+  const isWithoutIt = (backup: Summary): boolean =>
+    backup.log !== undefined &&
+    backup.log !== folder.name &&
+    tsOf(backup) <= cutTs &&
+    tsOf(backup) > checkpoint!.checkpointTs
+  return (
+    logs.some(({ folder: { name } }) => name > folder.name && name < `log-${nameOf(cutTs)}`) ||
+    (checkpoint !== undefined && backups.some(isWithoutIt))
+  )
+}
+
+/** Whether a log may lead from a backup into the period, also one that the location does not show now. */
+function mayBeContinued({ name, log: named }: Summary, state: LocationState): boolean {
+  if (named === null) return false
+  const { logs, hasHadLog } = state
+  const log = named === undefined ? logAt(logs, name) : logs.find(({ folder }) => folder.name === named)
+  return log === undefined ? named !== undefined || hasHadLog : !hasEnded(log, state)
+}
+
+/** The names of the backups that are in the period, or that a point of it may need. */
+function keptBackups(state: LocationState): Set<string> {
+  const { backups, logs, cutTs } = state
   const newest = backups.findLast(({ status }) => status === 'complete')!.name
   // A backup after the newest complete one may still be running.
   const kept = new Set(backups.map(({ name }) => name).filter(name => name >= nameOf(cutTs) || name >= newest))
@@ -89,7 +158,16 @@ function keptBackups(backups: readonly Summary[], logs: readonly Log[], cutTs: T
     const base = bases.findLast(({ ts }) => ts <= cutTs)
     if (base !== undefined && checkpoint!.checkpointTs >= cutTs) kept.add(base.name)
   }
-  for (const { name, base } of [...backups].reverse()) if (base !== undefined && kept.has(name)) kept.add(base)
+  for (const backup of backups.filter(({ name }) => name < nameOf(cutTs)).reverse()) {
+    if (mayBeContinued(backup, state)) kept.add(backup.name)
+    if (backup.status === 'complete') break
+  }
+  for (let at = backups.length - 1; at > 0; at--) {
+    const { name, status, base } = backups[at]!
+    // Without its manifest, a backup may be an incremental one, which builds on the last that was finished before it.
+    const needed = status === 'incomplete' ? backups[at - 1]!.name : base
+    if (needed !== undefined && kept.has(name)) kept.add(needed)
+  }
   return kept
 }
 
@@ -119,7 +197,7 @@ function blockingDamage(
   ]
 }
 
-/** The paths of the log's files that no restore from a base at or after `baseTs` reads. */
+/** The paths, inside the log's folder, of the files that no restore from a base at or after `baseTs` reads. */
 async function obsoleteFiles(folder: LogFolder, checkpoint: LogCheckpoint, baseTs: Ts): Promise<string[]> {
   const oldNames: string[] = []
   /** Each store's first file that is needed. The later ones are not held in memory. */
@@ -130,8 +208,6 @@ async function obsoleteFiles(folder: LogFolder, checkpoint: LogCheckpoint, baseT
     if (reachOf(file) <= baseTs) oldNames.push(name)
     else if (file.sequence < (firstKept.get(file.storeId)?.sequence ?? Infinity)) firstKept.set(file.storeId, file)
   }
-  // If the file before one of them is needed and lost, its data file stays, so that putting it back repairs the log.
-  if ([...firstKept.values()].some(({ earlierMaxTs }) => earlierMaxTs > baseTs)) return []
   const bounds = [...firstKept.values()].map(({ name }) => name)
   const batches = [prunableFiles(checkpoint, [...bounds, ...oldNames], [], baseTs)]
   const dataNames: string[] = []
@@ -139,7 +215,7 @@ async function obsoleteFiles(folder: LogFolder, checkpoint: LogCheckpoint, baseT
     if (dataNames.push(name) === batchFiles)
       batches.push(prunableFiles(checkpoint, bounds, dataNames.splice(0), baseTs))
   batches.push(prunableFiles(checkpoint, bounds, dataNames, baseTs))
-  return batches.flat().map(path => `${folder.name}/${path}`)
+  return batches.flat()
 }
 
 class Deleter {
@@ -155,12 +231,25 @@ class Deleter {
     this.count += paths.length
   }
 
-  /** @param first  the files to delete before the others, in this order */
-  async folder(name: string, first: readonly string[]): Promise<void> {
+  /** It also removes the folders of the groups whose last file is among them. */
+  async logFiles(log: string, paths: readonly string[]): Promise<void> {
+    await this.paths(paths.map(path => `${log}/${path}`))
+    for (const path of this.isDryRun ? [] : paths) {
+      const { storeId, sequence } = placeOf(path)!
+      if ((sequence + 1) % groupSize !== 0) continue
+      for (const folder of [logFolders.data, logFolders.meta])
+        await this.storage.removeFolder?.(`${log}/${folder}/${groupFolder(storeId, groupOf(sequence))}`)
+    }
+  }
+
+  /** @param first  the files to delete before the others, in this order @param last  the prefix of those to delete after them */
+  async folder(name: string, first: readonly string[], last?: string): Promise<void> {
     const rest = new Set<string>()
     for await (const path of this.storage.files(name)) rest.add(path)
     for (const path of first) if (rest.delete(path)) await this.paths([`${name}/${path}`])
-    await this.paths([...rest].map(path => `${name}/${path}`))
+    const isLast = (path: string): boolean => last !== undefined && path.startsWith(last)
+    for (const paths of [[...rest].filter(path => !isLast(path)), [...rest].filter(isLast)])
+      if (paths.length > 0) await this.paths(paths.map(path => `${name}/${path}`))
     if (!this.isDryRun) await this.storage.removeFolder?.(name)
   }
 }

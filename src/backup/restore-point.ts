@@ -14,6 +14,7 @@ import type { PointRecord, RestoreRecord } from '../common/files/restore-record.
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/keys/key-codec.js'
 import { chainOf, listBackups } from './catalog.js'
+import type { Summary } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import { findChange } from './foreign-changes.js'
@@ -23,6 +24,7 @@ import type { Point, WantedPoint } from './log/intervals.js'
 import { inLanes } from './log/log-folder.js'
 import { replayLog, surveyLog } from './log/replay.js'
 import type { LogInterval, ReplayPorts } from './log/replay.js'
+import { restorableOf } from './log/restorable.js'
 import { writeChanges } from './log/write-changes.js'
 import { checkKeyView, passTimestamp, Restore } from './restore.js'
 import type { Restored, RestoreOptions } from './restore.js'
@@ -71,15 +73,15 @@ export async function restorePoint(
   if (!isResumed) await restore.checkEmpty(earlier, true)
 
   const startedMs = link.router.nowMs
-  const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
-  if (missing.length > 0) throw missing[0]!
-  const interval = { log: log.folder, files, baseTs: base.ts, toTs }
   const checking = new Tasks({ ...options, onProgress: undefined }, 0)
+  const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
+  if (missing.length > 0) await failAtHole(log, missing[0]!)
+  const interval = { log: log.folder, files, baseTs: base.ts, toTs }
   let done = 0
   const destructions = await surveyLog(interval, () => {
     options.onLogProgress?.({ done: ++done, total: files.length, bytes: 0 }, 'checked')
     return checking.pace(0)
-  })
+  }).catch((error: unknown) => failAtHole(log, error))
   const checkMs = link.router.nowMs - startedMs
   await passTimestamp(link, toTs)
   // Checking the log can take minutes, and the next steps destroy whatever a client has written meanwhile.
@@ -114,19 +116,45 @@ export async function restorePoint(
   })
 }
 
+/** Adds to the error of a missing file what can be restored instead. */
+async function failAtHole(log: Point['log'], error: unknown): Promise<never> {
+  if (!(error instanceof BackupError && error.code === 'FileMissing')) throw error
+  const { intervals, problem } = await restorableOf(log)
+  if (problem === undefined) throw error
+  const texts = intervals.map(({ fromTs, toTs }) => `${timeText(fromTs)} to ${timeText(toTs)} (--to ${toTs})`)
+  throw new BackupError(error.code, `${error.message}. The log can restore ${texts.join(', and ')}`, { cause: error })
+}
+
 const isSamePoint = (record: RestoreRecord | undefined, { log, base, toTs }: Point): boolean =>
   record?.point !== undefined &&
   record.clusterId === log.checkpoint.clusterId &&
   record.name === base.name &&
   record.ts === String(toTs)
 
-/** The same command resumes its restore, even if the location has got a later point or a newer base since. */
-async function choosePoint(
+/** It lists the files of all backups only if the one that it would take is damaged, or if it finds none. */
+export async function choosePoint(
   storage: BackupStorage,
   earlier: RestoreRecord | undefined,
-  { to, name }: PointOptions,
+  options: Pick<PointOptions, 'to' | 'name'>,
 ): Promise<Point> {
-  const backups = await listBackups(storage)
+  try {
+    const point = await chooseAmong(await listBackups(storage, false), storage, earlier, options)
+    for (const { folder, manifest } of await chainOf(storage, point.base.name))
+      for (const problem of await folder.checkSizes(manifest.files)) throw problem
+    return point
+  } catch (error) {
+    if (!(error instanceof BackupError) || error.code.startsWith('Storage')) throw error
+    return await chooseAmong(await listBackups(storage), storage, earlier, options)
+  }
+}
+
+/** The same command resumes its restore, even if the location has got a later point or a newer base since. */
+async function chooseAmong(
+  backups: readonly Summary[],
+  storage: BackupStorage,
+  earlier: RestoreRecord | undefined,
+  { to, name }: Pick<PointOptions, 'to' | 'name'>,
+): Promise<Point> {
   const logs = await readLogs(storage, backups)
   if (earlier?.point !== undefined && (name ?? earlier.name) === earlier.name) {
     const ts = BigInt(earlier.ts) as Ts

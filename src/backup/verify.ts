@@ -3,9 +3,8 @@ import type { Ts } from '../common/ids.js'
 import { chainOf, listBackups, summaryOf, verifyChain } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
-import { isRestorable, logFoldersOf, readLogs, timeText } from './log/intervals.js'
-import type { RestorableLog } from './log/intervals.js'
-import type { LogFolder } from './log/log-folder.js'
+import { isRestorable, logAt, logCheckFolder, logFoldersOf, readLogs, timeText } from './log/intervals.js'
+import type { Log, RestorableLog } from './log/intervals.js'
 import { plainBytesOf } from './log/replay.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
@@ -22,6 +21,8 @@ export interface Verified {
     readonly to: string
     readonly files: number
   }[]
+  /** What the location holds and was not checked, because it restores nothing. */
+  readonly warnings: readonly string[]
   readonly failures: readonly { readonly text: string; readonly problems: readonly BackupError[] }[]
 }
 
@@ -49,14 +50,36 @@ export async function verifyLocation(
   const summary = summaryOf(chain.at(-1)!)
   await check(chain)
   const files = chain.reduce((sum, { manifest }) => sum + manifest.files.length, 0)
-  if ((await logFoldersOf(storage)).length === 0) return { summary, files, logs: [], failures }
 
-  const backups = await listBackups(storage)
+  const backups =
+    name !== undefined && (await logFoldersOf(storage)).length === 0 ? [summary] : await listBackups(storage)
+  const found = await readLogs(storage, backups)
+  const inScope = name === undefined ? backups : [summary]
+  for (const problem of await lostLogs(storage, inScope, found))
+    fail('no point after a backup can be restored', [problem])
+  const warnings = inScope
+    .filter(({ status }) => status === 'incomplete')
+    .map(
+      one => `backup ${one.name} has no manifest, so it was not checked. It is unfinished, or a part of it is missing`,
+    )
   const logs: Verified['logs'][number][] = []
-  for (const log of await readLogs(storage, backups)) {
+  for (const log of found) {
     const { folder, checkpoint } = log
     const text = `${folder.name} cannot restore all of its points`
-    if (name !== undefined && !log.bases.some(base => base.name === name)) continue
+    // A log that failed at its start has no checkpoint, and no such backup.
+    const lastBeside = inScope.findLast(
+      one => one.ts !== undefined && (one.log === undefined ? logAt(found, one.name) === log : one.log === folder.name),
+    )
+    const isLost = lastBeside !== undefined && checkpoint === undefined && log.problems.length === 0
+    const damage = isLost ? [folder.missing('checkpoints/*.json')] : log.problems
+    if (checkpoint !== undefined && BigInt(lastBeside?.ts ?? 0) > checkpoint.checkpointTs)
+      warnings.push(
+        `${folder.name} ends before backup ${lastBeside!.name}: it is behind, or a checkpoint file is missing`,
+      )
+    if (name !== undefined && !log.bases.some(base => base.name === name)) {
+      if (lastBeside !== undefined && checkpoint === undefined) fail(text, damage)
+      continue
+    }
     // A damaged backup is not among the bases, and its points may be lost with it.
     for (const { name: other, problem } of name === undefined ? backups : [])
       if (problem !== undefined && !checked.has(other) && `log-${other}` >= folder.name) {
@@ -64,27 +87,45 @@ export async function verifyLocation(
         fail(`backup ${other} cannot be restored`, [new BackupError('FileMissing', problem)])
       }
     if (!isRestorable(log)) {
-      const isLost = checkpoint === undefined && log.problems.length === 0 && `log-${summary.name}` >= folder.name
-      fail(text, isLost && (await hasFiles(folder)) ? [folder.missing('checkpoints/*.json')] : log.problems)
+      fail(text, damage)
+      warnings.push(
+        `${folder.name} has no ${checkpoint ? 'complete base' : 'checkpoint'}, so it restores nothing and was not checked`,
+      )
       continue
     }
     if (name === undefined) for (const base of log.bases) await check(await chainOf(storage, base.name))
     const fromTs = log.bases.find(base => (name ?? base.name) === base.name)!.ts
-    const found = await verifyLog(log, fromTs, options)
-    fail(text, found.problems)
+    const read = await verifyLog(log, fromTs, options)
+    fail(text, read.problems)
     logs.push({
       name: folder.name,
       from: timeText(fromTs),
       to: timeText(log.checkpoint.checkpointTs),
-      files: found.files,
+      files: read.files,
     })
   }
-  return { summary, files, logs, failures }
+  return { summary, files, logs, warnings, failures }
 }
 
-async function hasFiles(folder: LogFolder): Promise<boolean> {
-  for await (const name of folder.files('meta')) if (name.endsWith('.meta')) return true
-  return false
+/** The logs of which the location has no file left, although its backups show that it had them. */
+async function lostLogs(
+  storage: BackupStorage,
+  backups: readonly Summary[],
+  logs: readonly Log[],
+): Promise<BackupError[]> {
+  const lost = new Map(backups.flatMap(({ name, log }) => (typeof log === 'string' ? [[log, name] as const] : [])))
+  for (const { folder } of logs) lost.delete(folder.name)
+  const texts = [...lost].map(
+    ([log, name]) => `${storage.describe(log)} is missing, and backup ${name} was taken beside that log. Put it back`,
+  )
+  const newest = backups.findLast(({ ts }) => ts !== undefined)
+  // A backup of release 0.5.0 names no log, and `prune` never deletes the newest one.
+  if (logs.length === 0 && newest?.log === undefined && (await storage.folders()).includes(logCheckFolder))
+    texts.push(
+      `${storage.describe('log-*')} is missing, although a continuous backup was started here. Put it back. If that start had ` +
+        `failed, delete ${storage.describe(logCheckFolder)}`,
+    )
+  return texts.map(text => new BackupError('FileMissing', text))
 }
 
 /** Later problems are not reported, so that a lost folder does not fill the memory or the screen. */

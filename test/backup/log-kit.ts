@@ -25,6 +25,8 @@ export class LogMaker {
     readonly root: string,
     readonly clusterId: string,
     readonly fromTs: Ts,
+    /** Gets the files instead of the directory, by their paths in the location. */
+    readonly memory?: Map<string, Uint8Array>,
   ) {
     this.name = `log-${nameOf(fromTs)}`
     this.#checkpointTs = fromTs
@@ -69,6 +71,7 @@ export class LogMaker {
 
   #write(path: string, bytes: Uint8Array): string {
     const whole = join(this.root, this.name, path)
+    if (this.memory?.set(whole, bytes) !== undefined) return whole
     mkdirSync(dirname(whole), { recursive: true })
     writeFileSync(whole, bytes)
     return whole

@@ -285,7 +285,7 @@ await t.test('a lost or damaged file is found by `verify` and by the restore', a
   const cases = [
     [putMeta, lose, 'FileMissing', 'damaged'],
     [lastMeta, lose, 'FileMissing', 'damaged'],
-    [deletedData, lose, 'FileMissing', 'restorable'],
+    [deletedData, lose, 'FileMissing', 'damaged'],
     [putMeta, flip, 'ChecksumMismatch', 'restorable'],
     [deletedData, flip, 'ChecksumMismatch', 'restorable'],
   ] as const
@@ -401,7 +401,7 @@ await t.test('the commands', async t => {
   }
   const [, first, last] = /log-\S+ +restorable +(\S+ \S+) +(\S+ \S+)/.exec(await run('list'))!
   t.match(await run('verify'), `is intact from ${first} to ${last}`)
-  t.match(await run('prune', '--keep', '90d', '--dry-run'), /would delete 2 files/)
+  t.match(await run('prune', '--keep', '90d', '--dry-run'), /would delete 0 files/)
   const pd = ['--pd', target.pdAddresses[0]!]
   t.match(
     await run('restore', '--to', '2001-01-05 14:03', ...pd),

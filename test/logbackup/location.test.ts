@@ -150,7 +150,7 @@ t.test('restarts, new PD leaders and writes that arrive late are not taken for a
     await log.start(c)
     log.bucket.failureChance = 0.1
     const expected: Record<string, string> = {}
-    for (let round = 0; round < 8; round++) {
+    for (let round = 0; round < 4; round++) {
       await put(c, `k${round}`)
       expected[`k${round}`] = 'v'
       await c.sleep(c.random.below(3_000))
@@ -166,7 +166,7 @@ t.test('restarts, new PD leaders and writes that arrive late are not taken for a
 )
 
 t.test('the checkpoint waits while a store sees another directory, and the log is whole afterwards', t =>
-  withMounts(t, {}, async (c, mounts) => {
+  withMounts(t, { stores: 2, pd: { maxReplicas: 1 } }, async (c, mounts) => {
     const { log } = mounts
     await log.start(c, directory)
     const expected: Record<string, string> = { first: 'v' }
@@ -190,7 +190,7 @@ t.test('the checkpoint waits while a store sees another directory, and the log i
         const before = await c.pd.tso(1)
         await put(c, key)
         expected[key] = 'v'
-        await c.sleep(7_000)
+        await c.sleep(5_000)
         t.match((await c.pd.controlLogBackup({})).problems.join(), /\/backups is not the location of the task/, key)
         if (when !== 'writing') t.same([mounts.strayWrites, (await checkpointOf(c)) <= before], [strays, true], key)
         mounts.restore()

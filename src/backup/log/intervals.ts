@@ -4,12 +4,14 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
-import { isLogFolder, logFolders, parseMetaName, reachOf } from '../../logbackup/format/continuous.js'
+import { isLogFolder } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
 import type { Summary } from '../catalog.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage } from '../storage/api.js'
 import { LogFolder } from './log-folder.js'
+import { restorableOf } from './restorable.js'
+import type { Interval } from './restorable.js'
 
 export interface Base {
   readonly name: string
@@ -38,34 +40,48 @@ export const logFoldersOf = async (storage: BackupStorage, codec: LogCodec = log
     .sort()
     .map(name => new LogFolder(storage, name, codec))
 
+/** The folder that `create --continuous` leaves in a location, from its check that the stores share it. */
+export const logCheckFolder = 'log-check'
+
 /** The logs of a location, oldest first. @param backups  as `listBackups` returns them */
 export async function readLogs(storage: BackupStorage, backups: readonly Summary[], codec?: LogCodec): Promise<Log[]> {
   const logs: Log[] = []
   for (const folder of await logFoldersOf(storage, codec)) {
     const { checkpoint, problems } = await folder.readCheckpoint()
-    const bases = backups.flatMap(({ name, status, clusterId, ts: text }) => {
+    const inInterval = backups.flatMap(({ name, status, clusterId, ts: text, log }) => {
       if (status !== 'complete' || checkpoint === undefined || clusterId !== checkpoint.clusterId) return []
       const ts = BigInt(text!) as Ts
-      return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts } : []
+      return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts, log } : []
     })
+    // A backup that was not taken beside this log may be of a copy of the cluster. Release 0.5.0 goes by the timestamp alone.
+    const own = inInterval.filter(({ log }) => log === undefined || log === folder.name)
+    const usable = own.length < inInterval.length && (await folder.isOfOlderRelease()) ? inInterval : own
+    const bases = usable.map(({ name, ts }) => ({ name, ts }))
     logs.push({ folder, checkpoint, bases, problems })
   }
   return logs
 }
 
-export interface LogSummary {
+/** An interval's bounds, as decimal timestamps and as UTC times. */
+export type IntervalText = Readonly<Record<'fromTs' | 'toTs' | 'from' | 'to', string>>
+
+/** Its own bounds are the oldest and the newest restorable point. */
+export interface LogSummary extends Partial<IntervalText> {
   readonly name: string
-  /** `damaged`: some points of the interval may not be restorable. `incomplete`: the log has no base or no checkpoint. */
+  /** `damaged`: some points of the log may not be restorable. `incomplete`: the log has no base or no checkpoint. */
   readonly status: 'restorable' | 'incomplete' | 'damaged'
   readonly problem?: string
-  /** The bounds of the interval, as decimal timestamps and as UTC times. */
-  readonly fromTs?: string
-  readonly toTs?: string
-  readonly from?: string
-  readonly to?: string
+  /** The restorable points, oldest first. A missing file ends an interval, and the next base starts another. */
+  readonly intervals?: readonly IntervalText[]
 }
 
-/** Checks the names of a log's `.meta` files, and reads none. */
+const textOf = ({ fromTs, toTs }: Interval): IntervalText => ({
+  fromTs: String(fromTs),
+  toTs: String(toTs),
+  from: timeText(fromTs),
+  to: timeText(toTs),
+})
+
 export async function summarizeLog(log: Log): Promise<LogSummary> {
   const { name } = log.folder
   const damage = log.problems[0]?.message
@@ -74,39 +90,19 @@ export async function summarizeLog(log: Log): Promise<LogSummary> {
     const lack = log.checkpoint === undefined ? 'it has no checkpoint' : 'no complete backup lies in its interval'
     return { name, status: 'incomplete', problem: `${lack}: run \`karst backup create --continuous\`` }
   }
-  const [fromTs, toTs] = [log.bases[0]!.ts, log.checkpoint.checkpointTs]
-  const problem = (await firstGap(log))?.message ?? damage
+  const { intervals, problem: hole } = await restorableOf(log)
+  const problem = hole?.message ?? damage
   return {
     name,
     ...(problem === undefined ? { status: 'restorable' } : { status: 'damaged', problem }),
-    fromTs: String(fromTs),
-    toTs: String(toTs),
-    from: timeText(fromTs),
-    to: timeText(toTs),
+    ...textOf({ fromTs: intervals[0]!.fromTs, toTs: intervals.at(-1)!.toTs }),
+    intervals: intervals.map(textOf),
   }
 }
 
-/** Finds a missing sequence number in any store's chain. It keeps no names, because a log can have millions. */
-async function firstGap({ folder, checkpoint, bases }: RestorableLog): Promise<BackupError | undefined> {
-  const baseTs = bases[0]!.ts
-  /** For each store, its sequence numbers, and whether the file before each is needed too. */
-  const chains = new Map<number, Map<number, boolean>>()
-  for await (const name of folder.files('meta')) {
-    const file = parseMetaName(name)
-    if (file === undefined) continue
-    const chain = chains.get(file.storeId) ?? new Map<number, boolean>()
-    chains.set(file.storeId, chain.set(file.sequence, file.earlierMaxTs > baseTs))
-  }
-  for (const head of checkpoint.heads.flatMap(name => parseMetaName(name) ?? [])) {
-    if (reachOf(head) <= baseTs) continue
-    const chain = chains.get(head.storeId)
-    let { sequence } = head
-    while (chain?.get(sequence) === true) sequence--
-    if (chain?.has(sequence) !== true)
-      return folder.missing(`${logFolders.meta}/${head.storeId}-${String(sequence).padStart(10, '0')}-*.meta`)
-  }
-  return undefined
-}
+/** The last log that was started before a backup. */
+export const logAt = (logs: readonly Log[], backupName: string): Log | undefined =>
+  logs.findLast(({ folder }) => folder.name <= `log-${backupName}`)
 
 export interface Point {
   readonly log: RestorableLog

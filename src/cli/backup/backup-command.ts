@@ -260,15 +260,21 @@ const list: Action = async (storage, options) => {
     printLine('')
     printTable(
       ['LOG', 'STATUS', 'FROM', 'TO'],
-      logs.map(({ name, status, from, to }) => [name, status, from ?? '-', to ?? '-']),
+      logs.flatMap(
+        ({ name, status, intervals }) =>
+          intervals?.map(({ from, to }) => [name, status, from, to]) ?? [[name, status, '-', '-']],
+      ),
     )
   }
   for (const { name, problem } of [...backups, ...logs]) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
+  for (const { name, status, to, toTs } of logs)
+    if (status === 'damaged' && to !== undefined)
+      printLine(`! ${name}: its newest restorable point is ${to} (--to ${toTs!})`)
 }
 
 const verify: Action = async (storage, options, name) => {
   const verified = await working('files', options, work => verifyLocation(storage, name, work))
-  const { summary, files, logs, failures } = verified
+  const { summary, files, logs, warnings, failures } = verified
   if (failures.length > 0) {
     const problems = failures.flatMap(failure => failure.problems)
     const lines = failures.flatMap(failure => [`${failure.text}:`, ...failure.problems.map(({ message }) => message)])
@@ -276,9 +282,11 @@ const verify: Action = async (storage, options, name) => {
       problems: problems.map(({ message }) => message),
     })
   }
-  if (options.json) return printJson({ ...summary, files, ...(logs.length > 0 && { logs }) })
+  if (options.json)
+    return printJson({ ...summary, files, ...(logs.length > 0 && { logs }), ...(warnings.length > 0 && { warnings }) })
   printLine(`backup ${summary.name} is intact: checked ${files} files`)
   for (const log of logs) printLine(`${log.name} is intact from ${log.from} to ${log.to}: checked ${log.files} files`)
+  for (const warning of warnings) printLine(`! ${warning}`)
 }
 
 const restore: Action = async (storage, options, name) => {

@@ -1,0 +1,85 @@
+/**
+ * Finds the log that a cluster writes to a location. A backup records it, for two reasons. The log's timestamps alone cannot tell a
+ * backup of this cluster from one of a copy of it, which has the same id and must not become a base. And the location then shows that
+ * it should have that log, even when all of the log's files are gone.
+ */
+import type { StorageLocation } from '../../common/files/external-storage.js'
+import type { Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
+import { logCodec } from '../../engine/log-codec.js'
+import { continuousTaskName } from '../../logbackup/etcd-keys.js'
+import { decodeTask } from '../../logbackup/task-info.js'
+import type { TaskDefinition } from '../../logbackup/task-info.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { LogTask } from '../../wire/log-backup-messages.js'
+import type { ClusterLink } from '../cluster-link.js'
+import { BackupError } from '../errors.js'
+import type { BackupStorage, SharedLocation } from '../storage/api.js'
+import { LogFolder } from './log-folder.js'
+
+/** An idle cluster writes its checkpoint at least once in this time. */
+const watchMs = 12_000
+const pollMs = 500
+
+export function isAt(location: StorageLocation, { directory, s3 }: SharedLocation): boolean {
+  if (location.kind === 'directory') return s3 === undefined && location.path === directory
+  return (
+    location.kind === 's3' &&
+    (['endpoint', 'bucket', 'prefix'] as const).every(field => location[field] === s3?.[field])
+  )
+}
+
+export function definitionOf({ name, info }: LogTask): TaskDefinition | undefined {
+  try {
+    return decodeTask(name, info)
+  } catch {
+    // The stores pause such a task, and their error has the reason.
+    return undefined
+  }
+}
+
+async function continuousTask({ pd }: ClusterLink): Promise<LogTask | undefined> {
+  const response = await pd.controlLogBackup({}).catch((error: unknown) => {
+    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return undefined
+    throw error
+  })
+  return response?.task?.name === continuousTaskName ? response.task : undefined
+}
+
+/**
+ * @returns the log's folder; null if the cluster has no log there that can go on
+ * @throws BackupError if the cluster is a copy of one that is still writing that log, or if the log's folder is missing
+ */
+export async function runningLog(link: ClusterLink, storage: BackupStorage): Promise<string | null> {
+  const started = await continuousTask(link)
+  const definition = started && definitionOf(started)
+  if (started === undefined || definition === undefined) return null
+  const { folder: name, location } = definition
+  if (!(await storage.folders()).includes(name)) {
+    const shared = await (storage.encryption?.inner ?? storage).location?.()
+    if (shared === undefined || !isAt(location, shared) || started.endReason !== undefined) return null
+    if (started.checkpointTs === tsZero) return name
+    throw new BackupError(
+      'FileMissing',
+      `the cluster's log belongs in ${storage.describe(name)}, which is missing. Mount the location or put the log back. ` +
+        'If it is lost, end the task with `karst backup stop`',
+    )
+  }
+  const folder = new LogFolder(storage, name, logCodec)
+  const storedTs = async (): Promise<Ts> => (await folder.readCheckpoint()).checkpoint?.checkpointTs ?? tsZero
+  const firstTs = await storedTs()
+  const task = await continuousTask(link)
+  if (task?.revision !== started.revision) return await runningLog(link, storage)
+  if (firstTs <= task.checkpointTs) return task.endReason === undefined ? name : null
+  // The location is ahead of this cluster. That is no obstacle if the cluster which wrote it is gone.
+  for (const untilMs = link.router.nowMs + watchMs; link.router.nowMs < untilMs; ) {
+    await link.router.sleep(pollMs, undefined)
+    if ((await storedTs()) > firstTs)
+      throw new BackupError(
+        'LocationMismatch',
+        `another cluster is writing ${folder.describe('')}, and this one was started from a copy of its data folders. ` +
+          'End the task here with `karst backup stop`, and give this cluster a location of its own',
+      )
+  }
+  return null
+}

@@ -1,0 +1,318 @@
+/** What `list`, `verify`, `prune` and a restore conclude from the files of a location, also when some of them are away. */
+import t from 'tap'
+import { listBackups, manifestPath, nameOf } from '../../src/backup/catalog.js'
+import { BackupFolder } from '../../src/backup/format.js'
+import { sumDigests } from '../../src/backup/key-digest.js'
+import { readLogs, summarizeLog } from '../../src/backup/log/intervals.js'
+import type { LogSummary } from '../../src/backup/log/intervals.js'
+import { surveyLog } from '../../src/backup/log/replay.js'
+import { prune } from '../../src/backup/prune.js'
+import type { Pruned } from '../../src/backup/prune.js'
+import { choosePoint } from '../../src/backup/restore-point.js'
+import type { BackupStorage } from '../../src/backup/storage/api.js'
+import { verifyLocation } from '../../src/backup/verify.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import { composeTs } from '../../src/common/ids.js'
+import type { Ts } from '../../src/common/ids.js'
+import { logCodec } from '../../src/engine/log-codec.js'
+import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
+import type { MetaFile } from '../../src/logbackup/format/continuous.js'
+import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
+import { LogMaker } from './log-kit.js'
+
+const startMs = Date.UTC(2020, 0, 1)
+/** The last timestamp of a second's first millisecond. */
+const at = (second: number): Ts => (composeTs(startMs + 1_000 * second + 1, 0) - 1n) as Ts
+const logName = `log-${nameOf(at(0))}`
+
+/** It counts as S3 would: a listing request returns up to 1,000 entries, whether or not the caller reads them. */
+class MemoryStorage implements BackupStorage {
+  readonly endpoint = ''
+  readonly objects: Map<string, Uint8Array>
+  readonly listed = { requests: 0, entries: 0 }
+
+  constructor(objects: Iterable<[string, Uint8Array]> = []) {
+    this.objects = new Map(objects)
+  }
+
+  without(pattern: RegExp): MemoryStorage {
+    return new MemoryStorage([...this.objects].filter(([path]) => !pattern.test(path)))
+  }
+
+  #list(prefix: string, nameIn = (path: string): string => path): string[] {
+    const paths = [...this.objects.keys()].filter(path => path.startsWith(prefix))
+    const names = [...new Set(paths.map(path => nameIn(path.slice(prefix.length))))].sort()
+    this.listed.requests += Math.max(1, Math.ceil(names.length / 1_000))
+    this.listed.entries += names.length
+    return names
+  }
+
+  describe(path: string): string {
+    return path
+  }
+  async write(path: string, bytes: Uint8Array): Promise<void> {
+    this.objects.set(path, bytes)
+  }
+  async read(path: string): Promise<Buffer | undefined> {
+    const bytes = this.objects.get(path)
+    return bytes && Buffer.from(bytes)
+  }
+  async folders(): Promise<string[]> {
+    return this.#list('', path => path.split('/', 1)[0]!)
+  }
+  async sizes(folder: string): Promise<Map<string, number>> {
+    return new Map(this.#list(`${folder}/`).map(name => [name, this.objects.get(`${folder}/${name}`)!.length]))
+  }
+  async *files(folder: string): AsyncGenerator<string> {
+    yield* this.#list(`${folder}/`)
+  }
+  async delete(paths: readonly string[]): Promise<void> {
+    for (const path of paths) this.objects.delete(path)
+  }
+}
+
+/** @param log  undefined: as release 0.5.0 writes it @param baseSecond  for an incremental backup */
+async function backUp(storage: MemoryStorage, second: number, log?: string | null, baseSecond?: number): Promise<void> {
+  const folder = new BackupFolder(storage, nameOf(at(second)))
+  await folder.writeDocument(manifestPath, {
+    ts: String(at(second)),
+    clusterId: '1',
+    karstVersion: 'test',
+    keyView: '2',
+    placement: '',
+    digest: sumDigests([]),
+    files: [await folder.writeData('put', [{ key: utf8('x\0\0\0k'), value: utf8('v') }])],
+    ...(log !== undefined && { log }),
+    ...(baseSecond !== undefined && { base: { name: nameOf(at(baseSecond)), ts: String(at(baseSecond)) } }),
+  })
+}
+
+/** Two stores write their file N with a commit in second N, up to 40. There are bases at 5, 15 and 30. */
+async function location(isOld: (second: number) => boolean): Promise<MemoryStorage> {
+  const storage = new MemoryStorage([['log-check/tokens/a.token', utf8('a')]])
+  const log = new LogMaker('', '1', at(0), storage.objects)
+  for (let second = 1; second <= 40; second++) {
+    log.isFlat = isOld(second)
+    if (!log.isFlat) await storage.write(`${logName}/started.token`, utf8(logName))
+    const change = { key: utf8('k'), startTs: at(0), commitTs: at(second), isDelete: false, value: utf8('v') }
+    for (const storeId of [1, 2]) await log.flush(storeId, [change])
+    // The third store wrote the checkpoint only at first.
+    log.checkpoint(at(second), second < 8 ? 3 : 1)
+    if ([5, 15, 30].includes(second)) await backUp(storage, second, log.isFlat ? undefined : logName)
+  }
+  return storage
+}
+
+const logsOf = async (storage: MemoryStorage) => await readLogs(storage, await listBackups(storage))
+const summaryOf = async (storage: MemoryStorage): Promise<LogSummary> => await summarizeLog((await logsOf(storage))[0]!)
+const failuresOf = async (storage: MemoryStorage, name?: string): Promise<string> =>
+  (await verifyLocation(storage, name, { concurrency: 8, bytesPerSecond: 0 })).failures
+    .flatMap(({ problems }) => problems.map(({ message }) => message))
+    .join('\n')
+/** Keeps the period from a second on, by the clock. */
+const pruneTo = (storage: MemoryStorage, second: number): Promise<Pruned> =>
+  prune(storage, { keepMs: 1_000, isDryRun: false, nowMs: startMs + 1_000 * (second + 1) })
+
+/** Does all that a restore does with the location's listings. @returns the number of the files to replay, and of the names held */
+async function survey(storage: MemoryStorage, ts: Ts): Promise<{ readonly files: number; readonly held: number }> {
+  const { log, base, toTs } = await choosePoint(storage, undefined, { to: { fromTs: ts, toTs: ts }, name: undefined })
+  const { files, missing } = await log.folder.select(log.checkpoint, base.ts, toTs)
+  if (missing.length > 0) throw missing[0]!
+  await surveyLog({ log: log.folder, files, baseTs: base.ts, toTs })
+  const counts = { ...storage.listed }
+  const chains = await log.folder.chains(log.checkpoint, base.ts, toTs)
+  Object.assign(storage.listed, counts)
+  return { files: files.length, held: chains.reduce((sum, { listed }) => sum + listed.length, 0) }
+}
+
+const releases = {
+  'this release': () => false,
+  'release 0.5.0': () => true,
+  'both releases in turn': (second: number) => second < 12 || second % 7 === 0,
+}
+
+for (const [release, isOld] of Object.entries(releases)) {
+  const whole = await location(isOld)
+
+  await t.test(`${release}: the listed points are those that can be restored`, async t => {
+    const cases: [RegExp, number[][]][] = [
+      [/none/, [[5, 40]]],
+      [/\/2-0000000035-.*meta/, [[5, 33]]],
+      [/\/2-0000000035-.*log/, [[5, 34.999]]],
+      [/\/1-0000000040-.*meta/, [[5, 39.999]]],
+      [
+        /\/1-00000000(10|20|24)-.*meta/,
+        [
+          [5, 8],
+          [15, 18],
+          [30, 40],
+        ],
+      ],
+      [
+        /\/1-.*meta/,
+        [
+          [5, 5],
+          [15, 15],
+          [30, 30],
+        ],
+      ],
+      [
+        /\/data\/.*log/,
+        [
+          [5, 5.999],
+          [15, 15.999],
+          [30, 30.999],
+        ],
+      ],
+    ]
+    for (const [away, expected] of cases) {
+      const storage = whole.without(away)
+      const { status, toTs, intervals } = await summaryOf(storage)
+      const bounds = expected.map(pair => pair.map(second => String(at(second))))
+      t.same(
+        intervals!.map(one => [one.fromTs, one.toTs]),
+        bounds,
+        String(away),
+      )
+      t.same(
+        [status, toTs],
+        [storage.objects.size === whole.objects.size ? 'restorable' : 'damaged', bounds.at(-1)![1]],
+      )
+      for (const [from, to] of expected) {
+        for (const second of [from!, to!]) await survey(storage, at(second))
+        if (to !== 40) await t.rejects(survey(storage, at(to! + 0.001)), { code: 'FileMissing' })
+      }
+    }
+    t.match(await survey(whole, at(29)), { files: 28 })
+  })
+
+  await t.test(`${release}: verify does not approve a log that is away`, async t => {
+    t.equal(await failuresOf(whole), '')
+    for (const away of [/^log-\d/, /checkpoints|meta\//, /\.meta$/, /\/2-.*\.log$/])
+      for (const name of [undefined, nameOf(at(30))])
+        t.match(await failuresOf(whole.without(away), name), /is missing/, `${String(away)} ${name}`)
+  })
+
+  await t.test(`${release}: what is pruned while files are away is not needed when they are back`, async t => {
+    const base = nameOf(at(15))
+    const aways = [
+      /none/,
+      /\/2-.*meta/,
+      /\/2-00000000(1[6-9]|[2-4]\d).*meta/,
+      /\/1-0000000016.*meta/,
+      /\/data\/.*log/,
+      /^log-\d/,
+      /checkpoints/,
+      /checkpoints\/1/,
+      new RegExp(`^${base}/manifest`),
+      new RegExp(`^${base}/data`),
+      new RegExp(`^${base}`),
+      new RegExp(`^(${base}|${nameOf(at(5))})/manifest`),
+      new RegExp(`^(${base}|${nameOf(at(5))})`),
+    ]
+    for (const away of aways) {
+      const storage = whole.without(away)
+      await pruneTo(storage, 20)
+      for (const [path, bytes] of whole.objects) if (away.test(path)) await storage.write(path, bytes)
+      const { toTs, intervals } = await summaryOf(storage)
+      t.ok(BigInt(intervals!.at(-1)!.fromTs) <= at(15) && toTs === String(at(40)), String(away))
+    }
+    t.match(await pruneTo(whole.without(/none/), 20), { backups: [nameOf(at(5))], files: 2 + 4 * 15, warnings: [] })
+  })
+}
+
+const whole = await location(() => false)
+
+await t.test('prune counts back from the earlier of the newest restorable point and the clock', async t => {
+  const keep = (storage: MemoryStorage, nowMs: number): Promise<Pruned> =>
+    prune(storage, { keepMs: 8_000, isDryRun: true, nowMs })
+  t.same((await keep(whole, startMs + 1e9)).backups, [at(5), at(15)].map(nameOf))
+  t.match(await keep(whole, startMs - 30 * 86_400_000), { files: 0, warnings: [/ahead of this machine's clock/] })
+  t.same((await keep(whole.without(/\/1-0000000035.*meta/), startMs + 1e9)).backups, [nameOf(at(5))])
+})
+
+await t.test('prune keeps the base of a backup whose manifest is away', async t => {
+  const storage = new MemoryStorage()
+  await backUp(storage, 1, null)
+  await backUp(storage, 2, null)
+  await backUp(storage, 25, null, 2)
+  await backUp(storage, 30, null)
+  const partial = storage.without(new RegExp(`^${nameOf(at(25))}/manifest`))
+  t.same((await pruneTo(partial, 20)).backups, [nameOf(at(1))])
+  t.match((await verifyLocation(partial, undefined, { concurrency: 1, bytesPerSecond: 0 })).warnings, [
+    /has no manifest/,
+  ])
+})
+
+await t.test('an ended log is deleted once something shows that it ended before the period', async t => {
+  const storage = whole.without(/none/)
+  const next = new LogMaker('', '1', at(60), storage.objects)
+  await backUp(storage, 61, next.name)
+  next.checkpoint(at(90))
+  t.same((await pruneTo(storage.without(/-000\/checkpoints/), 35)).logs, [], 'its checkpoints are away')
+  t.same((await pruneTo(storage, 50)).logs, [])
+  t.match(await pruneTo(storage, 70), { logs: [logName], backups: [nameOf(at(30))] })
+  t.equal(await failuresOf(storage), '')
+})
+
+await t.test('a backup that was not taken beside the log is no base of it', async t => {
+  const storage = whole.without(/none/)
+  await backUp(storage, 20, null)
+  await backUp(storage, 21, 'log-20200101-000020-000')
+  t.same(
+    (await logsOf(storage))[0]!.bases.map(({ ts }) => ts),
+    [5, 15, 30].map(at),
+  )
+})
+
+await t.test('a restore passes over a damaged base', async t => {
+  t.match(await survey(whole.without(new RegExp(`^${nameOf(at(15))}/data`)), at(20)), { files: 30 })
+})
+
+/** A log in which two stores have a file for each second. Only the files of (`from`, `to`] have contents. */
+async function longLog(seconds: number, from: number, to: number, isFlat = false): Promise<MemoryStorage> {
+  const storage = new MemoryStorage()
+  const empty = utf8('')
+  const heads = [1, 2].map(storeId => {
+    let file: MetaFile | undefined
+    for (let second = 1; second <= seconds; second++) {
+      const path = dataPathOf(storeId, second, 'n')
+      const bytes = second > from && second <= to ? encodeMetadata({ fileGroups: [{ path }] }) : empty
+      const bounds = { storeId, minTs: at(second), maxTs: at(second), checkpointTs: at(second - 1) }
+      file = nextMetaFile(file, bounds, bytes, logCodec)
+      storage.objects.set(`${logName}/${metaPathsOf(file)[isFlat ? 1 : 0]}`, bytes).set(`${logName}/${path}`, empty)
+    }
+    return file!.name
+  })
+  const checkpoint = { clusterId: '1', fromTs: at(0), checkpointTs: at(seconds), heads }
+  await storage.write(`${logName}/checkpoints/1.json`, encodeCheckpoint(checkpoint, logCodec))
+  await backUp(storage, from, logName)
+  return storage
+}
+
+await t.test('ten times as many files outside the interval at most double the listing and the names held', async t => {
+  const measure = async (outside: number): Promise<Record<string, number>> => {
+    const [from, to] = [outside / 2, outside / 2 + 250]
+    const storage = await longLog(outside + 250, from, to)
+    for (let second = 1; second < from; second += 100) await backUp(storage, second, logName)
+    const { files, held } = await survey(storage, at(to))
+    t.equal(files, 500)
+    return { ...storage.listed, held }
+  }
+  const [few, many] = [await measure(500), await measure(5_000)]
+  for (const [name, count] of Object.entries(many)) t.ok(count <= 2 * few[name]!, `${name}: ${few[name]} and ${count}`)
+})
+
+await t.test('a log of release 0.5.0 is listed whole, but only its interval is held', async t => {
+  const { files, held } = await survey(await longLog(1_000, 100, 150, true), at(150))
+  t.ok(files === 100 && held <= 2 * 251, `${held} names`)
+})
+
+await t.test('every point of a log with several groups is found, also before a group that is lost', async t => {
+  const storage = await longLog(620, 99, 620)
+  for (const second of [100, 199, 200, 301, 620])
+    t.match(await survey(storage, at(second)), { files: 2 * (second - 99) })
+  const harmed = storage.without(/meta\/1-00000003\//)
+  t.match(await summaryOf(harmed), { status: 'damaged', toTs: String(at(298)) })
+  t.match(await survey(harmed, at(298)), { files: 2 * 199 })
+})
