@@ -137,7 +137,7 @@ export class Driver {
       this.#earlyTicksLeft = undefined
       return false
     }
-    if (this.node.guardTicksLeft > 0) return false
+    if (this.node.guardTicksLeft > 0 || this.node.awaitsVotes) return false
     this.#earlyTicksLeft = this.#ticksForElection() ?? this.#earlyTicksLeft
     if (this.#earlyTicksLeft-- > 0) return false
     this.#earlyTriesLeft--

@@ -13,6 +13,7 @@ export function followLeader(raft: Raft, message: Message): void {
   raft.electionSince = raft.ticks.now
   raft.lead = message.from
   raft.timing?.onLeader(message)
+  raft.slowVotes?.reset()
   raft.restartGuard()
 }
 

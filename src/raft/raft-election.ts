@@ -112,6 +112,7 @@ function campaign(raft: Raft, kind: CampaignKind): void {
  */
 export function handleVoteRequest(raft: Raft, request: Message): StepResult {
   const pre = request.type === MessageType.PreVote
+  if (pre && request.term > raft.term && raft.awaitsVotes) return 'ok'
   const type = pre ? MessageType.PreVoteResponse : MessageType.VoteResponse
   const free =
     raft.vote === request.from || (raft.vote === noNode && raft.lead === noNode) || (pre && request.term > raft.term)
@@ -125,7 +126,7 @@ export function handleVoteRequest(raft: Raft, request: Message): StepResult {
   raft.send({ type, to: request.from, term: request.term })
   if (!pre) {
     raft.electionSince = raft.ticks.now
-    raft.vote = request.from
+    raft.castVote(request.from)
   }
   return 'ok'
 }
@@ -142,6 +143,7 @@ function commitHint(raft: Raft, request: Message): { readonly commit: number; re
 }
 
 function onVoteResponse(raft: Raft, response: Message): StepResult {
+  if (response.type === MessageType.VoteResponse && !response.reject) raft.resumeCandidacy()
   // A candidate may still receive responses to its pre-vote, and a pre-candidate responses to an earlier vote.
   const mine = raft.role === 'preCandidate' ? MessageType.PreVoteResponse : MessageType.VoteResponse
   if (response.type !== mine) return 'ok'

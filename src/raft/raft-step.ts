@@ -22,7 +22,7 @@ export function tick(raft: Raft): void {
     tickLeader(raft)
     return
   }
-  if (raft.hasTimedOut(raft.randomizedElectionTicks)) campaignByTimeout(raft)
+  if (!raft.awaitsVotes && raft.hasTimedOut(raft.randomizedElectionTicks)) campaignByTimeout(raft)
 }
 
 /** The next tick at which tick() has work to do, unless a message arrives first; Infinity if there is none. */
@@ -54,6 +54,7 @@ export function step(raft: Raft, received: Message): StepResult {
     case MessageType.PreVote:
       return handleVoteRequest(raft, received)
     case MessageType.StorageAppendResponse:
+      if (received.vote !== noNode) raft.onVoteDurable()
       if (received.index !== 0) raft.log.unstable.stableTo(received.index, received.logTerm)
       if (received.snapshot !== undefined) appliedSnapshot(raft, received.snapshot)
       return 'ok'

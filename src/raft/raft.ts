@@ -10,6 +10,7 @@ import type { MessageFields } from './message.js'
 import { asIndex } from './numbers.js'
 import { RaftLog } from './raft-log.js'
 import { ReadOnly } from './read-only.js'
+import { SlowVotes } from './slow-votes.js'
 import { TickCount } from './ticks.js'
 import type { Ticks } from './ticks.js'
 import type { RaftTrace } from './trace.js'
@@ -53,6 +54,8 @@ export class Raft {
   readonly strictGuard: boolean
   readonly leaseTicks: number
   readonly timing: GroupTiming | undefined
+  /** Like `timing`, it is undefined in a group that follows only etcd's rules. */
+  readonly slowVotes: SlowVotes | undefined
   readonly maxUncommittedBytes: number
 
   term = 0
@@ -105,6 +108,7 @@ export class Raft {
     this.electionSince = this.ticks.now
     this.heartbeatSince = this.clockTick
     this.timing = config.voteGuard && new GroupTiming(config.voteGuard)
+    this.slowVotes = config.voteGuard && new SlowVotes()
     this.heartbeatTicks = config.heartbeatTicks
     this.leaseTicks = config.leaseTicks ?? config.electionTicks
     this.strictGuard = config.leaseTicks !== undefined || config.guardVotesAtStart === true
@@ -144,6 +148,23 @@ export class Raft {
   /** The ticks that other members' slower timing adds to the election timer. */
   get extraTicks(): number {
     return this.timing?.extraTicks(this.role) ?? 0
+  }
+
+  /** Whether this node has voted, and waits for slow disks to complete the election. */
+  get awaitsVotes(): boolean {
+    return this.slowVotes?.isWaiting(this.ticks.now) === true
+  }
+
+  /** Votes in the current term. */
+  castVote(candidate: NodeId): void {
+    if (this.vote === candidate) return
+    this.vote = candidate
+    if (this.slowVotes !== undefined)
+      this.messagesAfterAppend.push(this.slowVotes.onCast(this.id, this.term, this.ticks.now))
+  }
+
+  onVoteDurable(): void {
+    this.electionSince = this.slowVotes?.onDurable(this.ticks.now, this.config.electionTicks) ?? this.electionSince
   }
 
   /** Restarts the vote guard. That never shortens one that is running, which may stem from an earlier process. */
@@ -217,7 +238,7 @@ export class Raft {
   becomeCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not become candidate')
     this.#reset(this.term + 1)
-    this.vote = this.id
+    this.castVote(this.id)
     this.timing?.onCandidate()
     this.#become('candidate')
   }
@@ -225,9 +246,19 @@ export class Raft {
   /** Becoming a pre-candidate changes neither the term nor the vote. */
   becomePreCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not become pre-candidate')
+    if (this.role === 'candidate' && this.slowVotes !== undefined) this.slowVotes.earlier = new Map(this.tracker.votes)
     this.tracker.resetVotes()
     this.lead = noNode
     this.#become('preCandidate')
+  }
+
+  /** Makes a pre-candidate the candidate of the current term again, if it was that and has only timed out since. */
+  resumeCandidacy(): void {
+    const votes = this.slowVotes?.earlier
+    if (this.role !== 'preCandidate' || votes === undefined) return
+    this.tracker.resetVotes()
+    for (const [id, isGranted] of votes) this.tracker.recordVote(id, isGranted)
+    this.#become('candidate')
   }
 
   /** Call only through startLeading, because a new leader must append an entry of its own term. */
@@ -259,6 +290,7 @@ export class Raft {
     this.electionSince = this.ticks.now
     this.heartbeatSince = this.clockTick
     this.timing?.reset()
+    this.slowVotes?.reset()
     const { electionTicks, random } = this.config
     this.randomizedElectionTicks = electionTicks + random.below(electionTicks)
     this.leadTransferee = noNode

@@ -173,6 +173,10 @@ export class RawNode {
   get guardTicksLeft(): number {
     return this.#raft.guardTicksLeft
   }
+  /** Whether this node has voted, and waits for slow disks to complete the election. A campaign would disrupt that. */
+  get awaitsVotes(): boolean {
+    return this.#raft.awaitsVotes
+  }
   /** Whether a message from a leader arrived since the previous tick. Valid only right after a tick, and with leaseTicks. */
   get hasRecentLeaderContact(): boolean {
     return this.#raft.lead !== noNode && this.#raft.ticks.now - this.#raft.leaderContactAt <= 1
