@@ -37,6 +37,8 @@ export interface PdClientOptions extends PdLeaderOptions {
 
 const defaultDeadlineMs = 15_000
 const defaultAttemptMs = 3_000
+/** The most that a store's registration waits beyond the usual time limit. */
+const registrationMsMax = 120_000
 const backoffMsMin = 20
 const backoffMsMax = 120
 /** The most timestamps in one request, as in TiKV's clients. Larger batches gain nothing. */
@@ -66,6 +68,8 @@ class RemotePdClient implements PdClient {
   readonly #deadlineMs: number
   readonly #attemptMs: number
   readonly #leader: PdLeader
+  /** How much longer than usual the next registration waits. */
+  #registrationExtraMs = 0
   #isClosed = false
   #onClose = new Set<() => void>()
   #tsoWaiting: TsoWaiter[] = []
@@ -98,12 +102,12 @@ class RemotePdClient implements PdClient {
 
   // --- retries -----------------------------------------------------------------------------------------------------
 
-  async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
-    const deadlineMs = this.#nowMs + this.#deadlineMs
+  async #call<N extends RpcName>(name: N, request: Requests[N], extraMs = 0): Promise<Responses[N]> {
+    const deadlineMs = this.#nowMs + this.#deadlineMs + extraMs
     let reason: string | undefined
     let wasBusy = false
     // A leader that is far from its quorum needs one round trip to it for a read, and two for a write.
-    let attemptMs = this.#attemptMs + this.#leader.lastResponseMs
+    let attemptMs = this.#attemptMs + this.#leader.lastResponseMs + extraMs
     for (let failures = 0; !this.#isClosed; ) {
       const leader = this.#leader.address
       const attempt: Attempt<N> =
@@ -128,6 +132,19 @@ class RemotePdClient implements PdClient {
     throw new PdUnavailableError(
       this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`,
     )
+  }
+
+  /**
+   * Registers a store. Each request waits for a sync of PD's log, and a store cannot start without it. So the time limit
+   * doubles after each failure, until it suits PD's disks.
+   */
+  async #register<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
+    try {
+      return await this.#call(name, request, this.#registrationExtraMs)
+    } catch (error) {
+      this.#registrationExtraMs = Math.min(2 * this.#registrationExtraMs + this.#deadlineMs, registrationMsMax)
+      throw error
+    }
   }
 
   /** Waits for the search for PD's leader, at most until the deadline. The search is shared with other calls, and has its own timeout. */
@@ -252,7 +269,7 @@ class RemotePdClient implements PdClient {
   }
 
   async bootstrap(store: StoreMeta, region: Region): Promise<boolean> {
-    return (await this.#call('Bootstrap', { store, region })).bootstrapped
+    return (await this.#register('Bootstrap', { store, region })).bootstrapped
   }
 
   async allocIds(count: number): Promise<number> {
@@ -261,7 +278,8 @@ class RemotePdClient implements PdClient {
 
   async putStore(store: StoreMeta, force = false, instance?: StoreIncarnation): Promise<void> {
     const { incarnation = 0, previous = [], position } = instance ?? {}
-    await this.#call('PutStore', { store, force, incarnation, previous, position })
+    const request = { store, force, incarnation, previous, position }
+    await (instance === undefined ? this.#call('PutStore', request) : this.#register('PutStore', request))
   }
 
   async getStores(): Promise<readonly StoreMeta[]> {

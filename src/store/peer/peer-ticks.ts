@@ -10,7 +10,7 @@ import type { Lateness } from './timetable.js'
 import type { Turn } from '../turn.js'
 
 export interface TickPorts {
-  readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'timetable'>
+  readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'syncLatency' | 'timetable'>
   readonly turn: Turn
   readonly hibernation: Hibernation
   readonly quarantine: Quarantine
@@ -58,7 +58,9 @@ export class PeerTicks {
   #pollPeer(peer: Peer, now: number): void {
     const { shared, turn, lifecycle } = this.#ports
     const isUnderWay = peer.isLeader && !peer.pending.isEmpty && shared.deps.links.isReplicating?.() === true
-    if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.callbacks, now - storeLimits.requestTimeoutMs)
+    // An entry waits for the sync in progress, and then for its own.
+    const writeMsMax = storeLimits.requestTimeoutMs + Math.min(2 * shared.syncLatency.ms, storeLimits.requestTimeoutMs)
+    if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.callbacks, now - writeMsMax)
     peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
     if (!peer.driver.rounds.isEmpty) turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
     else if (!peer.awaiting.isEmpty) turn.refuseReads(peer, now - storeLimits.replicaWaitMsMax)
