@@ -25,7 +25,7 @@ const words = ['common/']
 const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/region-cache', 'store/',
   ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
 /** The only places that may touch the real world. Everything else gets it through Env. */
-const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts',
+const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
   'server/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
   'engine/native', 'engine/log-codec', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',

@@ -141,6 +141,8 @@ export interface EngineStats {
   readonly stalled: boolean
   /** Asynchronous reads that are queued, or whose callback has not run yet. */
   readonly readsWaiting: number
+  /** A number that identifies the oldest of those reads; undefined if there is none. */
+  readonly oldestRead?: number | undefined
   /** Range tombstones in the active memtables. They are bounded, because each read sorts them. */
   readonly rangeTombstones: number
   /** The disk is full. Unflushed data stays in memory and is written when space is available. */
@@ -367,6 +369,8 @@ export interface Engine extends EngineReader {
    */
   reclaim?(restMs: number): boolean
   stats(): EngineStats
+  /** Reads a block from the disk, without the read threads. `done` runs when the disk has responded, possibly at once. */
+  probeDisk(done: () => void): void
   /** Files found damaged since the last call. Reads of their rows fail with `corruption`; other reads are not affected. */
   damages(): readonly EngineDamage[]
   /** Deletes the files that lie entirely in [start, end], including damaged ones. No replica may have rows there. */

@@ -42,6 +42,8 @@ export interface MemEngineOptions {
   readonly isCold?: () => boolean
   /** Schedules an asynchronous read. Default: `defer`. */
   readonly deferRead?: (run: () => void) => void
+  /** Schedules the response to a probe of the disk. Default: it responds at once. */
+  readonly deferProbe?: (run: () => void) => void
   /** Called for each row that is written. The bytes never change afterwards. */
   readonly onPut?: (cf: Cf, key: Uint8Array, value: Uint8Array) => void
   /** Called with one key of staged files, just before they are ingested. */
@@ -104,8 +106,9 @@ export class MemEngine implements Engine {
   /** The snapshots that compactions must update. A compaction also removes the released ones. */
   readonly #snapshots = new Set<MemReader>()
   readonly #staged = new Set<StagedRows>()
-  /** The asynchronous reads in progress. */
-  readonly #reads = new Set<ReadDone<never>>()
+  /** The asynchronous reads in progress, and their numbers. */
+  readonly #reads = new Map<ReadDone<never>, number>()
+  #readCount = 0
   readonly #readPort: ReadPort = {
     isCold: () => this.#options.isCold?.() ?? false,
     later: (read, done) => this.#readLater(read, done),
@@ -405,10 +408,16 @@ export class MemEngine implements Engine {
       pendingCompactionBytes: 0,
       stalled: false,
       readsWaiting: this.#reads.size,
+      oldestRead: this.#reads.values().next().value,
       rangeTombstones: 0,
       isOutOfSpace: false,
       calls: undefined,
     }
+  }
+
+  probeDisk(done: () => void): void {
+    if (this.#options.deferProbe === undefined) done()
+    else this.#options.deferProbe(done)
   }
 
   damages(): readonly EngineDamage[] {
@@ -435,7 +444,7 @@ export class MemEngine implements Engine {
       this.#staged.clear()
       this.ingestFiles.dropJobs()
       for (const { onDone } of [...submits, ...flushes]) onDone()
-      const reads = [...this.#reads]
+      const reads = [...this.#reads.keys()]
       this.#reads.clear()
       for (const done of reads) done(err(new StorageError('closed', 'engine is closed')))
     }
@@ -448,7 +457,7 @@ export class MemEngine implements Engine {
   }
 
   #readLater<T>(read: () => T, done: ReadDone<T>): PendingRead {
-    this.#reads.add(done)
+    this.#reads.set(done, ++this.#readCount)
     this.#later(this.#options.deferRead ?? this.#options.defer, () => {
       if (this.#reads.delete(done)) done(ok(read()))
     })

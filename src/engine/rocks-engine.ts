@@ -25,6 +25,7 @@ import type {
   StageDone,
   ValuesPage,
 } from './api.js'
+import { DiskProbe } from './disk-probe.js'
 import { allCaches, engineKnobs } from './engine-knobs.js'
 import type { EngineCaches } from './engine-knobs.js'
 import type { KeyRing } from './key-ring.js'
@@ -92,6 +93,7 @@ export class RocksEngine implements Engine {
   #failed = false
   #closing: Promise<void> | undefined
   #horizon = tsZero
+  #probe: DiskProbe | undefined
 
   constructor(options: RocksEngineOptions) {
     this.path = options.path
@@ -300,6 +302,10 @@ export class RocksEngine implements Engine {
     return addon.reclaim(this.#handle, Math.ceil(restMs / 1_000)) !== 0
   }
 
+  probeDisk(done: () => void): void {
+    void (this.#probe ??= new DiskProbe(this.path)).read().then(done)
+  }
+
   stats(): EngineStats {
     try {
       const [
@@ -333,6 +339,7 @@ export class RocksEngine implements Engine {
         level0Files: level0Files!,
         stalled: stalled !== 0,
         readsWaiting: this.reads.waiting,
+        oldestRead: this.reads.oldest,
         rangeTombstones: rangeTombstones!,
         isOutOfSpace: outOfSpace !== 0,
         rangeCompactions: { pending: pending!, failed: failed! },

@@ -54,6 +54,11 @@ export class RocksReads {
     return this.#pending.size
   }
 
+  /** The id of the oldest of them. */
+  get oldest(): number | undefined {
+    return this.#pending.oldestKey
+  }
+
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined {
     return hot(this.#get(now, cf, key, wholeValue, persisted))
   }

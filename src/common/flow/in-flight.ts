@@ -18,6 +18,10 @@ export class InFlightMap<Key, Value> {
   get size(): number {
     return this.#entries.size
   }
+  /** The key that was added first. */
+  get oldestKey(): Key | undefined {
+    return this.#entries.keys().next().value
+  }
   has(key: Key): boolean {
     return this.#entries.has(key)
   }

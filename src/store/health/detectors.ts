@@ -7,6 +7,8 @@ export interface Vitals {
   readonly disk: Pick<DiskWatch, 'isFull' | 'isCritical' | 'shortage'>
   /** How long a log sync has been in progress without any completing. */
   readonly hungMs: number
+  /** How long a read of the engine's files has not returned. */
+  readonly readMs: number
   readonly syncMs: number
   /** The fastest sync of the last second. Unlike `syncMs`, it falls as soon as the disk has recovered. */
   readonly lastSyncMs: number
@@ -24,6 +26,8 @@ type Detector = (vitals: Vitals) => Sign | false
 
 /** A log sync that takes this long means a hung disk. */
 export const hungMsMin = 3_000
+/** One read of the engine that takes this long means a hung disk. The work of a read is bounded to a small part of it. */
+const readsHangMs = 4_000
 /** Latencies at which a disk is slow whatever the other stores have. PD detects smaller differences by comparing stores. */
 export const slowSyncMs = 500
 const slowApplyMs = 3_000
@@ -48,6 +52,8 @@ const detectors: readonly Detector[] = [
   ({ disk }) => disk.isCritical && { kind: 'disk-exhausted', detail: '' },
   ({ hungMs: ms }) =>
     ms >= hungMsMin && { kind: 'disk-hung', ms, detail: `a sync of its log has not returned for ${ms / 1_000} s` },
+  ({ readMs: ms }) =>
+    ms >= readsHangMs && { kind: 'reads-hung', ms, detail: `a read has not returned for ${ms / 1_000} s` },
   vitals => {
     const { hungMs, syncMs, lastSyncMs } = vitals
     if (hungMs < hungMsMin && syncMs < slowSyncMs) return false

@@ -11,6 +11,7 @@ import { hungMsMin, signsOf } from './detectors.js'
 import type { Vitals } from './detectors.js'
 import type { DiskWatch } from './disk-watch.js'
 import { LeaderEviction } from './leader-eviction.js'
+import { ReadWatch } from './read-watch.js'
 
 type Shared = Pick<
   StoreShared,
@@ -48,6 +49,7 @@ interface HealthMonitorPorts {
 export class HealthMonitor {
   readonly #ports: HealthMonitorPorts
   readonly #eviction: LeaderEviction
+  readonly #reads: ReadWatch
   /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
@@ -56,6 +58,7 @@ export class HealthMonitor {
 
   constructor(ports: HealthMonitorPorts) {
     this.#ports = ports
+    this.#reads = new ReadWatch(ports.shared.deps.engine)
     this.#eviction = new LeaderEviction(ports.shared, ports.handOver, ports.turn)
   }
 
@@ -81,7 +84,7 @@ export class HealthMonitor {
     return disk.isUrgent || [...begun, ...ended].some(({ kind }) => conditionTable[kind].isLocal !== true)
   }
 
-  #measure({ isOutOfSpace, memtableBytes }: EngineStats): Vitals {
+  #measure({ isOutOfSpace, memtableBytes, oldestRead }: EngineStats): Vitals {
     const { shared, disk, turn } = this.#ports
     const { config, counters, busy, syncLatency, applyLatency, neighbours, deps } = shared
     disk.update(deps.diskSpace?.(), isOutOfSpace)
@@ -94,6 +97,7 @@ export class HealthMonitor {
     return {
       disk,
       hungMs,
+      readMs: this.#reads.poll({ oldestRead }),
       syncMs: Math.round(diskMsOf(syncLatency, busy)),
       lastSyncMs: syncLatency.lastMs,
       applyMs: Math.round(diskMsOf(applyLatency, busy)),
