@@ -75,6 +75,9 @@ export interface MemberResponses {
     readonly isUnfit?: boolean | undefined
     /** How the responder is degraded, for an operator. */
     readonly degradation?: string | undefined
+    /** How long the responder's log syncs take, and how late its event loop runs. */
+    readonly syncMs?: number | undefined
+    readonly loopDelayMs?: number | undefined
     readonly machineNames?: readonly string[] | undefined
     readonly conditions?: readonly ReportedCondition[] | undefined
   }

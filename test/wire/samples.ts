@@ -654,6 +654,8 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       majorityRttMs: 2.5,
       isUnfit: true,
       degradation: 'slow',
+      syncMs: 612.5,
+      loopDelayMs: 3.25,
       machineNames: ['a', 'b'],
       conditions: [{ kind: 'a later kind', detail: '' }],
     },

@@ -5,6 +5,7 @@ import type { Locality } from '../../raft/driver.js'
 import { raftTiming } from '../../raft/timing.js'
 import type { Responses } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
+import { clearlyFaster } from './follower-syncs.js'
 import type { RaftGroup } from './raft-group.js'
 import { recentMedian, RecentSamples } from './recent-samples.js'
 
@@ -14,14 +15,14 @@ export interface PreferencePorts {
   readonly memberId: number
   readonly group: () => Pick<
     RaftGroup,
-    'voterIds' | 'leaderId' | 'isLeader' | 'transferee' | 'isStalled' | 'syncMs' | 'isInStep'
+    'voterIds' | 'leaderId' | 'isLeader' | 'transferee' | 'isStalled' | 'stalledMs' | 'syncs' | 'isInStep'
   >
   readonly priorityOf: (memberId: number) => number
   /** Whether the member runs a release up to 0.4.0, whose leader serves only under its lease. */
   readonly needsLease: (memberId: number) => boolean
 }
 
-type Report = Pick<Responses['GreetMember'], 'majorityRttMs' | 'isUnfit' | 'degradation'>
+type Report = Pick<Responses['GreetMember'], 'majorityRttMs' | 'isUnfit' | 'degradation' | 'syncMs' | 'loopDelayMs'>
 
 interface Other {
   /** The latest round-trip times, oldest first. They are kept while the member is down, so an outage changes no ranking. */
@@ -65,6 +66,12 @@ export class LeaderPreference implements Locality {
   #chosenUntilMs = -Infinity
   #handOvers = 0
   readonly #iterations = new RecentSamples()
+  /** The longest delay of a tick or a sampled iteration in each second. */
+  readonly #loopDelays = new RecentSamples()
+  #loopDelayMs = 0
+  #tickedAtMs: number | undefined
+  /** Since when another member has ranked above this leader only by its distance. */
+  #fartherSinceMs: number | undefined
   /** Since when this member has been a degraded leader while another member could take over. */
   #relievableSinceMs: number | undefined
 
@@ -81,7 +88,11 @@ export class LeaderPreference implements Locality {
 
   // --- measurements ------------------------------------------------------------------------------------------------
 
-  onResponse(id: number, rttMs: number, { majorityRttMs = 0, isUnfit, degradation }: Report): void {
+  onResponse(
+    id: number,
+    rttMs: number,
+    { majorityRttMs = 0, isUnfit, degradation, syncMs, loopDelayMs }: Report,
+  ): void {
     let other = this.#others.get(id)
     if (other === undefined) {
       const { stableMs } = this.#ports.config
@@ -105,6 +116,8 @@ export class LeaderPreference implements Locality {
       majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs,
       isUnfit,
       degradation,
+      syncMs,
+      loopDelayMs,
     }
     for (const one of [other.stability, other.fitness]) {
       if (isUnfit === true) one.failed(this.#nowMs)
@@ -129,6 +142,13 @@ export class LeaderPreference implements Locality {
     this.#others.get(id)?.stability.failed(this.#nowMs)
   }
 
+  /** Measures how late the tick is. A process that gets the CPU only in bursts runs most single iterations quickly. */
+  onTick(): void {
+    const [beforeMs, nowMs] = [this.#tickedAtMs ?? Infinity, this.#nowMs]
+    this.#tickedAtMs = nowMs
+    this.#loopDelayMs = Math.max(this.#loopDelayMs, nowMs - beforeMs - raftTiming(this.#ports.config).tickMs)
+  }
+
   /** Measures one event-loop iteration. A timer alone may fire before the sockets are polled. */
   sampleEventLoop(): void {
     const { env } = this.#ports
@@ -136,17 +156,25 @@ export class LeaderPreference implements Locality {
     env.setTimer(1, () => {
       env.defer(() => {
         this.#iterations.add(this.#nowMs - sinceMs)
+        this.#loopDelays.add(Math.max(this.#loopDelayMs, this.#nowMs - sinceMs))
+        this.#loopDelayMs = 0
       })
     })
   }
 
-  /** This member's distance and condition, for its greetings to the other members. */
+  /**
+   * This member's distance and condition, for its greetings to the other members. The times err on the slow side, because a
+   * leader compares them with its own to learn whether this member shares its slowdown.
+   */
   report(): Report {
+    const { syncs, stalledMs, isStalled } = this.#ports.group()
     const [recentMs = 0, degradation] = [this.#recentRttMs(), this.#degradation()]
     return {
       majorityRttMs: recentMs >= this.#leaseRttMs ? recentMs : this.#lowestRttMs(),
       isUnfit: degradation !== undefined || !this.#lockout.isStable(this.#nowMs),
       degradation,
+      syncMs: Math.max(syncs.high, isStalled ? stalledMs : 0),
+      loopDelayMs: this.#loopDelays.high,
     }
   }
 
@@ -182,7 +210,8 @@ export class LeaderPreference implements Locality {
 
   /** Why this member would serve badly as the leader, if it would. */
   #degradation(): string | undefined {
-    const { isStalled, syncMs } = this.#ports.group()
+    const { isStalled, syncs } = this.#ports.group()
+    const syncMs = syncs.median
     if (isStalled) return diskStalls
     const iterationMs = this.#iterations.median
     if (iterationMs >= slow.iterationMs) return `an iteration of its event loop takes ${Math.round(iterationMs)} ms`
@@ -202,6 +231,22 @@ export class LeaderPreference implements Locality {
         compareDistances(rttMs, otherMs) > 0
       )
     })
+  }
+
+  /**
+   * Whether the member is clearly better at what makes this one degraded. Members that share a slowdown cross the limits at
+   * different times, so being below them is not enough. An older release reports no times, and counts as better if it is fit.
+   */
+  #isClearlyBetter(id: number): boolean {
+    const { syncMs = 0, loopDelayMs = 0 } = this.#reportOf(id)
+    const beats = (otherMs: number, ownMs: number, limitMs = 0): boolean =>
+      ownMs >= limitMs && clearlyFaster * otherMs <= ownMs
+    const rttMs = this.#recentRttMs() ?? 0
+    return (
+      beats(syncMs, this.#ports.group().syncs.median, slow.syncMs) ||
+      beats(loopDelayMs, this.#iterations.median, slow.iterationMs) ||
+      (this.#isTooFar(rttMs) && beats(loopDelayMs, rttMs))
+    )
   }
 
   /** Why the member would serve badly as the leader, by its own report. */
@@ -249,13 +294,27 @@ export class LeaderPreference implements Locality {
     return this.#betters().some(id => id !== leaderId && this.#others.get(id)?.stability.isFailing === false)
   }
 
-  /** On a healthy leader: the member to hand over to now, if any. */
+  /** On a healthy leader: the member to hand over to now, if any. Call it in every tick. */
   successor(): number | undefined {
-    if (this.#nowMs < Math.max(this.#staysUntilMs, this.#chosenUntilMs) || this.#degradation() !== undefined)
-      return undefined
-    return this.#betters()
-      .filter(id => this.#isStable(id) && this.#ports.group().isInStep(id))
+    const { group, priorityOf, memberId } = this.#ports
+    const betters = this.#degradation() === undefined ? this.#betters() : []
+    const isOnlyNearer = (id: number): boolean =>
+      priorityOf(id) === priorityOf(memberId) && this.#lockout.isStable(this.#nowMs)
+    // A late event loop lengthens round trips too, and members learn of a change of all links at different times.
+    const isPrompt = (id: number): boolean => (this.#reportOf(id).loopDelayMs ?? 0) < slow.iterationMs / 2
+    const nearer = betters.filter(id => isOnlyNearer(id) && isPrompt(id) && isPrompt(memberId))
+    this.#fartherSinceMs = nearer.length > 0 ? (this.#fartherSinceMs ?? this.#nowMs) : undefined
+    const isFarther = this.#nowMs - (this.#fartherSinceMs ?? Infinity) >= this.#reportsMs
+    if (this.#nowMs < Math.max(this.#staysUntilMs, this.#chosenUntilMs)) return undefined
+    return betters
+      .filter(id => !isOnlyNearer(id) || (isFarther && nearer.includes(id)))
+      .filter(id => this.#isStable(id) && group().isInStep(id))
       .sort(this.compare)[0]
+  }
+
+  /** The time within which the other members report a slowdown that they share with this one. */
+  get #reportsMs(): number {
+    return reliefMs + (this.#recentRttMs() ?? 0)
   }
 
   /**
@@ -266,10 +325,11 @@ export class LeaderPreference implements Locality {
   relief(isEligible: (memberId: number) => boolean): number | undefined {
     const group = this.#ports.group()
     const isDegraded = group.isLeader && group.transferee === 0 && this.#degradation() !== undefined
-    const fit = isDegraded ? this.#fitVoters().filter(id => isEligible(id) && group.isInStep(id)) : []
+    const isBetter = (id: number): boolean => isEligible(id) && group.isInStep(id) && this.#isClearlyBetter(id)
+    const fit = isDegraded ? this.#fitVoters().filter(isBetter) : []
     if (fit.length === 0) return (this.#relievableSinceMs = undefined)
     const waitedMs = this.#nowMs - (this.#relievableSinceMs ??= this.#nowMs)
-    if (waitedMs < reliefMs + (this.#recentRttMs() ?? 0)) return undefined
+    if (waitedMs < this.#reportsMs) return undefined
     const isOverdue = waitedMs >= this.#ports.config.stableMs
     return fit.filter(id => isOverdue || this.#others.get(id)!.fitness.isStable(this.#nowMs)).sort(this.compare)[0]
   }
@@ -280,6 +340,7 @@ export class LeaderPreference implements Locality {
     const staysMs = tenureMs + tenureRoundTrips * (this.#recentRttMs() ?? 0)
     this.#staysUntilMs = Math.max(this.#staysUntilMs, this.#nowMs + staysMs)
     this.#chosenUntilMs = -Infinity
+    this.#fartherSinceMs = undefined
   }
 
   /** An administrator has transferred the leadership to this member. */

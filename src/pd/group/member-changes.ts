@@ -109,10 +109,11 @@ export class MemberChanges {
     })
   }
 
-  /** Hands over if this member is degraded and another is not, or to a more suitable member once that is stable. */
+  /** Hands over if this member is degraded and another is clearly better, or to a more suitable member once that is stable. */
   onTick(): void {
     const { group, preference, memberId, state, env, directory } = this.#node
     const isEligible = (id: number): boolean => !state.retiredMembers.has(id)
+    preference.onTick()
     const relief = preference.relief(isEligible)
     if (relief !== undefined) {
       const reason = preference.degradationOf(memberId)

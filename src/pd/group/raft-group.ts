@@ -15,6 +15,7 @@ import { EntryType, MessageType } from '../../raft/types.js'
 import type { Entry, Message, RaftSnapshot } from '../../raft/types.js'
 import { VoteGuard } from '../../raft/vote-guard.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
+import { FollowerSyncs } from './follower-syncs.js'
 import type { RaftGroupDependencies, RaftGroupStatus } from './group-ports.js'
 import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
 import type { StateRecord } from './raft-storage.js'
@@ -26,10 +27,10 @@ const mebibyte = 1 << 20
 /** The log is also compacted after this many bytes of entries, because etcd entries can be large. */
 const compactBytes = 32 * mebibyte
 /**
- * If a leader's log makes no durable progress for `handOverMs`, it transfers leadership to a member that is ahead of it. After
- * `leaseMs` it stops serving.
+ * If a leader's log makes no durable progress for `handOverMs`, it looks for a member whose disk is clearly faster. After
+ * `leaseMs`, plus `leaseSyncs` of its recent syncs, it stops serving.
  */
-const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
+const stall = { handOverMs: 1_000, leaseMs: 3_000, leaseSyncs: 2 } as const
 /** The leader sends a heartbeat every tick. A member that has missed this many is the last choice for a transfer. */
 const lateTicks = 4
 /** A member that is further behind would block proposals for too long during a transfer. */
@@ -83,6 +84,8 @@ export class RaftGroup {
   #syncsPending = 0
   #stalledMs = 0
   readonly #syncs = new RecentSamples()
+  /** Defined while this member leads and its disk stalls. */
+  #followerSyncs: FollowerSyncs | undefined
   /** When the latest sampled sync ended. */
   #sampledAtMs = -Infinity
   #tickedAtMs = 0
@@ -169,10 +172,15 @@ export class RaftGroup {
     const { leaseMs, tickMs } = this.#deps.config
     // A leader whose quorum responded promptly until now is cut off when its lease ends. A distant one allows for the delay.
     const fromMs = atMs - sinceMs < tickMs ? sinceMs : atMs
-    return at === this.term && this.#driver.now() - fromMs < Math.max(leaseMs, lateTicks * tickMs) + this.slackMs
+    // The slack follows the shortest round trips. If they vary, the latest round says more about the next.
+    const delayMs = Math.max(this.slackMs, fromMs - sinceMs)
+    return at === this.term && this.#driver.now() - fromMs < Math.max(leaseMs, lateTicks * tickMs) + delayMs
   }
   get #mayServe(): boolean {
-    return !this.#isStopped && this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole)
+    return !this.#isStopped && this.isReadyLeader && (!this.#isHung || this.#isSole)
+  }
+  get #isHung(): boolean {
+    return this.isStalled && this.stalledMs >= stall.leaseMs + stall.leaseSyncs * this.#syncs.longest
   }
   /** When the latest round began that a quorum has confirmed. No member had been elected in a later term by then. */
   get confirmedSinceMs(): number {
@@ -197,8 +205,8 @@ export class RaftGroup {
     return this.#stalledMs
   }
   /** How long the log's recent syncs took. */
-  get syncMs(): number {
-    return this.#syncs.median
+  get syncs(): Pick<RecentSamples, 'median' | 'high'> {
+    return this.#syncs
   }
   /**
    * On the leader: true once an entry that was sent after the last membership change committed has been applied. A majority
@@ -332,14 +340,19 @@ export class RaftGroup {
   }
 
   /**
-   * Transfers leadership off a stalled disk. Heartbeats need no disk, so no follower would campaign. If all disks stall, the leader stays.
+   * Transfers leadership off a stalled disk. Heartbeats need no disk, so no follower would campaign. If no disk is clearly
+   * faster, the leader stays.
    */
   #watchDisk(passedMs: number): void {
     if (this.#syncsPending > 0) this.#stalledMs += passedMs
-    if (!this.isStalled || !this.isLeader || this.#node.leadTransferee !== 0) return
-    const { progress } = this.#node.status()
-    const durable = progress.get(this.#node.id)?.match ?? 0
-    if (this.handOver(id => progress.get(peerId(id))!.match > durable))
+    if (!this.isStalled || !this.isLeader || this.#isSole || this.transferee !== 0) {
+      this.#followerSyncs = undefined
+      return
+    }
+    const [followers, nowMs] = [(this.#followerSyncs ??= new FollowerSyncs()), this.#driver.now()]
+    if (nowMs - followers.probedAtMs >= stall.handOverMs && this.propose(emptyBytes))
+      followers.onProbe(this.voterIds, this.#node.lastIndex, nowMs)
+    if (this.handOver(id => followers.isFaster(id, this.stalledMs, nowMs)))
       this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
   }
 
@@ -379,8 +392,10 @@ export class RaftGroup {
       const message = this.#incoming.receive(envelope.message)
       const mistake = message && this.#node.receive(message)
       if (mistake !== undefined) return this.#refuse(envelope, mistake)
-      this.#respondedAtMs.set(envelope.message.from, this.#driver.now())
-      if (envelope.message.from === this.#node.lead) this.#contactAtMs = this.#env.clock.monotonicMs()
+      const { from } = envelope.message
+      this.#respondedAtMs.set(from, this.#driver.now())
+      this.#followerSyncs?.onResponse(from, this.#node.matchOf(from), this.#driver.now())
+      if (from === this.#node.lead) this.#contactAtMs = this.#env.clock.monotonicMs()
     })
   }
 
@@ -528,7 +543,9 @@ export class RaftGroup {
     }
     if (work.entries.length > 0) batch.entries(pdRegionId, work.entries)
     if (work.term !== 0) batch.hardState(pdRegionId, { term: work.term, vote: work.vote, commit: work.commit })
-    const sync = mustSync || snapshot !== undefined || work.responses.length > 0
+    // A pre-vote promises nothing, and waiting for the disk would add a sync to every election.
+    const isPreVote = work.responses.every(({ type }) => type === MessageType.PreVoteResponse)
+    const sync = mustSync || snapshot !== undefined || !isPreVote
     if (sync) this.#syncsPending++
     const sinceMs = this.#driver.now()
     raftLog.append(batch, sync, () => {
@@ -539,9 +556,10 @@ export class RaftGroup {
       this.#stalledMs = 0
       this.#guarded(() => {
         if (snapshot !== undefined) this.#restore(snapshot)
-        this.#deliver(work.responses)
+        if (sync) this.#deliver(work.responses)
       })
     })
+    if (!sync) this.#deliver(work.responses)
   }
 
   /** Of syncs that overlap only the first counts, so that one pause of the disk or of this process is one sample. */

@@ -13,6 +13,15 @@ export class RecentSamples {
     return recentMedian(this.#samples)
   }
 
+  get longest(): number {
+    return Math.max(0, ...this.#samples)
+  }
+
+  /** The second longest. It shows a slowdown one sample earlier than the median does, and still ignores a single pause. */
+  get high(): number {
+    return [...this.#samples].sort((left, right) => right - left)[1] ?? 0
+  }
+
   add(ms: number): void {
     if (this.#samples.push(ms) > recentCount) this.#samples.shift()
   }

@@ -2923,23 +2923,27 @@ export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMemb
   w.absent(t, 4)
   w.setU64(t + 4, v.memberId)
   {
-    const list = w.offsetVector(t + 24, v.members.length)
+    const list = w.offsetVector(t + 40, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
-  w.setU8(t + 40, v.isRemoved ? 1 : 0)
+  w.setU8(t + 56, v.isRemoved ? 1 : 0)
   if (v.majorityRttMs === undefined) w.absent(t, 12)
   else w.setF64(t + 12, v.majorityRttMs)
   if (v.isUnfit === undefined) w.absent(t, 14)
-  else w.setU8(t + 41, v.isUnfit ? 1 : 0)
+  else w.setU8(t + 57, v.isUnfit ? 1 : 0)
   if (v.degradation === undefined) w.absent(t, 16)
-  else w.string(t + 28, v.degradation)
+  else w.string(t + 44, v.degradation)
   if (v.machineNames === undefined) w.absent(t, 18)
-  else w.strings(t + 32, v.machineNames)
+  else w.strings(t + 48, v.machineNames)
   if (v.conditions === undefined) w.absent(t, 20)
   else {
-    const list = w.offsetVector(t + 36, v.conditions.length)
+    const list = w.offsetVector(t + 52, v.conditions.length)
     for (let i = 0; i < v.conditions.length; i++) w.link(list + i * 4, writeReportedCondition(w, v.conditions[i]!))
   }
+  if (v.syncMs === undefined) w.absent(t, 22)
+  else w.setF64(t + 20, v.syncMs)
+  if (v.loopDelayMs === undefined) w.absent(t, 24)
+  else w.setF64(t + 28, v.loopDelayMs)
   return t
 }
 
@@ -2954,6 +2958,8 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
     degradation: r.stringOrNone(t, vt, 16),
     machineNames: r.strings(t, vt, 18),
     conditions: r.tables(t, vt, 20, readReportedCondition),
+    syncMs: r.fieldF64(t, vt, 22),
+    loopDelayMs: r.fieldF64(t, vt, 24),
   }
 }
 

@@ -1640,7 +1640,7 @@ export const greetMemberRequestLayout: Layout = {
 }
 
 export const greetMemberResponseLayout: Layout = {
-  name: 'GreetMemberResponse', isResponse: true, tableBytes: 44, vtable: [22, 44, 20, 4, 24, 40, 12, 41, 28, 32, 36],
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 60, vtable: [26, 60, 36, 4, 40, 56, 12, 57, 44, 48, 52, 20, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1651,6 +1651,8 @@ export const greetMemberResponseLayout: Layout = {
     { path: 'degradation', slot: 16, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'machineNames', slot: 18, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'conditions', slot: 20, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => reportedConditionLayout },
+    { path: 'syncMs', slot: 22, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'loopDelayMs', slot: 24, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

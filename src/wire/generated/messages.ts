@@ -829,6 +829,8 @@ export interface GreetMemberResponse {
   readonly degradation?: string | undefined
   readonly machineNames?: readonly string[] | undefined
   readonly conditions?: readonly (ReportedCondition)[] | undefined
+  readonly syncMs?: number | undefined
+  readonly loopDelayMs?: number | undefined
 }
 export interface SyncRegionsRequest {
   readonly term: number
