@@ -67,12 +67,16 @@ export class SimDisk {
   stuckUntil = 0
   /** Extra latency for each sync. */
   syncDelayMs = 0
+  /** If set, it draws the time of each sync and flush. Syncs then run one at a time, and appends that wait share the next. */
+  slowSyncMs: (() => number) | undefined
   /** The engine applies nothing before this simulated time. */
   stalledUntil = 0
   /** A stall of the engine that a restart does not end. */
   engineHangsUntil = 0
   /** Reads that start before this time miss the cache, and take seconds. */
   slowReadsUntil = 0
+  /** The number of syncs that were requested. */
+  syncs = 0
   /** The next sync fails. */
   failNextSync = false
   /** Every sync fails, also after a restart. */
@@ -104,7 +108,11 @@ export class SimDisk {
   /** The log has a hole. Recovery will stop there, whatever is written after it. */
   #hasHole = false
   #lastSyncAt = 0
+  /** When the latest slow sync starts. */
+  #lastSyncFrom = 0
   #engineFullUntil = 0
+  /** Continues each read that hangs; undefined while reads work. */
+  #hungReads: (() => void)[] | undefined
 
   constructor(
     readonly name: string,
@@ -166,6 +174,16 @@ export class SimDisk {
   free(): void {
     this.availableBytes = ampleBytes
     this.#engineFullUntil = 0
+  }
+
+  /** Reads that miss the cache do not return until `resumeReads`, also after a restart. Writes and the log still work. */
+  hangReads(): void {
+    this.#hungReads ??= []
+  }
+  resumeReads(): void {
+    const reads = this.#hungReads ?? []
+    this.#hungReads = undefined
+    for (const resume of reads) resume()
   }
 
   /** Answers the store's query for disk space. */
@@ -230,12 +248,18 @@ export class SimDisk {
   openEngine(env: SimEnv): MemEngine {
     const stallMs = (): number => Math.max(0, this.stalledUntil - env.node.world.scheduler.now)
     const inlineBytesMax = (): number => (this.#isStalled(env) ? -1 : this.quality.inlineBytesMax)
+    const deferRead = (run: () => void): void => {
+      if (this.#hungReads === undefined) return env.post(this.#readMs(env), run)
+      this.#hungReads.push(() => {
+        deferRead(run)
+      })
+    }
     const options = {
       defer: (run: () => void) => {
         env.post(stallMs() + 0.02 + this.#random.float() * 0.2, run)
       },
       deferFlush: (run: () => void) => {
-        env.post(this.#random.exponential(this.quality.flushMeanMs), run)
+        env.post(this.#random.exponential(this.quality.flushMeanMs) + (this.slowSyncMs?.() ?? 0), run)
       },
       get inlineBytesMax() {
         return inlineBytesMax()
@@ -249,8 +273,10 @@ export class SimDisk {
         this.onIngest?.(key)
       },
       isCompacted: () => this.#random.chance(compactedChance),
-      deferRead: (run: () => void) => {
-        env.post(this.#readMs(env), run)
+      deferRead,
+      deferProbe: (run: () => void) => {
+        if (this.#hungReads === undefined) run()
+        else deferRead(run)
       },
     }
     if (this.#engine === undefined) this.rot = new Rot((this.#engine = new MemEngine(options)))
@@ -282,11 +308,19 @@ export class SimDisk {
   #scheduleSync(env: SimEnv, run: (error?: StorageError) => void, bytes: number): void {
     const { now } = env.node.world.scheduler
     const took = 0.05 + this.syncDelayMs + this.#random.exponential(this.quality.syncMeanMs) + bytes / 200_000
-    const at = Math.max(now + took, this.#lastSyncAt + 0.001, this.stuckUntil)
+    const at = Math.max(now + took, this.#lastSyncAt + 0.001, this.stuckUntil, this.#slowSyncEnd(now))
     this.#lastSyncAt = at
+    this.syncs++
     env.post(at - now, () => {
       this.#endSync(env, run)
     })
+  }
+
+  /** When a new slow sync ends; 0 if none is needed, because one has yet to start or syncs are not slow. */
+  #slowSyncEnd(now: number): number {
+    if (this.slowSyncMs === undefined || now < this.#lastSyncFrom) return 0
+    this.#lastSyncFrom = Math.max(now, this.#lastSyncAt)
+    return this.#lastSyncFrom + this.slowSyncMs()
   }
 
   #endSync(env: SimEnv, run: (error?: StorageError) => void): void {
@@ -339,7 +373,7 @@ export class SimDisk {
     this.failNextSync = false
     this.stalledUntil = Math.max(this.#engineFullUntil, this.engineHangsUntil)
     this.reportedSpace = undefined
-    this.#lastSyncAt = 0
+    this.#lastSyncAt = this.#lastSyncFrom = 0
     this.#memLog.crash(kept, this.#durable)
     this.#engine?.crash()
     return { kept, pending }

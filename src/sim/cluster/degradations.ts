@@ -2,6 +2,8 @@
 import type { SimRandom } from '../random.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimNode } from '../sim-env.js'
+import { listedMs } from './listed-stores.js'
+import type { Evidence } from './listed-stores.js'
 import type { Degradation } from './plan.js'
 import type { ClusterWorld } from './world.js'
 
@@ -13,26 +15,30 @@ export interface Machine {
 /** Longer than any run. */
 const foreverMs = 3_600_000
 
-/**
- * Degrades machines that fail together. The links between them keep working.
- * @returns a description for the trace
- */
+interface Degraded {
+  /** A description for the trace. */
+  readonly text: string
+  /** If defined, PD must list these stores once they have this evidence. */
+  readonly evidence?: Evidence | undefined
+}
+
+/** Degrades machines that fail together. The links between them keep working. */
 export function degrade(
   world: ClusterWorld,
   machines: readonly Machine[],
   kind: Degradation,
   random: SimRandom,
-): string {
+): Degraded {
   const untilMs = world.scheduler.now + foreverMs
   switch (kind) {
     case 'slowLinks':
       return slowLinks(world, machines, random)
     case 'oneWayLinks':
-      return cutLinks(world, machines, random)
+      return { text: cutLinks(world, machines, random) }
     case 'slowLoop': {
       const ms = random.pick([50, 150, 150, 400])!
       for (const { node } of machines) node.iterationMs = ms
-      return `each event-loop iteration takes ${ms} ms`
+      return { text: `each event-loop iteration takes ${ms} ms` }
     }
     case 'fullDisk': {
       const share = random.pick([0.9, 0.1, 0])!
@@ -41,23 +47,26 @@ export function degrade(
         if (world.pdHosts.some(host => host.node === node)) disk.isReadOnly = share === 0
         else disk.fill(Math.floor(world.plan.store.reserveDiskBytes * share), share === 0 ? untilMs : 0)
       }
-      return `${share} of the disk's reserve is free`
+      return { text: `${share} of the disk's reserve is free`, evidence: 'nothing' }
     }
     case 'readOnlyDisk':
       for (const { disk } of machines) disk.isReadOnly = true
-      return 'the disk is read-only'
+      return { text: 'the disk is read-only', evidence: 'writes' }
     case 'stallingDisk': {
       const part = random.pick(['log', 'engine', 'log and engine'] as const)!
       for (const { disk } of machines) {
         if (part !== 'engine') disk.stuckUntil = untilMs
         if (part !== 'log') disk.stalledUntil = disk.engineHangsUntil = untilMs
       }
-      return `writes to the ${part} never return`
+      return { text: `writes to the ${part} never return`, evidence: 'writes' }
     }
+    case 'hungReads':
+      for (const { disk } of machines) disk.hangReads()
+      return { text: 'reads of uncached rows never return', evidence: 'nothing' }
     case 'slowDisk': {
       const ms = random.pick([200, 900, 2_500])!
       for (const { disk } of machines) disk.syncDelayMs = ms
-      return `each sync takes ${ms} ms`
+      return { text: `each sync takes ${ms} ms`, evidence: ms >= listedMs ? 'writes' : undefined }
     }
   }
 }
@@ -69,6 +78,7 @@ export function repair(world: ClusterWorld, { node, disk }: Machine): void {
   disk.isReadOnly = false
   disk.syncDelayMs = disk.engineHangsUntil = 0
   disk.free()
+  disk.resumeReads()
   if (Math.max(disk.stuckUntil, disk.stalledUntil) > now) world.nemesis.kill(node, true)
 }
 
@@ -81,7 +91,7 @@ function linksOf(world: ClusterWorld, machines: readonly Machine[], areClientsAf
   )
 }
 
-function slowLinks(world: ClusterWorld, machines: readonly Machine[], random: SimRandom): string {
+function slowLinks(world: ClusterWorld, machines: readonly Machine[], random: SimRandom): Degraded {
   const rttMs = random.pick([200, 510, 510, 900, 2_500])!
   const areClientsAffected = random.chance(0.7)
   const outgoingShare = random.pick([0.5, 0.5, 0, 1])!
@@ -89,7 +99,8 @@ function slowLinks(world: ClusterWorld, machines: readonly Machine[], random: Si
     world.links.slowDown(name, other, rttMs * outgoingShare)
     world.links.slowDown(other, name, rttMs * (1 - outgoingShare))
   }
-  return `${rttMs} ms more to ${areClientsAffected ? 'all machines' : 'the servers'}, ${outgoingShare} of it outgoing`
+  const text = `${rttMs} ms more to ${areClientsAffected ? 'all machines' : 'the servers'}, ${outgoingShare} of it outgoing`
+  return { text, evidence: rttMs >= listedMs ? 'replica' : undefined }
 }
 
 function cutLinks(world: ClusterWorld, machines: readonly Machine[], random: SimRandom): string {

@@ -1,6 +1,6 @@
 /**
  * The liveness phase with degraded machines. The healthy ones hold a quorum of PD and of every region. After a
- * settling time, every call of their clients must succeed, and leadership must stop changing.
+ * settling time, every call of their clients must succeed, leadership must stop changing, and PD must list the degraded stores.
  */
 import type { RunUntil } from '../cut.js'
 import { OracleFailure } from '../failure.js'
@@ -8,6 +8,7 @@ import type { SimRandom } from '../random.js'
 import { degrade, repair } from './degradations.js'
 import type { Machine } from './degradations.js'
 import { holdsQuorums, pickDegraded } from './healthy-part.js'
+import { ListedStores } from './listed-stores.js'
 import { degradations } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { SteadyClient } from './steady-client.js'
@@ -17,6 +18,7 @@ import type { ClusterWorld } from './world.js'
 const file = 'sim/cluster/liveness.ts'
 /** The share of the seeds that have this phase. The others heal at once, which tests recovery from any state. */
 const degradedShare = 0.5
+const hungReadsShare = 0.35
 const settleMs = 20_000
 /** Leadership is stable when no region and not PD has changed its leader or term for this long. */
 const stableMs = 15_000
@@ -28,7 +30,11 @@ const stepMs = 250
 
 export function withDegradation(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   if (!random.chance(degradedShare)) return plan
-  const degraded = Array.from({ length: random.pick([1, 2, 2, 3])! }, () => random.pick(degradations)!)
+  // Hung reads replace some other faults of disks. They have their own random stream, so that other seeds keep their plans.
+  const [others, reads] = [degradations.filter(kind => kind !== 'hungReads'), random.fork('reads')]
+  const degraded = Array.from({ length: random.pick([1, 2, 2, 3])! }, () => random.pick(others)!).map(kind =>
+    (kind === 'stallingDisk' || kind === 'readOnlyDisk') && reads.chance(hungReadsShare) ? 'hungReads' : kind,
+  )
   // A sole PD member cannot be degraded.
   return { ...plan, degraded, pds: random.chance(0.6) ? 3 : plan.pds }
 }
@@ -52,14 +58,18 @@ export async function demandProgress(world: ClusterWorld, runUntil: RunUntil, de
   // The client is in the zone of a healthy store.
   const healthy = random.pick(world.storeHosts.filter(host => !degraded.includes(host)))
   const client = new SteadyClient(world, random, world.addGuest('steady-client', healthy?.zone))
+  const listed = new ListedStores(world)
   const causes = groups.map((group, at) => {
     const kind = plan.degraded![at]!
-    const cause = `${group.map(({ node }) => node.name).join(' ')}: ${degrade(world, group, kind, random)}`
+    const { text, evidence } = degrade(world, group, kind, random)
+    const cause = `${group.map(({ node }) => node.name).join(' ')}: ${text}`
+    for (const host of world.storeHosts)
+      if (evidence !== undefined && group.includes(host)) listed.expect(host, evidence)
     nemesis.count(kind)
     nemesis.note('degraded', cause)
     return cause
   })
-  await observe(world, runUntil, degraded, client, () => `${causes.join('; ')}; ${describe()}`)
+  await observe(world, runUntil, degraded, { client, listed }, () => `${causes.join('; ')}; ${describe()}`)
   client.stop()
   for (const machine of degraded) repair(world, machine)
 }
@@ -68,7 +78,7 @@ async function observe(
   world: ClusterWorld,
   runUntil: RunUntil,
   degraded: readonly Machine[],
-  client: SteadyClient,
+  { client, listed }: { readonly client: SteadyClient; readonly listed: ListedStores },
   describe: () => string,
 ): Promise<void> {
   const { scheduler, nemesis } = world
@@ -94,6 +104,7 @@ async function observe(
     const failure = client.failure ?? client.calls.hanging(scheduler.now)
     if (failure !== undefined)
       throw new OracleFailure('a healthy majority keeps serving', file, `${failure}; ${describe()}`)
+    if (scheduler.now >= client.settledAt) listed.poll()
     for (const [group, term] of termsOf(world)) {
       const before = terms.get(group) ?? term
       terms.set(group, term)
@@ -106,10 +117,12 @@ async function observe(
       throw new OracleFailure('leadership is stable beside degraded machines', file, facts)
     }
   }
+  const { missing } = listed
+  if (missing !== undefined) throw new OracleFailure('PD lists a degraded store', file, `${missing}; ${describe()}`)
 }
 
 /** The newest leader of PD and of each region. */
-function termsOf(world: ClusterWorld): readonly (readonly [group: string, term: string])[] {
+export function termsOf(world: ClusterWorld): readonly (readonly [group: string, term: string])[] {
   const pds = world.pdHosts.flatMap(({ node, pd }) =>
     node.isAlive && pd?.leadership !== undefined ? [{ name: node.name, term: pd.leadership.term }] : [],
   )

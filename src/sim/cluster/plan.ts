@@ -65,6 +65,8 @@ export interface ClusterPlan {
   readonly ticksMs?: readonly number[]
   /** What happens to each group of machines that stays degraded after the random faults. If undefined, all heal. */
   readonly degraded?: readonly Degradation[]
+  /** If defined, all machines slow down together at the end of the run. */
+  readonly slowdown?: Slowdown
   /** If undefined, all clients use karst's own protocol. */
   readonly gateway?: GatewayPlan
   /** If undefined, no consumer follows the change feed. */
@@ -108,8 +110,21 @@ export const degradations = [
   'readOnlyDisk',
   'stallingDisk',
   'slowDisk',
+  'hungReads',
 ] as const
 export type Degradation = (typeof degradations)[number]
+
+/** A slowdown of all machines. */
+export interface Slowdown {
+  readonly part: 'disks' | 'links' | 'loops'
+  /** The range of a sync, a round trip or an event-loop iteration. */
+  readonly leastMs: number
+  readonly mostMs: number
+  /** The time over which the slowdown builds up; 0 for at once. */
+  readonly rampMs: number
+  /** What forces an election afterwards. `restart` restarts all processes. */
+  readonly election: 'transfer' | 'storeDeath' | 'pdDeath' | 'restart'
+}
 
 /** Stores that share hosts, as under `karst node`. */
 export interface HostPlan {

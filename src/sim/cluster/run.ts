@@ -19,6 +19,7 @@ import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
 import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './region-audit.js'
 import type { Gateway, Scene } from './scene.js'
+import { demandPatience, describeSlowdown, withSlowdown } from './slowdown.js'
 import { describeTimings, longestElectionMs, withTimings } from './timings.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
@@ -40,9 +41,17 @@ const gcRoundEvents = 4
 const stepMs = 250
 /** The share of seeds that spread over distant zones. */
 const zonesShare = 0.3
-const describers = [describeZones, describeHosts, describeTimings, describeDegradation, describeGateway, describeFeed]
+const describers = [
+  describeZones,
+  describeHosts,
+  describeTimings,
+  describeDegradation,
+  describeGateway,
+  describeFeed,
+  describeSlowdown,
+]
 
-/** Runs one seed at cluster level: bootstrap, faults, degraded machines, healing, an idle period, and the history check. */
+/** Runs one seed at cluster level: bootstrap, faults, degraded machines, healing, an idle period, the history check, and a slowdown. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
@@ -85,6 +94,11 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
       world.feeds?.check(versionsIn(world.book))
       world.watcher?.check(versionsIn(world.book), world.oracles.safety.regionIds)
     }
+    if (plan.slowdown !== undefined && !isCut()) {
+      state.phase = 'liveness'
+      await runUnlessCut(runUntil, isCut, run => demandPatience(world, run, () => describeState(world)))
+      world.history.check(world.oracles.safety.regionIds)
+    }
     state.phase = 'done'
   } catch (error) {
     state.failure = toFailure(error, 'no exception leaves the simulator')
@@ -124,7 +138,8 @@ export function drawPlan(
   plan = withTimings(plan, random.fork('timing-plan'))
   plan = withGateway(plan, random.fork('gateway-plan'))
   plan = withFeed(plan, random.fork('feed-plan'))
-  return withDegradation(plan, random.fork('degradation-plan'))
+  plan = withDegradation(plan, random.fork('degradation-plan'))
+  return withSlowdown(plan, random.fork('slowdown-plan'))
 }
 
 /** The gateway and its protobuf definitions are loaded only for a seed that uses them. */

@@ -10,26 +10,41 @@ import { connectFrom } from './connect-from.js'
 import type { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/steady-client.ts'
-/** The time limit of each call. */
-const timeoutMs = 10_000
+/** The usual time limit of each call. */
+const usualTimeoutMs = 10_000
 /** The mean pause between calls of one kind. The load stays below the rate at which some seeds split a region. */
 const thinkMs = 400
 /** In some seeds the cluster is idle until this long before the settling time ends, so that its regions hibernate. */
 const lateStartMs = 10_000
 
-/** Longer than the time limit of any call, including a transaction's retries. */
-const hangingMs = 60_000
+/** No call takes this many time limits, including a transaction's retries. */
+const hangingTimeouts = 6
 
 /** The running call of each kind, and the kinds whose last call failed. */
 export class Calls {
   readonly #startedAt = new Map<string, number>()
   readonly #failing = new Set<string>()
+  /** When the latest successful call of each kind began. */
+  readonly #succeededFrom = new Map<string, number>()
+
+  constructor(readonly timeoutMs = usualTimeoutMs) {}
+
+  /** Makes `haveSucceededSince` wait for this kind of call. */
+  expect(what: string): void {
+    if (!this.#succeededFrom.has(what)) this.#succeededFrom.set(what, -Infinity)
+  }
+
+  /** Whether a call of each expected kind has begun since this time, and succeeded. */
+  haveSucceededSince(atMs: number): boolean {
+    return [...this.#succeededFrom.values()].every(fromMs => fromMs >= atMs)
+  }
 
   begin(what: string, nowMs: number): void {
     this.#startedAt.set(what, nowMs)
   }
 
   end(what: string, isOk: boolean): void {
+    if (isOk) this.#succeededFrom.set(what, this.#startedAt.get(what) ?? -Infinity)
     this.#startedAt.delete(what)
     if (isOk) this.#failing.delete(what)
     else this.#failing.add(what)
@@ -40,12 +55,12 @@ export class Calls {
    * one that begins after the settling time can fail later than leadership is found stable.
    */
   areInDoubt(nowMs: number): boolean {
-    return this.#failing.size > 0 || [...this.#startedAt.values()].some(atMs => nowMs - atMs > timeoutMs)
+    return this.#failing.size > 0 || [...this.#startedAt.values()].some(atMs => nowMs - atMs > this.timeoutMs)
   }
 
   /** Describes a call that has outlived its time limit. */
   hanging(nowMs: number): string | undefined {
-    const call = [...this.#startedAt].find(([, atMs]) => nowMs - atMs > hangingMs)
+    const call = [...this.#startedAt].find(([, atMs]) => nowMs - atMs > hangingTimeouts * this.timeoutMs)
     return call && `${call[0]}, begun at ${call[1].toFixed(0)}, never ended`
   }
 }
@@ -55,24 +70,26 @@ export class SteadyClient {
   /** The first call that began after the settling time and failed. */
   failure: string | undefined
   settledAt = Infinity
-  readonly calls = new Calls()
+  readonly calls: Calls
   readonly #world: ClusterWorld
   readonly #random: SimRandom
   readonly #env: SimEnv
   readonly #client: KarstClient
   #isStopped = false
 
-  constructor(world: ClusterWorld, random: SimRandom, node: SimNode) {
+  constructor(world: ClusterWorld, random: SimRandom, node: SimNode, timeoutMs = usualTimeoutMs) {
+    this.calls = new Calls(timeoutMs)
     this.#world = world
     this.#random = random
     this.#env = node.boot()
     this.#client = connectFrom(this.#env, world.pdAddresses, { timeoutMs, pdTimeoutMs: timeoutMs })
   }
 
-  start(settledAt: number): void {
+  /** @param idleMs  the time before the first calls. Default: in some seeds, until shortly before `settledAt`. */
+  start(settledAt: number, idleMs?: number): void {
     const { keys, scheduler } = this.#world
     this.settledAt = settledAt
-    const afterMs = this.#random.chance(0.3) ? settledAt - lateStartMs - scheduler.now : 0
+    const afterMs = idleMs ?? (this.#random.chance(0.3) ? settledAt - lateStartMs - scheduler.now : 0)
     for (const key of keys)
       this.#repeat(afterMs, `a put and get of ${key}`, () => this.#putAndGet(key), thinkMs * keys.length)
     // These keys lie on both sides of the transaction workload's, and stay out of its history.
@@ -86,6 +103,7 @@ export class SteadyClient {
 
   #repeat(afterMs: number, what: string, call: () => Promise<void>, meanMs = thinkMs): void {
     const { scheduler } = this.#world
+    this.calls.expect(what)
     const attempt = async (): Promise<void> => {
       const startedAt = scheduler.now
       this.calls.begin(what, startedAt)
