@@ -40,6 +40,7 @@ export interface Created extends Summary {
 
 const tsOf = (text: string): Ts => BigInt(text) as Ts
 const fullAdvice = 'Take a full backup'
+const lostWrites = 'an unsafe recovery, or a start from a copy of the folders, may have lost writes'
 
 /** Takes a backup, or finishes the one that was interrupted. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function createBackup(
@@ -54,6 +55,8 @@ export async function createBackup(
   const identity = await checkOwner(storage, clusterId)
   const log = await runningLog(link, storage)
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
+  if (base !== undefined && (await isHistoryBroken(link.pd, tsOf(base.manifest.ts))))
+    throw new BackupError('BaseUnusable', `${lostWrites} since backup ${base.folder.name}. ${fullAdvice}`)
   const barrier = new GcBarriers(link.pd, storage, identity ?? (await writeIdentity(storage, clusterId)))
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
@@ -112,8 +115,7 @@ export async function createBackup(
         throw error
       })
     if (await isHistoryBroken(link.pd, tsOf(plan.ts))) {
-      const reason =
-        'the cluster lost writes during the backup, by an unsafe recovery or a start from a copy. Run the command again'
+      const reason = `${lostWrites} during the backup. Run the command again`
       await barrier.dropAndThrow(new BackupError('BaseUnusable', reason))
     }
     await folder.writeDocument(manifestPath, manifest)

@@ -5,7 +5,7 @@ import type { Result } from '../common/result.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
-import { TsoOracle } from './core/tso.js'
+import { coldStartMs, TsoOracle } from './core/tso.js'
 import type { TsoBatch, TsoNow } from './core/tso.js'
 import { TsoQueue } from './tso-queue.js'
 
@@ -43,7 +43,10 @@ export class TsoService {
       issue: count => this.#issue(count),
       waitsForClock: () => this.oracle.hasWindow,
     })
-    this.oracle.begin(saved.tsoBoundMs, this.#now(), sinceContactMs, saved.tsoResumeMs)
+    const [{ tsoBoundMs, tsoResumeMs }, now] = [saved, this.#now()]
+    const isCold = sinceContactMs === undefined && tsoBoundMs > 0 && tsoResumeMs === tsoBoundMs
+    const resumeMs = isCold ? coldStartMs(tsoBoundMs, now.wallMs, config) : tsoResumeMs
+    this.oracle.begin(tsoBoundMs, now, sinceContactMs, resumeMs)
     this.#warnOfJump()
   }
 

@@ -1,16 +1,23 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { createBackup } from '../../src/backup/create.js'
+import type { Created, CreateOptions } from '../../src/backup/create.js'
+import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
+import { physicalOf } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
 import type { LogBackupService, SubscribeFlushEventResponse } from '../../src/kvproto/generated/logbackup.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { announceRecovery } from '../../src/logbackup/announce-recovery.js'
 import { decodeCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { replay } from '../../src/sim/log-backup/replay.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { onCluster } from '../backup/kit.js'
 import { folder, karst, karstUntil } from '../cli/kit.js'
 import { bytes, EtcdClient } from '../gateway/etcd/etcd-client.js'
 import { answersOf, GrpcClient } from '../gateway/grpc-client.js'
@@ -96,6 +103,56 @@ await t.test('create --continuous, status and stop', async t => {
     [...rows.values()].map(({ value }) => value.length),
     [5_000, 1],
   )
+})
+
+await t.test(
+  'after an unsafe recovery, status exits with 1, and create starts a new log and a full backup',
+  async t => {
+    t.teardown(() => karst(command('stop')))
+    const location = join(allowed, 'recovered')
+    const create = async (): Promise<{ log: string; warnings: string[] }> =>
+      JSON.parse((await karst(command('create', location, '--continuous', '--json'))).out) as never
+    const first = await create()
+    await announceRecovery(client.pd)
+    t.match(await karst(command('status')), { code: 1, out: /has failed[^]*unsafe recovery[^]*cannot be continued/ })
+    t.match(await karst(command('status', '--json')), { code: 1, out: /"hasEnded": ?true/ })
+    t.match(await karst(command('create', location, '--incremental')), {
+      code: 1,
+      err: /lost writes.*Take a full backup/,
+    })
+    const second = await create()
+    t.not(second.log, first.log)
+    t.match(second.warnings, [/the previous log had ended/])
+    t.match(await karst(command('status')), { code: 0, out: /is running/ })
+  },
+)
+
+await t.test('a backup is neither finished nor resumed across an unsafe recovery', async t => {
+  const storage = new DirectoryStorage(join(allowed, 'across'))
+  const create = (more: Partial<CreateOptions> = {}): Promise<Created> => {
+    const options = { concurrency: 1, bytesPerSecond: 0, isIncremental: false, holdMs: 0, karstVersion: 'test' }
+    return onCluster(cluster, link => createBackup(link, storage, { ...options, ...more }))
+  }
+  const recoverAfter = async (ts: Ts): Promise<void> => {
+    await waitFor(
+      'a later time',
+      patienceMs,
+      async () => physicalOf(await client.pd.tso(1)) > physicalOf(ts) || undefined,
+    )
+    await announceRecovery(client.pd)
+  }
+  const stop = new AbortController()
+  await t.rejects(create({ signal: stop.signal, onProgress: () => stop.abort() }), { name: 'AbortError' })
+  await recoverAfter(await client.pd.tso(1))
+  t.match(await create(), { isResumed: false })
+
+  const sizes = storage.sizes.bind(storage)
+  storage.sizes = async path => {
+    if (path.endsWith('/parts')) await recoverAfter(await client.pd.tso(1))
+    return await sizes(path)
+  }
+  await t.rejects(create(), { code: 'BaseUnusable', message: /lost writes during the backup/ })
+  t.same((await client.pd.getGcStatus()).barriers, [])
 })
 
 await t.test('a task that karst cannot run is refused, or fails visibly', async t => {

@@ -12,6 +12,7 @@ import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
 import { describeFailure, encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { deleteKeys, putOp, readKeys } from '../../src/pd/api.js'
+import { coldStartMs, TsoOracle } from '../../src/pd/core/tso.js'
 import { UnsafeRecovery } from '../../src/server/pd/unsafe-recovery.js'
 import type { RecoveryOptions } from '../../src/server/pd/unsafe-recovery.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
@@ -262,6 +263,7 @@ t.test(
       t.match(await failures(), [/^an unsafe recovery may have lost writes/])
 
       await c.pd.controlLogBackup({ action: 'stop', revision })
+      log.bucket.files.clear()
       await etcd.txn({ compare: [], success: puts, failure: [] })
       await c.until('its failure', async () => (await taskOf(c)).isPaused)
       t.match(await failures(), [/gap: an unsafe recovery/])
@@ -330,4 +332,18 @@ t.test('the limits of the records lose no break', async t => {
   for (const key of 'abc')
     history = withNote(history, { kind: 'open', start: utf8(key), end: utf8(`${key}0`), oldestTs: ts(5n) }, 1)
   t.match(history.ranges.filter(isRecovery), [{ ingestedTs: 10n }])
+})
+
+t.test('a copy of PD that is put back at once starts above the timestamps of the original', async t => {
+  const config = { saveIntervalMs: 3_000, forwardJumpMsMax: 60_000 }
+  const [savedAtMs, boundMs] = [1_000_000, 1_003_000]
+  for (let startMs = savedAtMs; startMs < savedAtMs + 8_000; startMs += 700) {
+    const original = new TsoOracle(config)
+    original.begin(boundMs, { wallMs: startMs, monotonicMs: 0 }, undefined, coldStartMs(boundMs, startMs, config))
+    const reissued = [10, 500, 2_000, 7_000].filter(ranMs => {
+      const [lastMs, wallMs] = [original.clockMs({ wallMs: startMs + ranMs, monotonicMs: ranMs }), startMs + ranMs + 10]
+      return Math.max(wallMs, coldStartMs(boundMs, wallMs, config)) < lastMs + 1
+    })
+    t.same(reissued, [])
+  }
 })

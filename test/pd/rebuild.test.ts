@@ -2,6 +2,8 @@ import t from 'tap'
 import type { Region } from '../../src/common/cluster/region.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.js'
+import { historyBreaksOf } from '../../src/pd/core/history-breaks.js'
+import type { HistoryBreaks } from '../../src/pd/core/history-breaks.js'
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'
 import type { StoreSurvey } from '../../src/wire/messages.js'
@@ -133,4 +135,20 @@ t.test('a rebuilt PD knows from when ingests were recorded, or trusts nothing be
     'a store from before the upgrade does not count',
   )
   t.equal(stateOf({}, {}).historySinceMs, 0, 'members of an older release can still read the state')
+})
+
+t.test('a rebuilt PD keeps the TSO gaps that any store knows, and reports a lost log backup task', async t => {
+  const breaksOf = (...more: Partial<StoreSurvey>[]): HistoryBreaks => {
+    const { parts } = rebuild(...more.map((one, at) => survey(at + 1, [left, right], one)))
+    return historyBreaksOf(ClusterState.decode(ClusterState.rebuild(parts, new Map(), []).encode()).scheduling.tuning)
+  }
+  t.same(breaksOf({}, {}), { tsoGaps: [], recoveredMs: 0, logTaskLostMs: 0 })
+  t.ok(breaksOf({}, { hadLogTask: true }).logTaskLostMs >= nowMs)
+  t.same(breaksOf({ tsoGapsMs: [1, 2] }, { tsoGapsMs: [1, 2, 5, 9] }).tsoGaps, [
+    { fromMs: 1, toMs: 2 },
+    { fromMs: 5, toMs: 9 },
+  ])
+  const old = { tsoBoundMs: nowMs - 60_000 }
+  t.same(breaksOf(old, old).tsoGaps, [{ fromMs: nowMs - 50_000, toMs: nowMs + 10_000 }], 'the folders may be copies')
+  t.same(breaksOf(old, { ...old, historySinceMs: 0 }).tsoGaps, [], 'a store has been running since')
 })

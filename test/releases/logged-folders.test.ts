@@ -144,7 +144,9 @@ for (const release of releasesSince('30611a33')) {
         ts: String(await client.pd.tso(1)),
         ...(await read(source)),
       }
-      t.match(await karst('backup', 'status', ...pd), { task: { state: 'running' } }, 'the task goes on by itself')
+      // The command exits with 1 until the log has caught up with the time since the recording.
+      const status = await waitFor('the log', patienceMs, () => karst('backup', 'status', ...pd), 500)
+      t.match(status, { task: { state: 'running' } }, 'the task goes on by itself')
       t.has(await backup('create', '--continuous', ...pd), { log }, 'a new base belongs to the same log')
       t.has(await karst('backup', 'stop', ...pd), { isComplete: true })
       await source.close()

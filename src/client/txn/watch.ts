@@ -99,7 +99,8 @@ interface Range {
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
- * point, or with MissedIngestError if an import or a restore adds versions behind its position.
+ * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
+ * writes by an unsafe recovery or a start from a copy of its folders.
  */
 export class Watch implements AsyncIterable<Change> {
   readonly #feeds: WatchFeeds

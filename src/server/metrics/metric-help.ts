@@ -39,7 +39,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_cold_reads_total: 'Reads that missed the caches and ran on a read thread.',
   pd_log_backup_lag_seconds:
     "Age of the log backup's checkpoint in its storage. Only PD's leader has it. It is 0 without a task.",
-  pd_log_backup_paused: '1 while the log backup task is paused, by an operator or by a store that has failed.',
+  pd_log_backup_paused: '1 while the log backup task is paused, has failed, or was lost in a rebuild of PD.',
   log_backup_written_bytes_total: 'Compressed bytes that this store has written to the storage of log backup.',
   log_backup_written_files_total: 'Files that this store has written to the storage of log backup.',
   log_backup_write_errors_total: 'Failed attempts to write to the storage of log backup.',
