@@ -34,6 +34,12 @@ export function afterVersions(engineKey: Uint8Array): Uint8Array {
   return key
 }
 
+/** The bound of a scan of versions. An ingest's range ends just after its last key, which is before the versions of that key. */
+export function versionBound(end: Uint8Array): Uint8Array {
+  const taken = decodeBytes(end)?.taken ?? end.length
+  return taken < end.length ? afterVersions(end.subarray(0, taken)) : end
+}
+
 /** Strips the timestamp from a version key. @returns a view @throws BadRecordError */
 export function engineKeyOfVersion(key: Uint8Array): Uint8Array {
   if (key.length <= tsBytes) throw new BadRecordError(`not a version key: ${toHex(key)}`)

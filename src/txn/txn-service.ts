@@ -105,7 +105,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const leaders = { env, store, timestamps, resolved, tsoGaps: ports.tsoGaps ?? (() => []) }
   const followed = new FollowedRegions(leaders, (led, late) => {
     subscriptions.onLateCommits(led, late)
-    recorder.recordLate(led, late)
+    recorder.recordLate(led, late, () => subscriptions.onLateCommits(led, late, 'feed'))
   })
   const hub = new WatchHub({ ...leaders, safe, followed, memoryBytes: watchBytes })
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
@@ -115,7 +115,8 @@ export function openTxns(ports: TxnPorts): Txns {
   const recorder = new IngestRecorder({
     ...leaders,
     historySinceMs,
-    watchedRanges: regionId => [...subscriptions.feedRanges(regionId), ...hub.watchedRanges(regionId)],
+    feedRanges: regionId => subscriptions.feedRanges(regionId),
+    watchedRanges: regionId => hub.watchedRanges(regionId),
   })
   const replicaReads = new ReplicaReads(store, reads, fresh, safe, new LeaderQueries(env, store, channelTo))
   const readWaits = new ReadWaits(env, issued => timestamps.ageMs(issued))
@@ -151,7 +152,7 @@ export function openTxns(ports: TxnPorts): Txns {
     read: new ReadRequests({ timestamps, delayed, reads, fresh, replicaReads, readWaits }),
     write: new WriteRequests({ commands, timestamps, concurrency, obtained, locks, commits }),
     resolve: new ResolveRequests({ env, commands, reads, locks, retries: commits.retries }),
-    ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, hub, subscriptions, recorder }),
+    ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, subscriptions, recorder }),
   }
   const handlers: TxnHandlers = {
     ...resolvedTsHandlers({ timestamps, delayed, hub, safe }),

@@ -379,7 +379,6 @@ await t.test('a bad record fails one ingest, and leaves the region open', async 
   let bars = 0
   const handler = ingestFiles({
     store: store!,
-    watchRefusal: () => undefined,
     record: ({ write }) => {
       write(store!.termOf(regionId(1))!, respond => {
         respond()

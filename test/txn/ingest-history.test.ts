@@ -1,9 +1,13 @@
+import assert from 'node:assert/strict'
 import t from 'tap'
-import { utf8 } from '../../src/common/encoding/bytes.js'
+import { ByteReader } from '../../src/common/encoding/byte-codec.js'
+import { compareBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import {
   decodeIngestHistory,
+  decodeIngestNote,
   encodeIngestHistory,
+  encodeIngestNote,
   historyWithin,
   ingestedKeyBytesMax,
   ingestedRanges,
@@ -62,5 +66,55 @@ t.test('the oldest ranges are coalesced first, so a recent watch between them co
     [],
   )
   t.ok(stops(history, '1001', 150), 'an older one fails')
+  t.end()
+})
+
+t.test('a record keeps which ranges are stamped, and a release that sorts or drops ranges never adds the flag', t => {
+  const ingest = fc.record({ key: fc.nat(9), isStamped: fc.boolean(), isKept: fc.boolean() })
+  const property = fc.property(
+    fc.array(ingest, { maxLength: 12 }),
+    fc.integer({ min: 1, max: 12 }),
+    (all, rangesMax) => {
+      const history = all.reduce((before, { key, isStamped }, at) => {
+        const note = {
+          kind: 'open',
+          ...spanOf(`${key}`),
+          oldestTs: ts(BigInt((isStamped ? 200 : 100) + at)),
+          isStamped,
+        } as const
+        const opened = withNote(before, decodeIngestNote(encodeIngestNote(note)), rangesMax)
+        return withNote(opened, { kind: 'close', ingestedTs: ts(BigInt(300 + at)), safePoint: tsZero })
+      }, noIngests)
+      const bytes = encodeIngestHistory(history)
+      assert.deepEqual(encodeIngestHistory(decodeIngestHistory(bytes)), bytes)
+      const flagsOf = ({ ranges }: IngestHistory): unknown[] =>
+        ranges.map(one => [one.oldestTs, one.isStamped === true])
+      assert.deepEqual(
+        flagsOf(decodeIngestHistory(bytes)),
+        history.ranges.map(one => [one.oldestTs, one.oldestTs >= 200]),
+      )
+      // The record as release 0.5.0 reads it, and writes it again.
+      const reader = new ByteReader(bytes.subarray(9), 'ranges', 'wide')
+      const plain = Array.from({ length: reader.uint() }, () => ({
+        start: reader.bytes(),
+        end: reader.bytes(),
+        oldestTs: ts(reader.u64()),
+        ingestedTs: ts(reader.u64()),
+      }))
+      const rewritten = (ranges: typeof plain): IngestHistory =>
+        decodeIngestHistory(encodeIngestHistory({ ranges, floorTs: tsZero }))
+      assert.ok(
+        rewritten(plain.filter((_, at) => all[at]?.isKept)).ranges.every(one => !one.isStamped || one.oldestTs >= 200),
+      )
+      assert.ok(
+        rewritten(plain.toSorted((left, right) => compareBytes(left.start, right.start))).ranges.every(
+          one => !one.isStamped,
+        ),
+      )
+    },
+  )
+  t.doesNotThrow(() => {
+    fc.assert(property, { numRuns: 200 })
+  })
   t.end()
 })

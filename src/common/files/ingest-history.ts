@@ -3,9 +3,10 @@
  * that a change stream may already have passed, and this record lets the stream find out. All functions are pure.
  */
 import { ByteReader, ByteWriter } from '../encoding/byte-codec.js'
-import { compareBytes } from '../encoding/bytes.js'
+import { compareBytes, concatBytes, equalBytes, utf8 } from '../encoding/bytes.js'
 import { ts } from '../ids.js'
 import type { Ts } from '../ids.js'
+import { afterKey } from '../keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../keys/ts-codec.js'
 import { knob } from '../knobs.js'
 import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
@@ -17,12 +18,14 @@ export interface Span {
   readonly end: Uint8Array
 }
 
-/** The keys of one ingest, or of several that were coalesced. `end` is never empty. */
+/** Contains the keys of one ingest, or of several that were coalesced, and perhaps many others. `end` is never empty. */
 export interface IngestedRange extends Span {
   /** No ingested version has an earlier commit timestamp. */
   readonly oldestTs: Ts
   /** A timestamp that PD issued after the versions became visible. It is `tsMax` while the range is *open*: they may still arrive. */
   readonly ingestedTs: Ts
+  /** Each ingested version has equal start and commit timestamps, which tells it from those of transactions. */
+  readonly isStamped?: true
 }
 
 /** Immutable: every change makes a new object. */
@@ -42,7 +45,7 @@ export interface IngestHistory {
 
 export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
 
-/** The limits of one region's history. Beyond them, neighbouring ranges are coalesced. */
+/** The limits of one region's history. Beyond them, ranges are coalesced, but one of each kind is always allowed. */
 export const ingestedRanges = knob('store.ingest-history.ranges', { usual: 64, least: 1, scope: 'cluster' })
 export const ingestedKeyBytesMax = 64 << 10
 
@@ -90,7 +93,12 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
  * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
  */
 export type IngestNote =
-  | (Span & { readonly kind: 'open'; readonly oldestTs: Ts; readonly watched?: readonly Span[] })
+  | (Span & {
+      readonly kind: 'open'
+      readonly oldestTs: Ts
+      readonly isStamped?: boolean
+      readonly watched?: readonly Span[]
+    })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
   | PauseNote
 
@@ -123,7 +131,8 @@ function withRangeNote(
 ): IngestHistory {
   if (note.kind === 'open') {
     const { start, end, oldestTs, watched } = note
-    return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }], rangesMax, watched), floorTs }
+    const opened = { start, end, oldestTs, ingestedTs: tsMax, ...stampOf(note.isStamped) }
+    return { ranges: bounded([...ranges, opened], rangesMax, watched), floorTs }
   }
   const { ingestedTs, safePoint } = note
   const kept = ranges.map(one => (isOpen(one) ? { ...one, ingestedTs } : one)).filter(one => one.ingestedTs > safePoint)
@@ -175,33 +184,71 @@ export function joinedHistory(
 const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
   ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0)
 
-/**
- * Sorts the ranges and coalesces them until they fit the limits. A coalesced range also covers the keys between its parts, and stops
- * the streams there that are behind its time. So the pair that was ingested longest ago goes first,
- * and a pair that touches a watched range goes last.
- */
+const stampOf = (isStamped = false): Pick<IngestedRange, 'isStamped'> => (isStamped ? { isStamped } : {})
+
+const byStart = (left: IngestedRange, right: IngestedRange): number =>
+  compareBytes(left.start, right.start) || Number(left.isStamped ?? false) - Number(right.isStamped ?? false)
+
+/** Ranges of different kinds are coalesced only for the limit on bytes, because the result is as imprecise as the worse of them. */
+const kindOf = (range: IngestedRange): string =>
+  isDestruction(range) ? 'destruction' : !range.isStamped ? 'ingest' : isOpen(range) ? 'stamped, open' : 'stamped'
+
+/** Sorts the ranges and coalesces them until they fit the limits. */
 function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly Span[] = []): IngestedRange[] {
   const recoveries = ranges.filter(isRecovery)
   // Recoveries have limits of their own. Coalesced with a later ingest, one would stop the streams that began after it.
   if (recoveries.length > 0 && recoveries.length < ranges.length) {
     return [recoveries, ranges.filter(one => !isRecovery(one))]
       .flatMap(some => bounded(some, rangesMax, watched))
-      .sort((left, right) => compareBytes(left.start, right.start))
+      .sort(byStart)
   }
-  ranges.sort((left, right) => compareBytes(left.start, right.start))
-  while (ranges.length > rangesMax || (ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax)) {
-    const pairs = ranges.slice(1).map((right, at) => coalesced(ranges[at]!, right))
-    const unwatched = pairs.filter(pair => !watched.some(span => overlaps(pair, span)))
-    const best = (unwatched.length > 0 ? unwatched : pairs).reduce((oldest, pair) =>
-      pair.ingestedTs < oldest.ingestedTs ? pair : oldest,
-    )
-    ranges.splice(pairs.indexOf(best), 2, best)
+  for (;;) {
+    ranges.sort(byStart)
+    const isTooLarge = ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax
+    if (ranges.length <= rangesMax && !isTooLarge) return ranges
+    const alike = [...new Set(ranges.map(kindOf))]
+      .map(kind => ranges.filter(one => kindOf(one) === kind))
+      .reduce((most, some) => (some.length > most.length ? some : most))
+    if (alike.length === 1 && !isTooLarge) return ranges
+    const pair =
+      alike.length > 1 && alike[0]!.isStamped
+        ? nearestInTime(alike)
+        : oldestNeighbours(alike.length > 1 ? alike : ranges, watched)
+    for (const one of pair) ranges.splice(ranges.indexOf(one), 1)
+    ranges.push(coalesced(pair))
   }
-  return ranges
 }
 
-const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => ({
-  start: left.start,
+type Pair = readonly [IngestedRange, IngestedRange]
+
+const neighboursOf = (ranges: readonly IngestedRange[]): Pair[] =>
+  ranges.slice(1).map((right, at) => [ranges[at]!, right])
+
+/** A search finds the keys of stamped versions, but not when they arrived. So their ranges give up space, and keep their times. */
+function nearestInTime(ranges: readonly IngestedRange[]): Pair {
+  const distance = (one: Ts, other: Ts): bigint => (one < other ? other - one : one - other)
+  const cost = ([one, other]: Pair): bigint =>
+    distance(one.ingestedTs, other.ingestedTs) + distance(one.oldestTs, other.oldestTs)
+  const inTime = ranges.toSorted((one, other) =>
+    Number(one.ingestedTs - other.ingestedTs || one.oldestTs - other.oldestTs),
+  )
+  return neighboursOf(inTime).reduce((best, pair) => (cost(pair) < cost(best) ? pair : best))
+}
+
+/**
+ * Any other coalesced range can stop the streams between its parts that are behind its time. So the pair that was ingested longest ago
+ * goes first, and a pair that touches a watched range goes last.
+ */
+function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly Span[]): Pair {
+  const pairs = neighboursOf(ranges).map(pair => ({ pair, joined: coalesced(pair) }))
+  const unwatched = pairs.filter(({ joined }) => !watched.some(span => overlaps(joined, span)))
+  return (unwatched.length > 0 ? unwatched : pairs).reduce((oldest, one) =>
+    one.joined.ingestedTs < oldest.joined.ingestedTs ? one : oldest,
+  ).pair
+}
+
+const coalesced = ([left, right]: Pair): IngestedRange => ({
+  start: compareBytes(left.start, right.start) < 0 ? left.start : right.start,
   end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
   oldestTs:
     isDestruction(left) !== isDestruction(right)
@@ -210,6 +257,7 @@ const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => 
         ? left.oldestTs
         : right.oldestTs,
   ingestedTs: laterTs(left.ingestedTs, right.ingestedTs),
+  ...stampOf(left.isStamped && right.isStamped),
 })
 
 // --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
@@ -217,7 +265,40 @@ const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => 
 const recordVersion = 1
 const noteKinds = ['open', 'close', 'pause', 'resume'] as const
 
-export function encodeIngestHistory({ ranges, floorTs, gcPauseTs, deletes }: IngestHistory): Uint8Array {
+/*
+ * Release 0.5.0 has no field for `isStamped`. It must read these bytes, and must lose the flag whenever it could make it untrue, which is
+ * when it coalesces ranges. It sorts them by key first, so a record has the flag in its order: the stamped ranges come last, and the first
+ * step back in key order shows where they begin. A copy of the first one, with a slightly later start, ensures that step.
+ */
+function inStoredOrder(ranges: readonly IngestedRange[]): IngestedRange[] {
+  const stamped = ranges.filter(one => one.isStamped)
+  const separator = stamped.slice(0, 1).map(one => ({ ...one, start: afterKey(one.start) }))
+  return [...ranges.filter(one => !one.isStamped), ...separator, ...stamped]
+}
+
+function fromStoredOrder(stored: readonly IngestedRange[]): IngestedRange[] {
+  const steps = neighboursOf(stored).map(([left, right]) => compareBytes(left.start, right.start) > 0)
+  if (!steps.includes(true)) return [...stored]
+  const isSeparator = (one: IngestedRange, next: IngestedRange | undefined): boolean =>
+    next !== undefined &&
+    equalBytes(one.start, afterKey(next.start)) &&
+    equalBytes(one.end, next.end) &&
+    one.oldestTs === next.oldestTs &&
+    one.ingestedTs === next.ingestedTs
+  const [first, last] = [steps.indexOf(true), steps.lastIndexOf(true)]
+  return stored
+    .map((one, at) => ({ ...one, ...stampOf(at > first) }))
+    .filter((one, at) => at !== last || !isSeparator(one, stored[at + 1]))
+    .sort(byStart)
+}
+
+/** A note has the flag as a watched range without keys, which release 0.5.0 ignores. */
+const stampedMark: Span = { start: concatBytes(Uint8Array.of(0xff), utf8('stamped')), end: Uint8Array.of(0) }
+const isStampedMark = ({ start, end }: Span): boolean =>
+  equalBytes(start, stampedMark.start) && equalBytes(end, stampedMark.end)
+
+export function encodeIngestHistory(history: IngestHistory): Uint8Array {
+  const [{ floorTs, gcPauseTs, deletes }, ranges] = [history, inStoredOrder(history.ranges)]
   const writer = new ByteWriter('wide').u8(recordVersion).u64(floorTs).uint(ranges.length)
   for (const { start, end, oldestTs, ingestedTs } of ranges)
     writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
@@ -243,7 +324,7 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
   const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
   const deletes: ReplayedDeletes[] = []
   while (!reader.isAtEnd) deletes.push(readDeletes(reader))
-  return withDeletes(withPause({ ranges, floorTs }, gcPauseTs), deletes)
+  return withDeletes(withPause({ ranges: fromStoredOrder(ranges), floorTs }, gcPauseTs), deletes)
 }
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
@@ -256,7 +337,8 @@ export function encodeIngestNote(note: IngestNote): Uint8Array {
   if (note.kind === 'resume') return writer.u64(note.pauseTs).finish()
   if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
   writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
-  for (const { start, end } of note.watched ?? []) writer.bytes(start).bytes(end)
+  const watched = (note.watched ?? []).filter(span => !isStampedMark(span))
+  for (const { start, end } of note.isStamped === true ? [stampedMark] : watched) writer.bytes(start).bytes(end)
   return writer.finish()
 }
 
@@ -276,5 +358,5 @@ export function decodeIngestNote(bytes: Uint8Array): IngestNote {
       : { kind: 'close', ingestedTs: ts(reader.u64()), safePoint: ts(reader.u64()) }
   while (note.kind === 'open' && !reader.isAtEnd) watched.push({ start: reader.bytes(), end: reader.bytes() })
   reader.end()
-  return note
+  return note.kind === 'open' && watched.some(isStampedMark) ? { ...note, watched: [], isStamped: true } : note
 }

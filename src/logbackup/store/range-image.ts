@@ -1,7 +1,6 @@
 /** Reads what a range holds at a timestamp. The log needs that after a write that bypassed transactions. */
 import type { Region } from '../../common/cluster/region.js'
 import { emptyBytes, equalBytes, toHex } from '../../common/encoding/bytes.js'
-import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import { errorText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
@@ -14,7 +13,7 @@ import { ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { ScanPage, ValuesPage } from '../../engine/api.js'
-import { afterVersions, engineKeyOfVersion, versionKey } from '../../mvcc/keys.js'
+import { engineKeyOfVersion, versionBound, versionKey } from '../../mvcc/keys.js'
 import { decodeWrite, isBehindFence, isData, WriteType } from '../../mvcc/write.js'
 import { readLater } from '../../store/api.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
@@ -39,6 +38,8 @@ export interface ImageRequest {
   readonly ts: Ts
   /** Keys whose last change is older are left out. */
   readonly oldestTs: Ts
+  /** Keys whose last change is a transaction's are left out. */
+  readonly isStamped?: boolean
 }
 
 type Read<T> = (view: RegionView, done: (result: Result<T, ServerError>) => void) => void
@@ -58,18 +59,12 @@ function read<T>({ store, region, ts }: ImageRequest, run: Read<T>): Promise<T> 
   })
 }
 
-/** An ingest's range ends just after its last key, which is before the versions of that key. */
-function versionBound(end: Uint8Array): Uint8Array {
-  const taken = decodeBytes(end)?.taken ?? end.length
-  return taken < end.length ? afterVersions(end.subarray(0, taken)) : end
-}
-
 /** Yields pages with the last put or delete of each key, under its engine key. A page may be empty. @throws Error */
 export async function* rangeImage(
   request: ImageRequest,
   { pageRows, pageBytes, pageValues }: KnobValues<typeof imageKnobs>,
 ): AsyncGenerator<readonly LoggedChange[], void> {
-  const { range, ts, oldestTs } = request
+  const { range, ts, oldestTs, isStamped = false } = request
   const end = versionBound(range.end)
   /** The key whose last change has been found. Its older versions are skipped. */
   let found: Uint8Array = emptyBytes
@@ -91,7 +86,7 @@ export async function* rangeImage(
       const write = decodeWrite(row.value)
       if (!isData(write)) continue
       found = key
-      if (commitTs < oldestTs) continue
+      if (commitTs < oldestTs || (isStamped && write.startTs !== commitTs)) continue
       const isDelete = write.type === WriteType.Delete || isBehindFence(write, ts)
       const [change, value] = [
         { key, startTs: write.startTs, commitTs, isDelete },

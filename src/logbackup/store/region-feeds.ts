@@ -16,6 +16,7 @@ import { coalesced, coveredTs, intersection, overlaps, spansOutside } from '../s
 import { sleep } from './api.js'
 import { FeedPosition } from './feed-position.js'
 import { imageKnobs, rangeImage } from './range-image.js'
+import type { ImageRequest } from './range-image.js'
 import type { TaskKeys } from './task-keys.js'
 
 /** Takes the changes of all regions. Keys are engine keys. */
@@ -230,14 +231,15 @@ export class RegionFeeds {
   async #logBulkWrite(feed: Feed, write: Feed['bulkWrites'][number]): Promise<void> {
     const { store, sink } = this.#ports
     const positionTs = feed.position.loggedTs
-    const { doneTs, oldestTs, isPrompt } = write
+    const { doneTs, oldestTs, isStamped, isPrompt } = write
     const range = intersection(write, feed.range)
     if (range === undefined) return
-    if (!isPrompt && oldestTs <= positionTs) await this.#logImage(feed, { range, ts: positionTs, oldestTs }, false)
+    if (!isPrompt && oldestTs <= positionTs)
+      await this.#logImage(feed, { range, ts: positionTs, oldestTs, isStamped }, false)
     // GC may have removed an ingested delete. Then only the range's whole contents show what has changed.
     const needsAll = (): boolean =>
       sink.destroy !== undefined && (write.kind === 'destruction' || oldestTs <= store.safePoint)
-    if (!needsAll()) await this.#logImage(feed, { range, ts: doneTs, oldestTs }, !isPrompt)
+    if (!needsAll()) await this.#logImage(feed, { range, ts: doneTs, oldestTs, isStamped }, !isPrompt)
     if (!needsAll()) return
     await this.#logImage(feed, { range, ts: doneTs, oldestTs: tsZero }, !isPrompt)
     // This comes last, so that no flush has a destruction without the rows that have survived it.
@@ -247,11 +249,7 @@ export class RegionFeeds {
   }
 
   /** @param keepsOwnTs  a version above the feed's position is also logged at its own timestamp */
-  async #logImage(
-    feed: Feed,
-    request: { readonly range: KeySpan; readonly ts: Ts; readonly oldestTs: Ts },
-    keepsOwnTs: boolean,
-  ): Promise<void> {
+  async #logImage(feed: Feed, request: Omit<ImageRequest, 'store' | 'region'>, keepsOwnTs: boolean): Promise<void> {
     const { env, store, sink } = this.#ports
     const { region } = feed
     for await (const page of rangeImage({ store, region, ...request }, this.#limits)) {

@@ -34,8 +34,9 @@ export interface FileUpload {
   /**
    * Adds packed records (`StagedFileWriter.add`). They must stay unchanged until `done`, which waits for the rate
    * limit.
+   * @param isStamped  see `PreparedIngest`
    */
-  add(records: Uint8Array, done: Done<undefined>): void
+  add(records: Uint8Array, done: Done<undefined>, isStamped?: boolean): void
   /** Adds the rows of ImportSST write batches. `done` waits for the store's rate limit. */
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void
   convert(file: TikvFile, done: Done<TikvRange>): void
@@ -61,6 +62,10 @@ export interface PreparedIngest {
   readonly files: readonly StagedFile[]
   /** The key range from the smallest to the largest row of the files. */
   readonly range: KeyRange
+  /** Each version is known to have equal start and commit timestamps. A store knows that only of files that it built since its start. */
+  readonly isStamped: boolean
+  /** Finds out whether the files have a version of an engine key that matches. It reads them up to the first such key. */
+  hasKey(matches: (engineKey: Uint8Array) => boolean, done: Done<boolean>): void
   /** Visits what CF write or CF lock has for the files' keys (key-walk.ts). An exception in a callback stops the store. */
   walk(cf: Cf, visit: Visit, done: WalkDone): void
   /** @param onSettled  runs once, when the rows are visible or this leader can no longer apply them; see `WriteOptions` */

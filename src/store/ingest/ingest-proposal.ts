@@ -20,9 +20,9 @@ import type { Done, PreparedIngest, ProposeOptions } from './api.js'
 import { encodeIngest } from './ingest-entry.js'
 import type { KeyHistory } from './ingest-entry.js'
 import { examineKeys } from './key-history.js'
-import { walkKeys } from './key-walk.js'
+import { findKey, walkKeys } from './key-walk.js'
 import type { Visit, WalkDone } from './key-walk.js'
-import { busy, ingestLimits } from './limits.js'
+import { busy, ingestLimits, invalid } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
 type Shared = Pick<
@@ -195,6 +195,16 @@ export class IngestProposal implements PreparedIngest {
 
   cancel(): void {
     for (const held of this.#held) held.isInUse = false
+  }
+
+  get isStamped(): boolean {
+    return this.#held.every(({ file, isStamped }) => isStamped || file.newestTs === tsZero)
+  }
+
+  hasKey(matches: (engineKey: Uint8Array) => boolean, done: Done<boolean>): void {
+    findKey(this.#ports.shared, this.files, matches, found =>
+      done(found.ok ? found : err(invalid(`cannot read a staged file: ${found.error.message}`, 'FileNotStaged'))),
+    )
   }
 
   walk(cf: Cf, visit: Visit, done: WalkDone): void {

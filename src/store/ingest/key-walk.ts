@@ -4,6 +4,8 @@ import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { readTs, tsBytes, tsZero } from '../../common/keys/ts-codec.js'
+import { ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine, Row, ScanPage, StagedFile } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
@@ -39,6 +41,30 @@ export function walkKeys(ports: WalkPorts, files: readonly StagedFile[], cf: Cf,
     new FileWalk(ports, file, cf, visit, error => (error === undefined ? walk(at + 1) : done(error))).start()
   }
   walk(0)
+}
+
+/** Reads staged files until they have a version of a key that matches. */
+export function findKey(
+  ports: WalkPorts,
+  files: readonly StagedFile[],
+  matches: (engineKey: Uint8Array) => boolean,
+  done: (isFound: Result<boolean, StorageError>) => void,
+): void {
+  const withVersions = files.filter(({ newestTs }) => newestTs !== tsZero)
+  const read = (at: number, position: Uint8Array): void => {
+    const file = withVersions[at]
+    if (file === undefined) return done(ok(false))
+    ports.engine.ingestFiles.read(file, position, ingestLimits.pageBytes, page => {
+      ports.guarded(() => {
+        if (!page.ok) return done(page)
+        const { records, next } = page.value
+        for (const { cf, key } of readBatch(records))
+          if (cf === Cf.Write && matches(withoutTs(key))) return done(ok(true))
+        read(next === undefined ? at + 1 : at, next ?? emptyBytes)
+      })
+    })
+  }
+  read(0, emptyBytes)
 }
 
 export const tsOf = (version: Uint8Array): Ts => readTs(version, version.length - tsBytes)

@@ -25,6 +25,8 @@ export interface HeldFile {
   promisedAfter: number | undefined
   /** The file predates the last restart. Which leaders rely on it is unknown, so only the log can show that it is not needed. */
   readonly isRecovered: boolean
+  /** See `PreparedIngest`. */
+  isStamped: boolean
   /** Whether this replica has ingested the file. */
   isSpent: boolean
   /** Whether the local leader is preparing or proposing an ingest of the file. */
@@ -65,10 +67,10 @@ export class StagedFiles {
   }
 
   load(): void {
-    for (const file of this.#shared.engine.ingestFiles.list()) this.add(file, true)
+    for (const file of this.#shared.engine.ingestFiles.list()) this.add(file, { isRecovered: true })
   }
 
-  add(file: StagedFile, isRecovered = false): void {
+  add(file: StagedFile, { isRecovered = false, isStamped = false }): void {
     const label = new ByteReader(file.label, 'label of a staged file', 'wide')
     label.uint()
     const id = label.bytes()
@@ -88,12 +90,14 @@ export class StagedFiles {
         expiredAt: undefined,
         removal: undefined,
         isRecovered,
+        isStamped,
       }
       this.#byName.set(toHex(name), held)
       this.#bytes += file.bytes
     } else {
       this.#shared.engine.ingestFiles.remove(file)
       this.#setSpent(held, false)
+      held.isStamped ||= isStamped
       if (held.promisedAfter === undefined) held.target = target
     }
     this.#byId.set(toHex(id), [...this.#namesakes(held), held])

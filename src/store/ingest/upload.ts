@@ -37,6 +37,8 @@ export class Upload implements FileUpload, SpaceHolder {
   #rowBytes = 0
   #scratchBytes = 0
   #isSealing = false
+  /** See `PreparedIngest`. */
+  #isStamped = true
   /** Why the upload ended; undefined while it is open. */
   #end: ServerError | undefined
   /** The callback of the call in progress. */
@@ -110,7 +112,8 @@ export class Upload implements FileUpload, SpaceHolder {
     })
   }
 
-  add(records: Uint8Array, done: Done<undefined>): void {
+  add(records: Uint8Array, done: Done<undefined>, isStamped = false): void {
+    this.#isStamped &&= isStamped
     if (!this.#begin(done)) return
     const bytes = this.#rowBytes + records.length
     this.#reserve(bytes, bytes, () => {
@@ -132,6 +135,7 @@ export class Upload implements FileUpload, SpaceHolder {
   }
 
   convert(file: TikvFile, done: Done<TikvRange>): void {
+    this.#isStamped &&= file.newTs !== 0n
     this.#convert((bytesMax, finish) => this.#writer.convert(file, bytesMax, finish), done)
   }
 
@@ -150,7 +154,7 @@ export class Upload implements FileUpload, SpaceHolder {
         else shared.env.failpoint('ingest.staged')
         const { isOpen } = this
         if (isOpen) this.#close(gone)
-        if (result.ok && isOpen && result.value.bytes > 0) files.add(result.value)
+        if (result.ok && isOpen && result.value.bytes > 0) files.add(result.value, { isStamped: this.#isStamped })
         else if (result.ok) shared.engine.ingestFiles.remove(result.value)
         space.release(this)
         if (result.ok && isOpen) done(result)

@@ -6,12 +6,14 @@ import { unknownChange } from '../../mvcc/last-change.js'
 import { newWrite, WriteType } from '../../mvcc/write.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
-import { writeConflict } from './key-errors.js'
+import { abort, writeConflict } from './key-errors.js'
 
 export interface IngestRequest {
   readonly commitTs: Ts
   /** A row without a value is a delete. */
   readonly rows: readonly { readonly key: Uint8Array; readonly value: Uint8Array | undefined }[]
+  /** Aborts instead of storing a version above `commitTs`, where its two timestamps would differ. */
+  readonly isStamped?: boolean
 }
 
 /**
@@ -22,12 +24,14 @@ export const ingest: Action<IngestRequest, undefined> = {
   name: 'ingest',
   reads: ({ rows, commitTs }) => rows.map(({ key }) => readVersions(key, commitTs)),
   latestTs: ({ commitTs }) => commitTs,
-  run({ rows, commitTs }, views, changes) {
+  run({ rows, commitTs, isStamped = false }, views, changes) {
     for (const view of views) {
       const { data } = view
       if (data !== undefined && data.commitTs > commitTs && data.write.startTs !== commitTs)
         return err([writeConflict({ startTs: commitTs, primary: view.key }, view, data, 'Optimistic')])
     }
+    const moved = isStamped ? views.find(view => positionOf(view, commitTs) !== commitTs) : undefined
+    if (moved !== undefined) return err([abort('InvalidTxnTso', commitTs, moved.key, 'the key has a later record')])
     for (const [at, view] of views.entries()) {
       const { value } = rows[at]!
       const isLong = value !== undefined && value.length > changes.shortValueBytes

@@ -2,7 +2,6 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { ceilDecoded } from '../../common/encoding/memcomparable.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
@@ -24,9 +23,7 @@ type Done = (result: Result<unknown, ServerError>) => void
 export interface IngestGuards {
   /** Starts to reject the region's transactional commands. Returns undefined while a range delete is in progress. */
   readonly bar: (regionId: RegionId, range: KeyRange) => RegionBar | undefined
-  /** Returns why versions may not be ingested between these wire keys. */
-  readonly watchRefusal: (regionId: RegionId, bounds: readonly Uint8Array[]) => ServerError | undefined
-  /** Runs the ingest once the region's ingest history has its range. */
+  /** Runs the ingest once the region's ingest history has its range, unless a watch or a change feed follows one of its keys. */
   readonly record: (ingest: RecordedIngest) => void
   /** Fails if PD has not issued the timestamp. */
   readonly checkTs: (ts: Ts, done: Done) => void
@@ -166,14 +163,13 @@ class VersionIngest {
   }
 
   #propose(): void {
-    const { start, last } = this.#span
-    const watched = this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded))
-    if (watched !== undefined) return this.#fail(err(watched))
     const refusal = (): ServerError | undefined => (this.#bar!.isDisturbed() ? deleting.error : undefined)
     this.#ports.record({
       context: this.#context,
       range: this.#span,
       oldestTs: this.#oldestTs,
+      isStamped: this.#prepared.isStamped,
+      hasKey: (matches, done) => this.#prepared.hasKey(matches, done),
       refuse: refused => this.#fail(refused),
       // The proposal fails by itself in any term but that of its preparation.
       write: (_term, ended) => {

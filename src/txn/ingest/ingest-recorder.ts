@@ -4,13 +4,14 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { composeTs } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import { encodeIngestNote, isOpen, recoveryTs } from '../../common/files/ingest-history.js'
+import { encodeIngestNote, isOpen, overlaps, recoveryTs } from '../../common/files/ingest-history.js'
 import type { IngestNote, Span } from '../../common/files/ingest-history.js'
 import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { regionContains } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -21,6 +22,8 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { Timestamps } from '../timestamps.js'
+import { rangeFinder, refusals, without } from './followed-keys.js'
+import type { FollowedRange } from './followed-keys.js'
 import { IngestRound } from './ingest-round.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
@@ -29,6 +32,13 @@ export interface RecordedIngest {
   /** From the smallest to the largest engine key, without timestamps. */
   readonly range: KeyRange
   readonly oldestTs: Ts
+  /** See `IngestedRange`. */
+  readonly isStamped?: boolean
+  /** Finds out whether it has an engine key that matches. Absent if no stream can refuse it. */
+  readonly hasKey?: (
+    matches: (engineKey: Uint8Array) => boolean,
+    done: (isFound: Result<boolean, ServerError>) => void,
+  ) => void
   /** Set for a range destruction, whose `oldestTs` is `tsMax`: the end of its range. */
   readonly destroyedEnd?: Uint8Array
   /**
@@ -47,11 +57,15 @@ interface RecorderPorts {
   readonly resolved: ResolvedTs
   /** See `TxnPorts`. */
   readonly historySinceMs: () => number | undefined
-  /** The ranges of a region's watches and change feeds. */
+  /** The ranges of a region's change feeds, and of its watches. */
+  readonly feedRanges: (regionId: RegionId) => readonly Span[]
   readonly watchedRanges: (regionId: RegionId) => readonly Span[]
 }
 
-type Round = IngestRound<RecordedIngest>
+/** An ingest, and the followed ranges within its span that have none of its keys. */
+type CheckedIngest = RecordedIngest & { readonly avoided: readonly Span[] }
+
+type Round = IngestRound<CheckedIngest>
 
 /** The number of a region's ingests that may wait for the next round. */
 const waitingMax = 1_024
@@ -65,8 +79,27 @@ const timeoutMs = 10_000
 
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 
-const recordsOf = (note: IngestNote): Uint8Array =>
-  new BatchWriter().add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote(note)).finish()
+function recordsOf(...notes: readonly IngestNote[]): Uint8Array {
+  const writer = new BatchWriter()
+  for (const note of notes) writer.add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote(note))
+  return writer.finish()
+}
+
+const nameOf = ({ start, end }: Span): string => `${start.length}:${textKey(start)}${textKey(end)}`
+
+/** As many different ranges as an entry may name. */
+function fewOf(ranges: readonly Span[]): Span[] {
+  const found = new Map<string, Span>()
+  let bytes = 0
+  for (const { start, end } of ranges) {
+    const name = nameOf({ start, end })
+    if (found.has(name)) continue
+    bytes += start.length + end.length
+    if (found.size === watchedMax || bytes > watchedKeyBytesMax) break
+    found.set(name, { start, end })
+  }
+  return [...found.values()]
+}
 
 /**
  * The only writer of the regions' ingest histories (common/files/ingest-history.ts). A region's ingests run in rounds:
@@ -96,8 +129,9 @@ export class IngestRecorder implements RegionObserver {
   /**
    * Records commits that arrived below a resolved timestamp as an ingest of their keys. Every stream that has passed
    * them then fails, also one that resumes later or on another store.
+   * @param onRecorded  must end the feeds that have subscribed meanwhile, which have not found the record
    */
-  recordLate(led: LedRegion, late: readonly Change[]): void {
+  recordLate(led: LedRegion, late: readonly Change[], onRecorded: () => void): void {
     const { env, resolved } = this.#ports
     const range = rangeOfKeys(late.map(({ engineKey }) => engineKey))
     const oldestTs = late.reduce((oldest, { commitTs }) => (commitTs < oldest ? commitTs : oldest), tsMax)
@@ -107,12 +141,52 @@ export class IngestRecorder implements RegionObserver {
       const refuse = ({ error }: { error: ServerError }): void => {
         if (error.kind !== 'KeyNotInRegion') env.setTimer(againMs, record)
       }
-      this.run({ context, range, oldestTs, refuse, write: (_term, ended) => ended(() => {}) })
+      const write: RecordedIngest['write'] = (_term, ended) => {
+        onRecorded()
+        ended(() => {})
+      }
+      this.run({ context, range, oldestTs, refuse, write })
     }
     env.defer(record)
   }
 
   run(ingest: RecordedIngest): void {
+    this.#check(ingest, [], checked =>
+      checked.ok ? this.#run({ ...ingest, avoided: checked.value }) : ingest.refuse(checked),
+    )
+  }
+
+  /**
+   * Fails if a running stream follows one of the ingest's keys.
+   * @param avoided  the ranges that have been checked before
+   * @param done  gets the other followed ranges within the ingest's span
+   */
+  #check(
+    { context: { regionId }, range, hasKey }: RecordedIngest,
+    avoided: readonly Span[],
+    done: (checked: Result<readonly Span[], ServerError>) => void,
+  ): void {
+    if (hasKey === undefined) return done(ok([]))
+    const { start, last = start } = range
+    const [span, known] = [{ start, end: afterKey(last) }, new Set(avoided.map(nameOf))]
+    const within = (ranges: readonly Span[], by: FollowedRange['by']): FollowedRange[] =>
+      ranges
+        .filter(one => overlaps(span, one) && !known.has(nameOf(one)))
+        .map(one => ({ start: one.start, end: one.end, by }))
+    const followed = [
+      ...within(this.#ports.feedRanges(regionId), 'feed'),
+      ...within(this.#ports.watchedRanges(regionId), 'watch'),
+    ]
+    if (followed.length === 0) return done(ok([]))
+    const find = rangeFinder(followed)
+    let hit = find(start) ?? find(last)
+    const end = (read: Result<unknown, ServerError>): void =>
+      done(!read.ok ? read : hit === undefined ? ok(followed) : err(refusals[hit.by]))
+    if (hit !== undefined) end(ok(true))
+    else hasKey(engineKey => (hit = find(engineKey)) !== undefined, end)
+  }
+
+  #run(ingest: CheckedIngest): void {
     const { store, timestamps, historySinceMs } = this.#ports
     const { context, range, write, refuse } = ingest
     if (!store.supports('ingestHistory')) {
@@ -146,7 +220,7 @@ export class IngestRecorder implements RegionObserver {
     })
   }
 
-  #begin(regionId: RegionId, ingests: readonly RecordedIngest[]): void {
+  #begin(regionId: RegionId, ingests: readonly CheckedIngest[]): void {
     const round = new IngestRound(regionId, ingests)
     this.#rounds.set(regionId, round)
     if (round.status === 'written') this.#close(round)
@@ -164,7 +238,7 @@ export class IngestRecorder implements RegionObserver {
     for (const respond of responses) logging(this.#ports.env, respond)()
   }
 
-  #open(round: Round, ingest: RecordedIngest): void {
+  #open(round: Round, ingest: CheckedIngest): void {
     const { store } = this.#ports
     const { context, range, oldestTs, destroyedEnd, write, refuse } = ingest
     const ended = (respond: () => void): void => {
@@ -181,32 +255,31 @@ export class IngestRecorder implements RegionObserver {
       const { start, last = start } = range
       const opened = (written: Result<unknown, ServerError>): void => {
         if (!written.ok) return fail(written.error)
-        round.assertMayWrite(ingest)
-        write(term, ended)
+        // A feed searches the history only when it subscribes. One that did so before the range was open relies on this check.
+        this.#check(ingest, ingest.avoided, checked => {
+          if (!checked.ok) return fail(checked.error)
+          round.assertMayWrite(ingest)
+          write(term, ended)
+        })
       }
+      const span = { start, end: destroyedEnd ?? afterKey(last) }
+      // Below the safe point no search is conclusive. Without one, only the record itself can spare the streams between the keys.
+      const isStamped = ingest.isStamped === true && oldestTs > laterTs(store.safePoint, recoveryTs)
       const note = {
         kind: 'open',
-        start,
-        end: destroyedEnd ?? afterKey(last),
         oldestTs: oldestTs === recoveryTs ? tsZero : oldestTs,
-        watched: this.#watchedIn(region),
+        isStamped,
+        watched: isStamped ? [] : this.#watchedIn(region),
       } as const
-      store.write(context, range, recordsOf(note), opened, { term, mayUseReserve: destroyedEnd !== undefined })
+      const notes = without(span, isStamped ? [] : fewOf(ingest.avoided)).map(piece => ({ ...note, ...piece }))
+      store.write(context, range, recordsOf(...notes), opened, { term, mayUseReserve: destroyedEnd !== undefined })
     })
   }
 
   #watchedIn(region: Region): Span[] {
-    const found = new Map<string, Span>()
-    let bytes = 0
-    for (const { start, end } of this.#ports.watchedRanges(region.regionId)) {
-      if (!regionContains(region, start)) continue
-      const name = `${start.length}:${textKey(start)}${textKey(end)}`
-      if (found.has(name)) continue
-      bytes += start.length + end.length
-      if (found.size === watchedMax || bytes > watchedKeyBytesMax) break
-      found.set(name, { start, end })
-    }
-    return [...found.values()]
+    const { feedRanges, watchedRanges } = this.#ports
+    const all = [...feedRanges(region.regionId), ...watchedRanges(region.regionId)]
+    return fewOf(all.filter(({ start }) => regionContains(region, start)))
   }
 
   /** Makes attempts to close the ranges of a round that is `written`, and then ends it. */
@@ -225,8 +298,8 @@ export class IngestRecorder implements RegionObserver {
       })
     }
     const write = (records: Uint8Array, then: () => void): void => {
-      const written = ({ ok }: Result<unknown, ServerError>): void => {
-        if (ok) then()
+      const written = (result: Result<unknown, ServerError>): void => {
+        if (result.ok) then()
         else again()
       }
       store.write(context, singleKey(region.startKey), records, written, { term, mayUseReserve: true })

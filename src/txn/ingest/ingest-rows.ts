@@ -22,7 +22,7 @@ type Respond = (result: RpcResult<'KvIngest'>) => void
 type Keys = readonly Uint8Array[]
 type Command = IngestRequest & { readonly context: RequestContext }
 
-export interface RowIngestPorts extends Pick<IngestGuards, 'watchRefusal' | 'record'> {
+export interface RowIngestPorts extends Pick<IngestGuards, 'record'> {
   readonly store: RegionStore
   readonly keysMax: number | undefined
   /** Compares a timestamp with PD's time. If that is unknown, it fails the request instead. */
@@ -33,13 +33,19 @@ export interface RowIngestPorts extends Pick<IngestGuards, 'watchRefusal' | 'rec
 
 const noErrors = ok({ errors: [] })
 
+/** The history must say in advance whether the versions are stamped. They nearly always are, and otherwise the first attempt aborts. */
 export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'], respond: Respond): void {
+  attempt(ports, request, true, result => {
+    if (result.ok && result.value.errors[0]?.kind === 'Abort') attempt(ports, request, false, respond)
+    else respond(result)
+  })
+}
+
+function attempt(ports: RowIngestPorts, request: Requests['KvIngest'], isStamped: boolean, respond: Respond): void {
   const { store } = ports
   const { context, commitTs, rows: puts, deletes } = request
-  /** Runs `write` once the region's ingest history has the range of these wire keys. */
+  /** Runs `write` once the region's ingest history has the range that these wire keys span. */
   const recorded = (keys: Keys, write: (range: KeyRange, term: Term, done: Respond) => void): void => {
-    const watched = ports.watchRefusal(context.regionId, keys)
-    if (watched !== undefined) return respond(err(watched))
     ports.confirm(commitTs, isInFuture => {
       if (isInFuture) return respond(ok({ errors: [isAhead(commitTs, keys[0]!)] }))
       const range = rangeOfKeys(keys.map(encodeBytes))
@@ -47,6 +53,9 @@ export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'],
         context,
         range,
         oldestTs: commitTs,
+        isStamped,
+        hasKey: (matches, done) =>
+          done(ok([...puts.unpack().map(({ key }) => key), ...deletes].some(key => matches(encodeBytes(key))))),
         refuse: respond,
         write: (term, ended) => write(range, term, result => ended(() => respond(result))),
       })
@@ -65,7 +74,7 @@ export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'],
         // A resumed restore may have deleted these keys since, which only the command finds out.
         const rows = puts.unpack()
         ports.runCommand(
-          { context, commitTs, rows },
+          { context, commitTs, rows, isStamped },
           rows.map(({ key }) => key),
           term,
           done,
@@ -77,7 +86,7 @@ export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'],
   const keys = rows.map(({ key }) => key)
   const refusal = checkIngestKeys(keys) ?? checkKeys(keys, ports.keysMax)
   if (refusal !== undefined) return respond(err(refusal))
-  recorded(keys, (_range, term, done) => ports.runCommand({ context, commitTs, rows }, keys, term, done))
+  recorded(keys, (_range, term, done) => ports.runCommand({ context, commitTs, rows, isStamped }, keys, term, done))
 }
 
 /** Whether the range may have commit records. */

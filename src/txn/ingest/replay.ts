@@ -1,6 +1,5 @@
 /** KvReplay: writes the versions of a backup's log through Raft, in any order. See docs/design/replay.md. */
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { ceilDecoded } from '../../common/encoding/memcomparable.js'
 import type { ServerError } from '../../common/errors.js'
 import { notPausedReason, pauseEndedReason } from '../../common/files/gc-pause.js'
 import { isCommitKind } from '../../common/files/replayed-rows.js'
@@ -146,13 +145,12 @@ class Replays {
 
   /** Runs `write` once the region's ingest history has the range, so that no change stream misses the versions unawares. */
   #record({ context, replayed }: Replay, done: Done, write: (term: Term, ended: Done) => void): void {
-    const { span, oldestTs } = replayed
-    const watched = this.#ports.watchRefusal(context.regionId, [span.start, span.last!].map(ceilDecoded))
-    if (watched !== undefined) return done(err(watched))
+    const { rows, span, oldestTs } = replayed
     this.#ports.record({
       context,
       range: span,
       oldestTs,
+      hasKey: (matches, then) => then(ok(rows.some(({ key }) => matches(engineKeyOfVersion(key))))),
       refuse: done,
       write: (term, ended) => write(term, result => ended(() => done(result))),
     })

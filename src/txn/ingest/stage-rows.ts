@@ -71,7 +71,7 @@ export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'Stag
       return respond(records)
     }
     stream.sequence = undefined
-    upload.add(records.value, added => {
+    const onAdded = (added: Result<undefined, ServerError>): void => {
       if (!added.ok) return respond(added)
       if (isLast)
         return upload.seal(sealed => {
@@ -79,7 +79,8 @@ export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'Stag
         })
       stream.sequence = sequence + 1
       respond(ok({}))
-    })
+    }
+    upload.add(records.value, onAdded, true)
   }
 }
 

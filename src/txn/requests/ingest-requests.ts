@@ -1,10 +1,8 @@
 import { endWithin } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
-import type { RequestError, ServerError } from '../../common/errors.js'
-import { overlaps } from '../../common/files/ingest-history.js'
-import type { RegionId, Term } from '../../common/ids.js'
-import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
+import type { ServerError } from '../../common/errors.js'
+import type { Term } from '../../common/ids.js'
+import { singleKey } from '../../common/keys/key-range.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -21,23 +19,11 @@ import { checkBounds } from '../limits.js'
 import type { Scheduler } from '../scheduler.js'
 import type { Subscriptions } from '../stream/subscriptions.js'
 import type { Timestamps } from '../timestamps.js'
-import type { WatchHub } from '../watch/watch-hub.js'
 import type { CommandRunner } from './command-runner.js'
 import { keysMaxOf } from './request-limits.js'
 import { replyErrors } from './responses.js'
 import type { Respond } from './responses.js'
 
-/** A watch has already passed the commit timestamp of an ingest, so it would never see the rows. */
-const watchedRange: RequestError = {
-  kind: 'InvalidArgument',
-  reason: 'cannot ingest into a range that is being watched: stop the watch first',
-}
-
-const followedRange: RequestError = {
-  kind: 'InvalidArgument',
-  reason:
-    'cannot ingest into a range that a change feed follows, because the feed would miss the rows: remove the feed first',
-}
 /** Above the engine keys of all key modes. */
 const afterAllKeys = new Uint8Array(64).fill(0xff)
 
@@ -47,7 +33,6 @@ export interface IngestRequestPorts {
   readonly scheduler: Scheduler
   readonly timestamps: Timestamps
   readonly concurrency: ConcurrencyManager
-  readonly hub: WatchHub
   readonly subscriptions: Subscriptions
   readonly recorder: IngestRecorder
 }
@@ -59,7 +44,6 @@ export class IngestRequests {
   readonly #scheduler: Scheduler
   readonly #timestamps: Timestamps
   readonly #concurrency: ConcurrencyManager
-  readonly #hub: WatchHub
   readonly #subscriptions: Subscriptions
   readonly #recorder: IngestRecorder
 
@@ -69,7 +53,6 @@ export class IngestRequests {
     this.#scheduler = ports.scheduler
     this.#timestamps = ports.timestamps
     this.#concurrency = ports.concurrency
-    this.#hub = ports.hub
     this.#subscriptions = ports.subscriptions
     this.#recorder = ports.recorder
   }
@@ -77,7 +60,6 @@ export class IngestRequests {
   guards(): IngestGuards {
     return {
       bar: (regionId, range) => this.#scheduler.bar(regionId, range),
-      watchRefusal: (regionId, bounds) => this.#watchRefusal(regionId, bounds),
       record: recorded => {
         this.#recorder.run(recorded)
       },
@@ -88,16 +70,6 @@ export class IngestRequests {
         })
       },
     }
-  }
-
-  /** @param keys  wire keys, whose span is checked */
-  #watchRefusal(regionId: RegionId, keys: readonly Uint8Array[]): RequestError | undefined {
-    const [watched, followed] = [this.#hub.watchedRanges(regionId), this.#subscriptions.feedRanges(regionId)]
-    if (watched.length + followed.length === 0) return undefined
-    const { start, last = start } = rangeOfKeys(keys.map(encodeBytes))
-    const span = { start, end: afterKey(last) }
-    if (followed.some(range => overlaps(span, range))) return followedRange
-    return watched.some(range => overlaps(span, range)) ? watchedRange : undefined
   }
 
   ingest(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {

@@ -54,6 +54,8 @@ export interface BulkWrite {
   readonly end: Uint8Array
   /** No ingested version has an earlier commit timestamp. `tsMax` if nothing was ingested. */
   readonly oldestTs: Ts
+  /** Each ingested version has equal start and commit timestamps, unlike the range's other versions. */
+  readonly isStamped: boolean
   /** A timestamp that PD issued after the write had taken effect. */
   readonly doneTs: Ts
 }

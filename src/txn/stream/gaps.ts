@@ -1,5 +1,5 @@
 /** Checks a subscription's position against GC, the last upgrade and the region's ingest history. All functions are pure. */
-import { ingestsIn, isDestruction, isOpen, mayHaveDestruction } from '../../common/files/ingest-history.js'
+import { ingestsIn, isOpen, mayHaveDestruction } from '../../common/files/ingest-history.js'
 import type { IngestedRange, IngestHistory, Span } from '../../common/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import type { Change } from '../../mvcc/changes.js'
@@ -34,9 +34,7 @@ export function lateCommitGap({ startTs, commitTs }: Change): StreamError {
 export const bulkWritesAfter = (history: IngestHistory, range: Span, position: Ts): IngestedRange[] =>
   ingestsIn(history, range).filter(({ ingestedTs }) => ingestedTs > position)
 
-export function ingestGap(writes: readonly IngestedRange[], position: Ts): StreamError | undefined {
-  const ingest = writes.find(one => !isDestruction(one))
-  if (ingest === undefined) return undefined
+export function ingestGap(ingest: IngestedRange, position: Ts): StreamError {
   const when = isOpen(ingest) ? 'is adding' : `at ${ingest.ingestedTs} added`
   const reason =
     `an import or restore, or a late commit, ${when} rows to the followed range, after the checkpoint ${position}, and a change feed ` +
@@ -50,5 +48,6 @@ export const bulkWriteOf = (range: IngestedRange): BulkWrite => ({
   start: range.start,
   end: range.end,
   oldestTs: range.oldestTs,
+  isStamped: range.isStamped === true,
   doneTs: range.ingestedTs,
 })

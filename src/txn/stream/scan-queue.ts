@@ -1,4 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
+import type { NewerPage } from '../../mvcc/packed-changes.js'
 import type { StreamSettings } from './api.js'
 
 /** While the store is saturated, scans get this share of their rate and one read at a time. */
@@ -6,7 +7,15 @@ const saturatedShare = 1 / 8
 /** The unused rate that may be spent at once. */
 const burstMs = 50
 
-/** A subscription that needs a page of its scan. */
+/**
+ * The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was read. An index
+ * entry is only compared. A page may examine 65,536 of other ranges, because all regions share a memtable.
+ * @param page  undefined if the read has failed
+ */
+export const pageCostBytes = (page: NewerPage | undefined): number =>
+  1_024 + (page === undefined ? 0 : 64 * page.rowsRead + 4 * (page.examined - page.rowsRead))
+
+/** A scan that needs a page. */
 export interface PageReader {
   /** Reads a page, if it still can. @param done  called once, now or later, with the bytes that the read has cost */
   readPage(done: (bytes: number) => void): void

@@ -86,7 +86,7 @@ export class Session implements ChangeSession<unknown>, Owner {
       return refused
     }
     this.subscriptions.add(admitted)
-    if (admitted.verify()) admitted.requestPage()
+    admitted.begin()
     return admitted
   }
 

@@ -1,7 +1,7 @@
 import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { isOpen, noIngests } from '../../common/files/ingest-history.js'
+import { isDestruction, isOpen, lastIngestTs, noIngests } from '../../common/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../common/files/ingest-history.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/key-range.js'
@@ -18,6 +18,8 @@ import { ChangeQueue } from './change-queue.js'
 import { contextOf } from './followed-regions.js'
 import { bulkWritesAfter, ingestGap, safePointGap } from './gaps.js'
 import { recoveryGap } from './history-breaks.js'
+import { IngestSearch } from './ingest-search.js'
+import { pageCostBytes } from './scan-queue.js'
 import type { PageReader, ScanQueue } from './scan-queue.js'
 import { readChangeValues, readNewer } from './stored-changes.js'
 import type { SubscribedRegion, Subscriber } from './subscribed-region.js'
@@ -28,14 +30,6 @@ export const subscriptionKnobs = {
   batchChangesMax: knob('txn.stream.batch-changes', { usual: 256, least: 1 }),
   batchBytes: knob('txn.stream.batch-bytes', { usual: 1 << 20, least: 1 }),
 }
-/**
- * The cost of a page for the rate limit, apart from its changes' values: a fixed part, and one for each row that was
- * examined.
- */
-const pageCostBytes = 1_024
-const rowCostBytes = 64
-/** An index entry is only compared. A page may examine 65,536 of other ranges, because all regions share a memtable. */
-const entryCostBytes = 4
 const timeoutMs = 10_000
 const againMs = 50
 
@@ -102,6 +96,9 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   #history: IngestHistory | undefined
   #bulkWrites: IngestedRange[] = []
   #reported: WeakSet<IngestedRange> | undefined
+  /** A feed scans nothing until it is known to have missed no ingest. */
+  #isCleared = false
+  #search: IngestSearch | undefined
 
   constructor(
     parts: StreamParts,
@@ -144,6 +141,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.isEnded = true
     this.#free()
     this.#parts.scans.delete(this)
+    this.#search?.cancel()
     this.owner.onEnded(this, error)
   }
 
@@ -195,12 +193,42 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     if (history !== this.#history && !this.isProgressOnly) {
       this.#history = history
       gap ??= recoveryGap(history, this, position)
-      const writes = bulkWritesAfter(history, this, position)
-      if (this.owner.kind === 'feed') gap ??= ingestGap(writes, position)
-      else this.#bulkWrites = writes.filter(one => this.#reported?.has(one) !== true)
+      if (this.owner.kind === 'backup')
+        this.#bulkWrites = bulkWritesAfter(history, this, position).filter(one => this.#reported?.has(one) !== true)
     }
     if (gap !== undefined) this.stop(gap)
     return gap === undefined
+  }
+
+  /** Begins the first scan. A feed searches for the ingests that it has missed first. From then on, the leader refuses them. */
+  begin(): void {
+    if (this.owner.kind === 'feed' && !this.isProgressOnly) this.#searchIngests()
+    else if (this.verify()) this.#clear()
+  }
+
+  #clear(): void {
+    this.#isCleared = true
+    this.requestPage()
+  }
+
+  /** @param closedBefore  the time of the region's last finished ingest, when the subscription began to wait for an open one */
+  #searchIngests(closedBefore?: Ts): void {
+    if (!this.verify()) return
+    const { env, store, scans, limits } = this.#parts
+    const { position } = this
+    const history = store.ingestHistory(this.regionId) ?? noIngests
+    const suspects = bulkWritesAfter(history, this, position).filter(one => !isDestruction(one))
+    if (suspects.length === 0) return this.#clear()
+    // One entry closes all open ranges. Those that are opened after it have been checked against this subscription.
+    const closedTs = lastIngestTs(history.ranges.filter(one => !isOpen(one)))
+    if (suspects.some(isOpen) && closedTs <= (closedBefore ?? closedTs))
+      return void env.setTimer(againMs, () => this.#searchIngests(closedBefore ?? closedTs))
+    const request = { led: this.region.led, range: this, position, suspects, countsLater: true }
+    this.#search = new IngestSearch({ store, scans, pageRows: limits.pageRows }, request, missed => {
+      if (!missed.ok) this.#retry(missed.error, () => this.#searchIngests(closedBefore))
+      else if (missed.value === undefined) this.#clear()
+      else if (this.verify()) this.stop(ingestGap(missed.value, position))
+    })
   }
 
   /** The next finished bulk write that a log backup has to be told about. */
@@ -233,7 +261,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   // --- reads -----------------------------------------------------------------------------------------------------------
 
   requestPage(): void {
-    if (!this.isEnded && this.queue.needsPage) this.#parts.scans.add(this)
+    if (this.#isCleared && !this.isEnded && this.queue.needsPage) this.#parts.scans.add(this)
   }
 
   readPage(done: (bytes: number) => void): void {
@@ -246,9 +274,8 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.#read<NewerPage>(
       (view, then) => readNewer(view, scan, then),
       found => {
-        const { examined, rowsRead } = found.ok ? found.value : { examined: 0, rowsRead: 0 }
-        this.#parts.counters.scannedRows += examined
-        done(pageCostBytes + rowCostBytes * rowsRead + entryCostBytes * (examined - rowsRead))
+        if (found.ok) this.#parts.counters.scannedRows += found.value.examined
+        done(pageCostBytes(found.ok ? found.value : undefined))
         if (generation !== queue.generation || !this.verify()) return
         queue.endPage(found.ok ? found.value : undefined)
         this.#count()

@@ -254,9 +254,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       this.#endAll(region, { kind: 'region', error: { kind: 'EpochNotMatch', currentRegions: regions } })
   }
 
-  /** Ends the subscriptions whose range has one of these commits. */
-  onLateCommits({ region }: LedRegion, late: readonly Change[]): void {
+  /** Ends the subscriptions whose range has one of these commits. @param kind  only those of this kind */
+  onLateCommits({ region }: LedRegion, late: readonly Change[], kind?: ConsumerKind): void {
     for (const subscription of this.#regions.get(region.regionId)?.subscribers ?? []) {
+      if (kind !== undefined && subscription.owner.kind !== kind) continue
       const missed = late.find(({ engineKey: start }) => overlaps({ start, end: afterKey(start) }, subscription))
       if (missed !== undefined && !subscription.isProgressOnly) subscription.stop(lateCommitGap(missed))
     }

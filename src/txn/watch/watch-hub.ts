@@ -19,15 +19,19 @@ import type { Requests } from '../../wire/messages.js'
 import { checkBounds } from '../limits.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
+import { defaultStreamSettings } from '../stream/api.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { FollowedRegions, RegionReader } from '../stream/followed-regions.js'
 import type { TsoGaps } from '../stream/history-breaks.js'
+import { IngestSearch } from '../stream/ingest-search.js'
+import type { SearchPorts, SearchRequest } from '../stream/ingest-search.js'
+import { ScanQueue } from '../stream/scan-queue.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import type { WatchedRange } from './recent-ranges.js'
 import { watchResponse, WatchResponses } from './watch-responses.js'
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
-import { historyRefusal, ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
+import { floorRefusal, historyRefusal, missedIngest, positionOf, suspectsOf, wireCursorOf } from './watch-ingests.js'
 import type { Position } from './watch-ingests.js'
 import { watchMemory } from './watch-memory.js'
 import { WatchPolls } from './watch-polls.js'
@@ -91,6 +95,7 @@ export class WatchHub implements RegionObserver {
   readonly #ports: WatchPorts
   readonly #logBytesMax: number
   readonly #responses: WatchResponses
+  readonly #searches: SearchPorts
   readonly #regions = new Map<RegionId, WatchedRegion>()
   readonly #recent = new RecentRanges()
   /** The number of polls that have not been answered. */
@@ -102,6 +107,12 @@ export class WatchHub implements RegionObserver {
     this.#ports = ports
     this.#logBytesMax = knobValue(logBytes, ports.env.knobs)
     this.#responses = new WatchResponses(ports.env, ports.store, ports.memoryBytes)
+    const scans = new ScanQueue(
+      ports.env,
+      () => defaultStreamSettings,
+      () => false,
+    )
+    this.#searches = { store: ports.store, scans, pageRows: this.#responses.limits.searchRows }
   }
 
   get #nowMs(): number {
@@ -113,10 +124,8 @@ export class WatchHub implements RegionObserver {
     return [...(this.#regions.get(regionId)?.polls.all ?? []), ...this.#recent.all(this.#nowMs)]
   }
 
-  watch(
-    { context, start, end, after, afterKey, wanted, waitMs, bounds = [], withOldValues = false }: Requests['KvWatch'],
-    respond: RespondToWatch,
-  ): void {
+  watch(request: Requests['KvWatch'], respond: RespondToWatch): void {
+    const { context, start, end, after, afterKey, wanted, waitMs, bounds = [], withOldValues = false } = request
     const position = positionOf(after, afterKey)
     const { cursor } = position
     const refusal = checkBounds(start, end, cursor.key)
@@ -132,13 +141,17 @@ export class WatchHub implements RegionObserver {
     if (tooOld !== undefined) return respond(tooOld)
     const range = { start, end: endWithin(end, led.region) }
     const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
-    const missed =
-      historyRefusal(history, this.#ports.tsoGaps(), range, position) ?? ingestRefusal(history, range, position)
+    const missed = historyRefusal(history, this.#ports.tsoGaps(), range, position) ?? floorRefusal(history, position)
     if (missed !== undefined) return respond(err(missed))
     if (this.#open >= openMax) return respond(overloaded)
     this.#open++
     const ingestedTs = lastIngestTs(ingestsIn(history, range))
     if (ingestedTs === tsMax) return this.#awaitIngest(position, Math.min(waitMs, againMs), respond)
+    const suspects = suspectsOf(history, range, position)
+    if (suspects.length > 0) {
+      const search = { led, range, position: cursor.ts, suspects, countsLater: false }
+      return this.#searchIngests(request, search, { cursor, seenTs: ingestedTs }, respond)
+    }
     const region = this.#regionOf(led)
     if (ingestedTs > region.ingestedTs) restartLog(region)
     region.ingestedTs = laterTs(region.ingestedTs, ingestedTs)
@@ -165,6 +178,23 @@ export class WatchHub implements RegionObserver {
     if (!this.#serve(region, poll)) this.#ports.followed.advanceSoon(region)
   }
 
+  /** Serves a poll if its watch has missed none of the suspects. @param cleared  its position then, which spares later polls the search */
+  #searchIngests(
+    request: Requests['KvWatch'],
+    search: SearchRequest,
+    cleared: Position,
+    respond: RespondToWatch,
+  ): void {
+    const untilMs = this.#nowMs + request.waitMs
+    new IngestSearch(this.#searches, search, missed => {
+      this.#open--
+      if (!missed.ok) return respond(missed)
+      if (missed.value !== undefined) return respond(err(missedIngest(missed.value, cleared)))
+      const { ts: after, key: afterKey } = wireCursorOf(cleared)
+      this.watch({ ...request, after, afterKey, waitMs: Math.max(0, untilMs - this.#nowMs) }, respond)
+    })
+  }
+
   /** Makes no progress while versions may still arrive in the range. The client polls again. */
   #awaitIngest(position: Position, waitMs: number, respond: RespondToWatch): void {
     this.#ports.env.setTimer(waitMs, () => {
@@ -189,7 +219,8 @@ export class WatchHub implements RegionObserver {
         resolved.isLed(led) &&
         led.region.epoch.version === epoch.version &&
         lastIngestTs(ingestsIn(history, poll)) === ingestedTs &&
-        ingestRefusal(history, poll, position) === undefined
+        floorRefusal(history, position) === undefined &&
+        suspectsOf(history, poll, position).length === 0
       if (!isUnaffected) return noProgress(position)
     }
     const { next, nextKey } = response.value

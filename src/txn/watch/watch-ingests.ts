@@ -3,8 +3,8 @@ import type { TsoGap } from '../../common/cluster/tso-gaps.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
-import { ingestsIn, isMissed, isOpen } from '../../common/files/ingest-history.js'
-import type { IngestHistory } from '../../common/files/ingest-history.js'
+import { ingestsIn, isMissed } from '../../common/files/ingest-history.js'
+import type { IngestedRange, IngestHistory } from '../../common/files/ingest-history.js'
 import { laterTs, readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { afterAll, neededTs } from '../../mvcc/changes.js'
 import type { Cursor } from '../../mvcc/changes.js'
@@ -59,16 +59,18 @@ export function historyRefusal(
   return gap && { kind: 'InvalidArgument', code: 'MissedIngest', reason: gap.reason }
 }
 
-/** The error for a watch that cannot continue from this position. An open range decides nothing yet. */
-export function ingestRefusal(
+/** The error for a watch from before the ranges that the history has dropped. */
+export const floorRefusal = ({ floorTs }: IngestHistory, { cursor }: Position): ServerError | undefined =>
+  neededTs(cursor) < floorTs ? { kind: 'BelowSafePoint', safeTs: floorTs } : undefined
+
+/** The ingests that a watch may have missed. */
+export const suspectsOf = (
   history: IngestHistory,
   range: WatchedRange,
   { cursor, seenTs }: Position,
-): ServerError | undefined {
-  if (neededTs(cursor) < history.floorTs) return { kind: 'BelowSafePoint', safeTs: history.floorTs }
-  const missed = ingestsIn(history, range).find(one => !isOpen(one) && isMissed(one, cursor.ts, seenTs))
-  if (missed === undefined) return undefined
-  const { oldestTs, ingestedTs } = missed
+): IngestedRange[] => ingestsIn(history, range).filter(one => isMissed(one, cursor.ts, seenTs))
+
+export function missedIngest({ oldestTs, ingestedTs }: IngestedRange, { cursor }: Position): ServerError {
   const reason =
     `an import or restore, or a late commit, at ${ingestedTs} added versions to the watched range with commit timestamps from ` +
     `${oldestTs} on, and the watch at ${cursor.ts} may have missed them: ` +

@@ -131,6 +131,8 @@ export class Process {
       const prepared: PreparedIngest = {
         files,
         range: rangeOfFiles(files),
+        isStamped: false,
+        hasKey: (_matches, done) => done(ok(false)),
         walk: (cf, visit, done) => walkKeys(ports, files, cf, visit, done),
         propose: () =>
           examineKeys(ports, { files, rules, mayUndelete }, found => resolve(found.ok ? found.value : found.error)),
@@ -147,7 +149,6 @@ export class Process {
       const handler = ingestFiles({
         store,
         bar: () => ({ isDisturbed: () => false, lift: () => {} }),
-        watchRefusal: () => undefined,
         record: ingest => ingest.write(1 as never, respond => respond()),
         checkTs: (_, done) => done(ok(undefined)),
       })

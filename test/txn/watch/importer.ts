@@ -118,14 +118,17 @@ export class Importer {
     must(await channel.call('IngestFiles', { context, fileIds: [fileId] }, options))
   }
 
-  /** Ingests a file of one engine row, as BR's files of one column family are. */
-  async ingestRow(name: string, cf: Cf, at: Ts, value: Uint8Array): Promise<void> {
-    const { store, context } = await this.leader(name)
+  /** Ingests a file of one engine row for each key, as BR's files of one column family are. */
+  async ingestRow(name: string | readonly string[], cf: Cf, at: Ts, value: Uint8Array): Promise<void> {
+    const names = [name].flat()
+    const { store, context } = await this.leader(names[0]!)
+    const records = new BatchWriter()
+    for (const one of names) records.put(cf, versionKey(engineKey(one, 'x'), at), value)
     const fileId = new Uint8Array(16).fill(++this.#files)
     const opened = this.c.stores.get(store)!.ingests.open(fileId, { ...context, version: context.epoch.version })
     if (!opened.ok) throw new Error(opened.error.kind)
     await new Promise(resolve => {
-      opened.value.add(new BatchWriter().put(cf, versionKey(engineKey(name, 'x'), at), value).finish(), () => {
+      opened.value.add(records.finish(), () => {
         opened.value.seal(resolve)
       })
     })
