@@ -189,31 +189,26 @@ const stampOf = (isStamped = false): Pick<IngestedRange, 'isStamped'> => (isStam
 const byStart = (left: IngestedRange, right: IngestedRange): number =>
   compareBytes(left.start, right.start) || Number(left.isStamped ?? false) - Number(right.isStamped ?? false)
 
-/** Ranges of different kinds are coalesced only for the limit on bytes, because the result is as imprecise as the worse of them. */
-const kindOf = (range: IngestedRange): string =>
-  isDestruction(range) ? 'destruction' : !range.isStamped ? 'ingest' : isOpen(range) ? 'stamped, open' : 'stamped'
+function kindOf(range: IngestedRange): string {
+  if (range.isStamped) return isOpen(range) ? 'stamped, open' : 'stamped'
+  return isRecovery(range) ? 'recovery' : isDestruction(range) ? 'destruction' : 'ingest'
+}
 
-/** Sorts the ranges and coalesces them until they fit the limits. */
+/**
+ * Sorts the ranges and coalesces them until they fit the limits. Different kinds are mixed only for the limit on bytes, because the result
+ * is as imprecise as the worse of them. A recovery never is: with a later ingest, it would stop the streams that began after it.
+ */
 function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly Span[] = []): IngestedRange[] {
-  const recoveries = ranges.filter(isRecovery)
-  // Recoveries have limits of their own. Coalesced with a later ingest, one would stop the streams that began after it.
-  if (recoveries.length > 0 && recoveries.length < ranges.length) {
-    return [recoveries, ranges.filter(one => !isRecovery(one))]
-      .flatMap(some => bounded(some, rangesMax, watched))
-      .sort(byStart)
-  }
   for (;;) {
     ranges.sort(byStart)
-    const isTooLarge = ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax
+    const isTooLarge = keyBytesOf(ranges) > ingestedKeyBytesMax
     if (ranges.length <= rangesMax && !isTooLarge) return ranges
     const alike = [...new Set(ranges.map(kindOf))]
       .map(kind => ranges.filter(one => kindOf(one) === kind))
       .reduce((most, some) => (some.length > most.length ? some : most))
-    if (alike.length === 1 && !isTooLarge) return ranges
-    const pair =
-      alike.length > 1 && alike[0]!.isStamped
-        ? nearestInTime(alike)
-        : oldestNeighbours(alike.length > 1 ? alike : ranges, watched)
+    const some = alike.length === 1 && isTooLarge ? ranges.filter(one => !isRecovery(one)) : alike
+    if (some.length < 2) return ranges
+    const pair = some.every(one => one.isStamped) ? nearestInTime(some) : oldestNeighbours(some, watched)
     for (const one of pair) ranges.splice(ranges.indexOf(one), 1)
     ranges.push(coalesced(pair))
   }
