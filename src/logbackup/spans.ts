@@ -65,3 +65,11 @@ export const spansOutside = ({ start, end }: KeySpan): CheckpointSpan[] => [
   ...(start.length === 0 ? [] : [{ start: emptyBytes, end: start, ts: tsMax }]),
   ...(end.length === 0 ? [] : [{ start: end, end: emptyBytes, ts: tsMax }]),
 ]
+
+/** The end of the run of spans above `ts` that begins at `start`; `start` itself if there is none. Unbounded spans do not count. */
+export function reachAbove(spans: readonly CheckpointSpan[], start: Uint8Array, ts: Ts): Uint8Array {
+  let reached = start
+  for (const span of spans.filter(one => one.ts > ts && one.end.length > 0).sort(byStart))
+    if (containsKey(span, reached)) reached = span.end
+  return reached
+}

@@ -1,18 +1,19 @@
 import { AssertionError } from '../../common/assert.js'
 import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
+import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { ingestedRanges } from '../../common/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { RegionStore } from '../../store/api.js'
 import type { BulkWrite, ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
 import type { CheckpointSpan, KeySpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
-import { coalesced, coveredTs, intersection, overlaps, spansOutside } from '../spans.js'
+import { coalesced, coveredTs, intersection, overlaps, reachAbove, spansOutside } from '../spans.js'
 import { sleep } from './api.js'
 import { FeedPosition } from './feed-position.js'
 import { imageKnobs, rangeImage } from './range-image.js'
@@ -51,6 +52,8 @@ export interface RegionFeed {
 interface Feed extends RegionFeed {
   readonly position: FeedPosition
   readonly range: KeySpan
+  /** If `range` is only the rest of an interrupted scan: how far the log has come in the keys before it. Otherwise `tsMax`. */
+  readonly limitTs: Ts
   subscription: Subscription<Feed> | undefined
   resolvedTs: Ts
   /** It has had a resolved timestamp, so it sees each new ingest under the leader that performs it. */
@@ -73,11 +76,18 @@ const retryMs = 500
 
 const spanOf = ({ region }: Feed, ts: Ts): CheckpointSpan => ({ start: region.startKey, end: region.endKey, ts })
 
+function advance({ position, limitTs }: Feed, ts: Ts): void {
+  position.advance(ts < limitTs ? ts : limitTs)
+}
+
 /**
  * Follows the changes of the regions that a store leads, and tracks how far each has come.
  *
  * A region's position is usually its resolved timestamp. An ingest or a range destruction brings no changes, so its rows have to be read
  * from the engine, which takes a while. The position waits for that, while the region's commits keep flowing into the batch.
+ *
+ * A scan may take longer than a leadership lasts. The keys that it has finished then count like a region that has left, and when the store
+ * leads the region again, it scans only the rest before it subscribes to the whole region.
  */
 export class RegionFeeds {
   readonly #ports: FeedPorts
@@ -91,6 +101,8 @@ export class RegionFeeds {
   #isClosed = false
   /** Why the rows of a bulk write cannot be read, or empty. */
   problem = ''
+  /** An interrupted scan has made progress that no flush has reported. */
+  hasScanProgress = false
 
   constructor(ports: FeedPorts) {
     this.#ports = ports
@@ -107,7 +119,7 @@ export class RegionFeeds {
         for (const { tag: feed } of subscriptions) {
           feed.resolvedTs = ts
           feed.isFollowing = true
-          if (feed.bulkWrites.length === 0) feed.position.advance(ts)
+          if (feed.bulkWrites.length === 0) advance(feed, ts)
         }
       },
       onBulkWrite: ({ tag }, write) => {
@@ -133,6 +145,7 @@ export class RegionFeeds {
   /** Subscribes to the regions that have no subscription, and starts reading the rows of bulk writes. */
   update(): void {
     const { store, led, keys } = this.#ports
+    for (const feed of this.#feeds.values()) if (feed.position.loggedTs >= feed.limitTs) this.#end(feed)
     for (const [regionId, { startKey, endKey }] of led) {
       if (this.#feeds.has(regionId) || !overlaps({ start: startKey, end: endKey }, keys.hull)) continue
       // No observer hears of the versions that a merge goes through, so look the region up.
@@ -146,14 +159,17 @@ export class RegionFeeds {
   }
 
   #subscribe(region: Region): void {
-    const range = intersection({ start: region.startKey, end: region.endKey }, this.#ports.keys.hull)
-    if (range === undefined) return
+    const whole = intersection({ start: region.startKey, end: region.endKey }, this.#ports.keys.hull)
+    if (whole === undefined) return
     const flushedTs = this.#ports.checkpointTs()
     // After a split or a merge, continue from this store's own position.
-    const ts = laterTs(flushedTs, coveredTs(this.#ended, range))
+    const ts = laterTs(flushedTs, coveredTs(this.#ended, whole))
+    const ahead = { start: whole.start, end: reachAbove(this.#ended, whole.start, ts) }
+    const range = { start: ahead.end, end: whole.end }
     const feed: Feed = {
       region,
       range,
+      limitTs: equalBytes(ahead.start, ahead.end) ? tsMax : coveredTs(this.#ended, ahead),
       position: new FeedPosition(ts, flushedTs),
       resolvedTs: ts,
       isFollowing: false,
@@ -180,9 +196,14 @@ export class RegionFeeds {
     feed.subscription?.close()
     this.#feeds.delete(feed.region.regionId)
     this.#awaitingImage.delete(feed)
-    const span = spanOf(feed, feed.position.loggedTs)
-    if (span.ts <= laterTs(this.#ports.checkpointTs(), coveredTs(this.#ended, span))) return
+    if (this.#remember(spanOf(feed, feed.position.loggedTs)) && feed.limitTs < tsMax) this.hasScanProgress = true
+  }
+
+  /** @returns whether the span is news */
+  #remember(span: CheckpointSpan): boolean {
+    if (span.ts <= laterTs(this.#ports.checkpointTs(), coveredTs(this.#ended, span))) return false
     if (this.#ended.push(span) > this.#limits.endedMax) this.#ended.shift()
+    return true
   }
 
   #isLive(feed: Feed): boolean {
@@ -190,6 +211,9 @@ export class RegionFeeds {
   }
 
   #onError(feed: Feed, error: StreamError): void {
+    const scanned = error.kind === 'region' && feed.bulkWrites.length === 0 ? feed.subscription?.scanned : undefined
+    const done = scanned && intersection(feed.range, { start: feed.range.start, end: scanned.end })
+    if (scanned && done && this.#remember({ ...done, ts: scanned.ts })) this.hasScanProgress = true
     this.#end(feed)
     if (error.kind === 'gap') this.#ports.onGap(feed.position.loggedTs, error)
   }
@@ -209,8 +233,8 @@ export class RegionFeeds {
       while (this.#isLive(feed) && bulkWrites.length > 0 && feed.resolvedTs >= bulkWrites[0]!.doneTs) {
         await this.#logBulkWrite(feed, bulkWrites[0]!)
         const { doneTs } = bulkWrites.shift()!
-        if (bulkWrites.length === 0) feed.position.advance(feed.resolvedTs)
-        else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) feed.position.advance(doneTs)
+        if (bulkWrites.length === 0) advance(feed, feed.resolvedTs)
+        else if (bulkWrites.every(next => next.doneTs > doneTs && next.isPrompt)) advance(feed, doneTs)
       }
       this.problem = ''
     } catch (error) {
@@ -266,6 +290,7 @@ export class RegionFeeds {
   snapshot(): { readonly spans: readonly CheckpointSpan[]; readonly commit: () => void } {
     const checkpointTs = this.#ports.checkpointTs()
     this.#ended = this.#ended.filter(({ ts }) => ts > checkpointTs)
+    this.hasScanProgress = false
     const feeds = [...this.#feeds.values()]
     const spans = feeds.map(feed => spanOf(feed, feed.position.beginFlush()))
     return {

@@ -263,7 +263,8 @@ export class TaskRun {
     }
     const nowMs = env.clock.monotonicMs()
     // The changes of a region that has left are flushed too, although no feed waits for them.
-    const isOverdue = this.#batch.bytes > 0 && nowMs - this.#flushedAtMs >= 2 * intervalMs && newestTs === tsZero
+    const isLeft = feeds.hasScanProgress || (this.#batch.bytes > 0 && newestTs === tsZero)
+    const isOverdue = isLeft && nowMs - this.#flushedAtMs >= 2 * intervalMs
     if (!isAnyReady) return isOverdue
     this.#dueSinceMs ??= nowMs
     return nowMs - this.#flushedAtMs >= stragglerMs && (!isAnyLate || nowMs - this.#dueSinceMs >= stragglerMs)

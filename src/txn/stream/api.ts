@@ -77,6 +77,11 @@ export interface Subscription<Tag> {
   /** The consumer's own data for this subscription. */
   readonly tag: Tag
   readonly regionId: RegionId
+  /**
+   * How far an unfinished scan has come: the consumer has every commit and bulk write up to `ts` of the range's keys before `end`. It
+   * stays valid after a region error.
+   */
+  readonly scanned?: { readonly end: Uint8Array; readonly ts: Ts } | undefined
   /** Ends the subscription without an event. Idempotent. */
   close(): void
 }

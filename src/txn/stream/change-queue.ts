@@ -123,6 +123,12 @@ export class ChangeQueue {
     return this.length > 0 || (state.status === 'reading' && state.meanwhile.length > 0)
   }
 
+  /** Between two pages: the consumer has the commits up to `coversTs` whose version keys are before `cursor`. */
+  get scanned(): { readonly cursor: Uint8Array; readonly coversTs: Ts } | undefined {
+    const state = this.#state
+    return state.status === 'scanning' ? { cursor: state.cursor, coversTs: state.scan.coversTs } : undefined
+  }
+
   #cannot(transition: string): () => string {
     return () => `a change queue cannot ${transition} when it is ${this.status}`
   }

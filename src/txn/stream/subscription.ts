@@ -1,4 +1,5 @@
 import { assert } from '../../common/assert.js'
+import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { isDestruction, isOpen, lastIngestTs, noIngests } from '../../common/files/ingest-history.js'
@@ -129,6 +130,12 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   }
   get bytes(): number {
     return this.#countedBytes
+  }
+  get scanned(): Subscription<unknown>['scanned'] {
+    const { scanned } = this.queue
+    const keyBytes = scanned && decodeBytes(scanned.cursor)?.taken
+    if (scanned === undefined || keyBytes === undefined || this.#bulkWrites.length > 0) return undefined
+    return { end: scanned.cursor.slice(0, keyBytes), ts: scanned.coversTs }
   }
 
   close(): void {
