@@ -154,6 +154,7 @@ export function openTxns(ports: TxnPorts): Txns {
     resolve: new ResolveRequests({ env, commands, reads, locks, retries: commits.retries }),
     ingest: new IngestRequests({ store, commands, scheduler, timestamps, concurrency, subscriptions, recorder }),
   }
+  const destroy = requests.ingest.deleteRange.bind(requests.ingest)
   const handlers: TxnHandlers = {
     ...resolvedTsHandlers({ timestamps, delayed, hub, safe }),
     ...lockWaitHandlers(waits, detector),
@@ -162,12 +163,7 @@ export function openTxns(ports: TxnPorts): Txns {
   return {
     handlers,
     changes: subscriptions,
-    destructions: new LoggedDestructions({
-      env,
-      store,
-      scheduler,
-      destroy: (...call) => requests.ingest.deleteRange(...call),
-    }),
+    destructions: new LoggedDestructions({ env, store, scheduler, destroy }),
     safeTs: region => safe.of(region).ts,
     resolved: () => rounds.report(),
     safeTsTerm: region => safe.of(region).leaderTerm,

@@ -2,6 +2,7 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RequestError } from '../../common/errors.js'
 import type { Span } from '../../common/files/ingest-history.js'
+import { afterKey } from '../../common/keys/key-range.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
 
 /** The range of a running stream. It may have passed the commit timestamp of an ingest, and would then never see the rows. */
@@ -26,6 +27,20 @@ export function rangeFinder(ranges: readonly FollowedRange[]): (engineKey: Uint8
     for (const { items } of index.containing(engineKey)) for (const range of items) return range
     return undefined
   }
+}
+
+/** The widest gaps between neighbouring keys, such as those between tables: the ones whose two sides differ earliest. */
+export function widestGaps(engineKeys: readonly Uint8Array[], count: number): Span[] {
+  const keys = engineKeys.toSorted(compareBytes)
+  const gaps: { readonly at: number; readonly shared: number }[] = []
+  for (let at = 1; at < keys.length; at++) {
+    const shared = keys[at]!.findIndex((byte, place) => byte !== keys[at - 1]![place])
+    if (shared >= 0) gaps.push({ at, shared })
+  }
+  return gaps
+    .sort((left, right) => left.shared - right.shared)
+    .slice(0, count)
+    .map(({ at }) => ({ start: afterKey(keys[at - 1]!), end: keys[at]! }))
 }
 
 /** What is left of an ingest's span without these ranges, none of which has its first or its last key. */

@@ -35,6 +35,9 @@ interface IngestFilesPorts extends IngestGuards {
   readonly mayUndelete?: boolean
 }
 
+/** See `RecordedIngest.isSmall`. */
+const smallBytesMax = 4 << 20
+
 const deleting = {
   ok: false,
   error: { kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 },
@@ -169,6 +172,7 @@ class VersionIngest {
       range: this.#span,
       oldestTs: this.#oldestTs,
       isStamped: this.#prepared.isStamped,
+      isSmall: this.#prepared.files.reduce((sum, { bytes }) => sum + bytes, 0) <= smallBytesMax,
       hasKey: (matches, done) => this.#prepared.hasKey(matches, done),
       refuse: refused => this.#fail(refused),
       // The proposal fails by itself in any term but that of its preparation.

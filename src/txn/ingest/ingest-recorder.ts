@@ -22,7 +22,7 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { Timestamps } from '../timestamps.js'
-import { rangeFinder, refusals, without } from './followed-keys.js'
+import { rangeFinder, refusals, widestGaps, without } from './followed-keys.js'
 import type { FollowedRange } from './followed-keys.js'
 import { IngestRound } from './ingest-round.js'
 
@@ -39,6 +39,8 @@ export interface RecordedIngest {
     matches: (engineKey: Uint8Array) => boolean,
     done: (isFound: Result<boolean, ServerError>) => void,
   ) => void
+  /** Its keys are few enough to be read only for a more precise record. */
+  readonly isSmall?: boolean
   /** Set for a range destruction, whose `oldestTs` is `tsMax`: the end of its range. */
   readonly destroyedEnd?: Uint8Array
   /**
@@ -62,7 +64,7 @@ interface RecorderPorts {
   readonly watchedRanges: (regionId: RegionId) => readonly Span[]
 }
 
-/** An ingest, and the followed ranges within its span that have none of its keys. */
+/** An ingest, and ranges within its span that have none of its keys. */
 type CheckedIngest = RecordedIngest & { readonly avoided: readonly Span[] }
 
 type Round = IngestRound<CheckedIngest>
@@ -72,6 +74,8 @@ const waitingMax = 1_024
 /** The limits of the watched ranges that an entry names. */
 const watchedMax = 64
 const watchedKeyBytesMax = 16 << 10
+/** The gaps between its keys that the record of a small ingest leaves out. */
+const gapsMax = 7
 const againMs = 50
 /** How long the responses of a round wait for its ranges to be closed. */
 const closeMsMax = 2_000
@@ -150,10 +154,23 @@ export class IngestRecorder implements RegionObserver {
     env.defer(record)
   }
 
-  run(ingest: RecordedIngest): void {
-    this.#check(ingest, [], checked =>
-      checked.ok ? this.#run({ ...ingest, avoided: checked.value }) : ingest.refuse(checked),
-    )
+  run(given: RecordedIngest): void {
+    // Below the safe point no search is conclusive. Without one, only a precise record spares the streams between the keys.
+    const isStamped = given.isStamped === true && given.oldestTs > laterTs(this.#ports.store.safePoint, recoveryTs)
+    const { hasKey, isSmall = false, refuse } = given
+    this.#check(given, [], checked => {
+      if (!checked.ok) return refuse(checked)
+      const keys: Uint8Array[] = []
+      const run = (read: Result<unknown, ServerError>): void =>
+        read.ok
+          ? this.#run({ ...given, isStamped, avoided: [...widestGaps(keys, gapsMax), ...checked.value] })
+          : refuse(read)
+      if (isStamped || !isSmall || hasKey === undefined) return run(checked)
+      hasKey(engineKey => {
+        keys.push(engineKey)
+        return false
+      }, run)
+    })
   }
 
   /**
@@ -240,7 +257,7 @@ export class IngestRecorder implements RegionObserver {
 
   #open(round: Round, ingest: CheckedIngest): void {
     const { store } = this.#ports
-    const { context, range, oldestTs, destroyedEnd, write, refuse } = ingest
+    const { context, range, oldestTs, isStamped = false, destroyedEnd, write, refuse } = ingest
     const ended = (respond: () => void): void => {
       if (round.finish(ingest, respond)) this.#close(round)
     }
@@ -263,8 +280,6 @@ export class IngestRecorder implements RegionObserver {
         })
       }
       const span = { start, end: destroyedEnd ?? afterKey(last) }
-      // Below the safe point no search is conclusive. Without one, only the record itself can spare the streams between the keys.
-      const isStamped = ingest.isStamped === true && oldestTs > laterTs(store.safePoint, recoveryTs)
       const note = {
         kind: 'open',
         oldestTs: oldestTs === recoveryTs ? tsZero : oldestTs,

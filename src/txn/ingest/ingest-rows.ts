@@ -54,6 +54,7 @@ function attempt(ports: RowIngestPorts, request: Requests['KvIngest'], isStamped
         range,
         oldestTs: commitTs,
         isStamped,
+        isSmall: true,
         hasKey: (matches, done) =>
           done(ok([...puts.unpack().map(({ key }) => key), ...deletes].some(key => matches(encodeBytes(key))))),
         refuse: respond,

@@ -7,7 +7,7 @@
  */
 import { endWithin } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
-import { emptyBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { ingestsIn, isDestruction, noIngests } from '../../common/files/ingest-history.js'
 import type { Span } from '../../common/files/ingest-history.js'
@@ -115,7 +115,9 @@ export class LoggedDestructions {
     const search = (read: ReadPage, start: Uint8Array, onNone: () => void): void =>
       store.read(request.context, singleKey(request.start), viewed => {
         if (!viewed.ok) return fail(err(viewed.error))
-        read(viewed.value, { start, end: endWithin(request.end, viewed.value.region) }, page => {
+        const end = endWithin(request.end, viewed.value.region)
+        if (end.length > 0 && compareBytes(start, end) >= 0) return onNone()
+        read(viewed.value, { start, end }, page => {
           if (!page.ok) return fail(page)
           const { isFound, resume } = page.value
           if (isFound) fail(ok('unlogged'))

@@ -112,6 +112,19 @@ for (const way of ['file', 'KvIngest', 'direct KvIngest', 'restore'] as const)
     },
   )
 
+scenario('a restored file from below the safe point spares a paused stream between its keys', async (t, one) => {
+  const [startTs, commitTs] = [await one.now(), await one.now()]
+  await write(one, 'm1')
+  const from = await one.now()
+  await one.c.pd.raiseSafePoint(from)
+  await one.c.until('the stores know it', () => [...one.c.stores.values()].every(store => store.safePoint >= from))
+  const names = ['a', 'z'].flatMap(table => Array.from({ length: 20 }, (_, at) => `${table}${10 + at}`))
+  const restored = encodeWrite(newWrite(WriteType.Put, startTs, utf8('restored'), unknownChange, 0n))
+  await one.ingestRow(names, Cf.Write, commitTs, restored)
+  t.same(await resumed(one, 'm', from), [[], []])
+  for (const name of ['a10', 'a29', 'z10', 'z17']) t.same(await resumed(one, name, from), fails)
+})
+
 scenario('a version that is stored above a rollback record is found too', async (t, one) => {
   const commitTs = await one.now()
   await one.call('KvBatchRollback', 'm', { keys: [key('m')], startTs: await one.now() })
