@@ -135,7 +135,7 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
   t.match(await keyed('restore', '--to', 'latest', '--pd', later.pdAddresses[0]!), { changes: 1 })
   t.equal(await checksumOf(later), await checksumOf(source))
 
-  const path = `${log!}/data/${readdirSync(join(place, log!, 'data'))
+  const path = `${log!}/data/${readdirSync(join(place, log!, 'data'), { recursive: true, encoding: 'utf8' })
     .sort()
     .at(-1)!}`
   const key = await readKeyFile(keyFile)

@@ -265,6 +265,19 @@ await t.test('a backup that was not taken beside the log is no base of it', asyn
   )
 })
 
+await t.test('where the logs of a cluster and its copy overlap, a restore needs the name of a base', async t => {
+  const storage = whole.without(/none/)
+  const clone = new LogMaker('', '1', at(32), storage.objects)
+  await backUp(storage, 33, clone.name)
+  clone.checkpoint(at(50))
+  const logOf = async (second: number | 'latest', name?: string): Promise<string> => {
+    const to = second === 'latest' ? second : { fromTs: at(second), toTs: at(second) }
+    return (await choosePoint(storage, undefined, { to, name })).log.folder.name
+  }
+  for (const second of [35, 'latest'] as const) await t.rejects(logOf(second), { code: 'LocationMismatch' })
+  t.same([await logOf(31), await logOf(35, nameOf(at(30))), await logOf(45)], [logName, logName, clone.name])
+})
+
 await t.test('a restore passes over a damaged base', async t => {
   t.match(await survey(whole.without(new RegExp(`^${nameOf(at(15))}/data`)), at(20)), { files: 30 })
 })

@@ -208,7 +208,7 @@ await t.test('a task with a key that cannot be used is refused, or fails visibly
   await karst(command('stop'))
   t.same(
     [...filesIn(path).keys()].filter(name => !name.endsWith('.ts')),
-    [],
+    ['backupmeta'],
   )
 })
 

@@ -127,6 +127,7 @@ export function findPoint(storage: BackupStorage, logs: readonly Log[], wanted: 
     const base = log.bases.findLast(({ name, ts }) => ts <= toTs && (baseName ?? name) === name)
     if (base === undefined) continue
     if (wanted === 'latest' && baseName === undefined) checkIsNewest(logs, log)
+    if (baseName === undefined) checkOneHistory(restorable, { log, base, toTs }, wanted)
     assert(log.checkpoint.fromTs <= base.ts && toTs <= checkpointTs, "a restore stays within its log's interval")
     return { log, base, toTs }
   }
@@ -147,6 +148,20 @@ export function findPoint(storage: BackupStorage, logs: readonly Log[], wanted: 
     `${what} cannot be restored${baseName === undefined ? '' : ` from backup ${baseName}`}. Nothing was written. The ` +
       `restorable ${intervals.length === 1 ? 'interval is' : 'intervals are'} ${intervals.join(', and ')}${problems}`,
   )
+}
+
+/** Logs that overlap in time are of a cluster and its copy, which have different data at the same timestamps. */
+function checkOneHistory(logs: readonly RestorableLog[], { log, base, toTs }: Point, wanted: WantedPoint): void {
+  const fromTs = wanted === 'latest' ? log.checkpoint.fromTs : toTs
+  for (const { folder, checkpoint, bases } of logs) {
+    const other = bases.findLast(({ ts }) => wanted === 'latest' || ts <= toTs)
+    if (folder === log.folder || other === undefined || checkpoint.checkpointTs < fromTs) continue
+    throw new BackupError(
+      'LocationMismatch',
+      `${log.folder.name} and ${folder.name} overlap in time, as the logs of a cluster and of its copy do. Nothing was written. ` +
+        `Give the name of a base after the location: ${base.name} for the first, or ${other.name} for the second`,
+    )
+  }
 }
 
 /** A damaged checkpoint may be the newest, so it is an error and not a reason to restore less. */

@@ -4,7 +4,6 @@
  * it should have that log, even when all of the log's files are gone.
  */
 import type { StorageLocation } from '../../common/files/external-storage.js'
-import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { logCodec } from '../../engine/log-codec.js'
 import { continuousTaskName } from '../../logbackup/etcd-keys.js'
@@ -16,10 +15,6 @@ import type { ClusterLink } from '../cluster-link.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from '../storage/api.js'
 import { LogFolder } from './log-folder.js'
-
-/** An idle cluster writes its checkpoint at least once in this time. */
-const watchMs = 12_000
-const pollMs = 500
 
 export function isAt(location: StorageLocation, { directory, s3 }: SharedLocation): boolean {
   if (location.kind === 'directory') return s3 === undefined && location.path === directory
@@ -48,7 +43,7 @@ async function continuousTask({ pd }: ClusterLink): Promise<LogTask | undefined>
 
 /**
  * @returns the log's folder; null if the cluster has no log there that can go on
- * @throws BackupError if the cluster is a copy of one that is still writing that log, or if the log's folder is missing
+ * @throws BackupError if the cluster is a copy of one that has continued that log, or if the log's folder is missing
  */
 export async function runningLog(link: ClusterLink, storage: BackupStorage): Promise<string | null> {
   const started = await continuousTask(link)
@@ -66,20 +61,14 @@ export async function runningLog(link: ClusterLink, storage: BackupStorage): Pro
     )
   }
   const folder = new LogFolder(storage, name, logCodec)
-  const storedTs = async (): Promise<Ts> => (await folder.readCheckpoint()).checkpoint?.checkpointTs ?? tsZero
-  const firstTs = await storedTs()
+  const { checkpoint } = await folder.readCheckpoint()
   const task = await continuousTask(link)
   if (task?.revision !== started.revision) return await runningLog(link, storage)
-  if (firstTs <= task.checkpointTs) return task.endReason === undefined ? name : null
-  // The location is ahead of this cluster. That is no obstacle if the cluster which wrote it is gone.
-  for (const untilMs = link.router.nowMs + watchMs; link.router.nowMs < untilMs; ) {
-    await link.router.sleep(pollMs, undefined)
-    if ((await storedTs()) > firstTs)
-      throw new BackupError(
-        'LocationMismatch',
-        `another cluster is writing ${folder.describe('')}, and this one was started from a copy of its data folders. ` +
-          'End the task here with `karst backup stop`, and give this cluster a location of its own',
-      )
-  }
-  return null
+  if ((checkpoint?.checkpointTs ?? tsZero) <= task.checkpointTs) return task.endReason === undefined ? name : null
+  // Only the operator knows whether that cluster is gone. A location that is quiet for a while does not show it.
+  throw new BackupError(
+    'LocationMismatch',
+    `another cluster has continued ${folder.describe('')}: one of the two was started from a copy of the other's data folders. ` +
+      'End the task here with `karst backup stop`. Then use this location only if the other cluster is gone for good',
+  )
 }

@@ -180,7 +180,8 @@ export class LocationGuard {
     throw new OtherWriterError(
       `the location is ahead of this cluster, or has another writer: ${layout.checkpointPath(foreign.storeId)} has the ` +
         `checkpoint ${foreign.checkpointTs}, which this cluster did not write. One of two clusters was started from a copy of ` +
-        "the other's data folders. The log stays restorable. Start a new log, in a location of its own if the other cluster still runs",
+        "the other's data folders. The log stays restorable. Run `karst backup stop` here, and start a new log: in another " +
+        'location, unless the other cluster is gone for good',
     )
   }
 
