@@ -107,14 +107,7 @@ export class Leadership {
     // Stores get no response before the guard's epoch is applied, so the first one has the gap.
     this.tsoGaps = new TsoGapKeeper(port, this.tso.physicalMs)
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceContactMs === undefined)
-    this.placement = new PlacementKeeper({
-      env,
-      config: port.config,
-      state,
-      notLeader,
-      propose,
-      validateKey: this.validateKey,
-    })
+    this.placement = new PlacementKeeper({ ...port, validateKey: this.validateKey })
     const config = (this.config = this.placement.config)
     this.liveness = new StoreLiveness(config, this.#nowMs)
     const { tree, liveness } = this

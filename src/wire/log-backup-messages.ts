@@ -58,7 +58,7 @@ export interface LogBackupRequests {
   }
   /** Shows or changes the task. */
   ControlLogBackup: {
-    /** `status`, `start`, `resume`, `stop` or `recover`. `resume` also replaces the task's `info`. `recover` announces an unsafe recovery. */
+    /** `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, or `recover` before an unsafe recovery. */
     readonly action: string
     /** For `resume` and `stop`: the task's revision. */
     readonly revision: bigint

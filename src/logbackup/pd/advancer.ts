@@ -63,6 +63,8 @@ export class Advancer {
   #fence: Promise<void> | undefined
   #hasNews = false
   #dueAtMs = Number.NEGATIVE_INFINITY
+  /** When a checkpoint that had stalled last moved. */
+  #resumedAtMs = Number.NEGATIVE_INFINITY
   /** The timestamp for which the GC barrier was last set. */
   #heldTs = tsZero
   /** The checkpoint when this advancer began. It stands for the one in the storage until a store reports that. */
@@ -163,6 +165,8 @@ export class Advancer {
       this.#dueAtMs = env.clock.monotonicMs() + Math.floor(all.length / spansPerMs)
       const reachedTs = coveredTs(all, allKeys)
       if (reachedTs <= laterTs(checkpointTs, this.#startTs) || reachedTs === tsMax) break
+      if (checkpointTs !== tsZero && this.#ageMs(checkpointTs) > this.#lagMsMax)
+        this.#resumedAtMs = env.clock.monotonicMs()
       const newHeads = reports.flatMap(([storeId, { head }]) => (head === '' ? [] : [[storeId, head] as const]))
       await this.task
         .saveProgress({
@@ -213,20 +217,28 @@ export class Advancer {
     return [`its log is ${Math.round(this.lagMs / 1_000)} s behind: ${cause}`]
   }
 
-  #isBehind(nowMs: number): boolean {
+  /** The lag beyond which the log counts as stalled. */
+  get #lagMsMax(): number {
     const intervals = [...this.#reports.values()].flatMap(({ flushIntervalMs }) => flushIntervalMs ?? [])
-    if (intervals.length === 0 && nowMs - this.#sinceMs < silentMs) return false
     const usualMs = usualFlushMs[this.task.isContinuous ? 'continuous' : 'br']
-    return this.lagMs > stallMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
+    return stallMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
+  }
+
+  #isBehind(nowMs: number): boolean {
+    if (this.#reports.size === 0 && nowMs - this.#sinceMs < silentMs) return false
+    // When a stall ends, the stores need a moment to copy the new checkpoint and to report that.
+    const isCopying = nowMs - this.#resumedAtMs < silentMs
+    return (isCopying ? this.#ageMs(this.task.progress.checkpointTs) : this.lagMs) > this.#lagMsMax
+  }
+
+  #ageMs(ts: Ts): number {
+    return Math.max(0, physicalOf(this.#ports.gc.status().now) - physicalOf(ts))
   }
 
   /** The age of the checkpoint in the storage, as far as it is known. */
   get lagMs(): number {
     const knownTs = this.describe(false).storedTs || this.#inheritedTs || this.#startTs
-    const { env, gc } = this.#ports
-    return knownTs === tsZero
-      ? env.clock.monotonicMs() - this.#sinceMs
-      : Math.max(0, physicalOf(gc.status().now) - physicalOf(knownTs))
+    return knownTs === tsZero ? this.#ports.env.clock.monotonicMs() - this.#sinceMs : this.#ageMs(knownTs)
   }
 
   describe(withDefinition: boolean): LogTask {
