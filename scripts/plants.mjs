@@ -45,7 +45,7 @@ function readPlant(path) {
   plant.isForReads = said.level === 'reads'
   if (Number.isSafeInteger(said.seed) && said.seed >= 0) plant.known = { level: said.level ?? 'cluster', from: said.seed, seeds: 1 }
   else if (said.seed !== undefined) mistake('seed must be a whole number, 0 or greater')
-  if (![undefined, 'raft', 'cluster', 'model', 'reads'].includes(said.level)) mistake('level must be "raft", "cluster", "model" or "reads"')
+  if (![undefined, 'raft', 'cluster', 'disaster', 'model', 'reads'].includes(said.level)) mistake('level must be "raft", "cluster", "disaster", "model" or "reads"')
   if (!Array.isArray(said.change) || said.change.length === 0) mistake('there is no [[change]]')
   else for (const { file, find, put = '' } of said.change) {
     if ([file, find, put].every(text => typeof text === 'string') && find !== '') plant.changes.push({ file, find, put })
@@ -72,7 +72,8 @@ export function plantedFiles(plant) {
 }
 
 /** Where a plant can be seen: what sits in raft/ (or in the simulator's own disk) is looked for at raft level first. */
-export function levelsOf({ changes }) {
+export function levelsOf({ changes, known }) {
+  if (known?.level === 'disaster') return ['disaster']
   return changes.some(({ file }) => /^src\/(raft|sim)\//.test(file)) ? ['raft', 'cluster'] : ['cluster']
 }
 

@@ -279,8 +279,17 @@ export class MemEngine implements Engine {
     this.#flushedAt = at
   }
 
-  /** Simulates a power failure: reverts to the flushed state, and drops all pending callbacks. The engine stays usable; see `reopen`. */
-  crash(): void {
+  /** What would survive a crash now. */
+  get flushed(): readonly TreeView[] {
+    return this.#flushed
+  }
+
+  /**
+   * Simulates a power failure: reverts to the flushed state, and drops all pending callbacks. The engine stays usable; see `reopen`.
+   * @param found  replaces the flushed state
+   */
+  crash(found = this.#flushed): void {
+    this.#flushed = found
     this.#incarnation++
     this.#changes++
     this.#submits = []

@@ -32,7 +32,12 @@ export function register(program: Command): void {
     .option('--seeds <k>', 'run this many consecutive seeds', wholeNumber)
     .option('--from <n>', 'first seed of --seeds', wholeNumber, 1)
     .option('--until <time>', 'end each run at this simulated time (60s, 1500ms)', duration)
-    .option('--level <level>', 'raft (one Raft group), cluster (PD, stores and clients) or both', level, 'both')
+    .option(
+      '--level <level>',
+      'raft (one Raft group), cluster (PD, stores and clients), both, or disaster (only that drill)',
+      level,
+      'both',
+    )
     .option('--log <how>', '"full": print every event as it happens', logMode)
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: also corrupt and fill disks')
@@ -153,8 +158,8 @@ function duration(text: string): number {
 }
 
 function level(text: string): Level | 'both' {
-  if (text === 'raft' || text === 'cluster' || text === 'both') return text
-  throw new InvalidArgumentError('Expected raft, cluster or both.')
+  if (text === 'raft' || text === 'cluster' || text === 'both' || text === 'disaster') return text
+  throw new InvalidArgumentError('Expected raft, cluster, both or disaster.')
 }
 
 function logMode(text: string): 'full' {

@@ -1,7 +1,7 @@
 import type { OracleFailure } from './failure.js'
 import { formatEvent, type Trace } from './trace.js'
 
-export type Level = 'raft' | 'cluster'
+export type Level = 'raft' | 'cluster' | 'disaster'
 
 /** The result of one seed. */
 export interface Outcome {
@@ -41,7 +41,7 @@ export function report(outcome: Outcome, commit: string): string {
   const flags = [
     outcome.disksFail === true ? ' --disks' : '',
     outcome.isOneZone === true ? ' --one-zone' : '',
-    outcome.level === 'cluster' && outcome.knobs === undefined ? ' --usual-knobs' : '',
+    outcome.level !== 'raft' && outcome.knobs === undefined ? ' --usual-knobs' : '',
   ].join('')
   return [
     `✗ sim  seed=${outcome.seed}  level=${outcome.level}  commit=${commit}  at=${outcome.simulatedMs.toFixed(1)}ms  phase=${outcome.phase}`,

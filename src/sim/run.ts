@@ -31,6 +31,7 @@ export async function runSeed(level: Level, options: SeedOptions): Promise<Outco
   const clock = performance
   const wallMs = (): number => clock.now()
   if (level === 'raft') return await runRaftLevel({ ...options, wallMs })
+  if (level === 'disaster') return await (await import('./disaster/run.js')).runDisasterDrill({ ...options, wallMs })
   const drill = await drills.get(options.seed % drillEach)?.({ ...options, wallMs })
   const outcome = drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
   if (options.seed % drillEach !== logBackupRemainder || outcome.failure !== undefined || options.untilMs !== undefined)

@@ -379,6 +379,16 @@ export class SimDisk {
     return { kept, pending }
   }
 
+  /** Copies what is durable, except for staged files. @returns a function that puts the copy back while the machine is off */
+  copy(): () => void {
+    const [log, rows] = [this.#durable.clone(), this.#engine?.flushed ?? new MemEngine({ defer: () => {} }).flushed]
+    return () => {
+      this.#durable = log.clone()
+      this.#memLog.crash(0, log)
+      this.#engine?.crash(rows)
+    }
+  }
+
   /** A new, empty disk in the same machine. */
   wipe(): void {
     this.crash(true)

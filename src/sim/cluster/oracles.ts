@@ -83,6 +83,8 @@ export class ClusterOracles {
   readonly leases: LeaseWatch
   readonly pdLeases: LeaseWatch
   readonly audit = new RegionAudit()
+  /** False in a run whose disasters break Raft's rules on purpose. */
+  isOn = true
   readonly #removals = new RemovalWatch()
   readonly #changes = new ChangeWatch()
   readonly #seen = new Map<string, SeenPeer>()
@@ -97,10 +99,11 @@ export class ClusterOracles {
   }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {
-    ;(isPd ? this.pdSafety : this.safety).beforeLog(disk.name, ops, disk.log)
+    if (this.isOn) (isPd ? this.pdSafety : this.safety).beforeLog(disk.name, ops, disk.log)
   }
 
   onLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {
+    if (!this.isOn) return
     ;(isPd ? this.pdSafety : this.safety).onLog(disk.name, ops, disk.log)
     if (isPd) return
     this.#removals.onLog(ops)
@@ -137,6 +140,7 @@ export class ClusterOracles {
   }
 
   onPdSent(node: string, { regionId, message }: RaftEnvelope, disk: SimDisk): void {
+    if (!this.isOn) return
     checkPromise(node, regionId, message, disk.durable)
     this.pdLeases.onSent(node, regionId, message, this.view.nowMs())
     const term = this.pdSafety.onSent(node, regionId, message, disk.log)
@@ -144,7 +148,7 @@ export class ClusterOracles {
   }
 
   onStoreSent(host: StoreMachine, { regionId, message, from, to, isTombstone }: RaftEnvelope): void {
-    if (isTombstone) return
+    if (isTombstone || !this.isOn) return
     const { disk, node } = host
     this.#storeOf.set(from.peerId, from.storeId)
     this.#storeOf.set(to.peerId, to.storeId)
@@ -227,7 +231,7 @@ export class ClusterOracles {
   /** Runs periodically: checks what a store reports about its peers against its log and its engine. */
   check(host: StoreMachine): readonly Replica[] {
     const { store, node, disk } = host
-    if (store === undefined) return []
+    if (store === undefined || !this.isOn) return []
     const replicas = this.audit.check(node.name, disk.engine, this.view.safePoint())
     for (const info of store.peers(0)) {
       this.#onInfo(host, info)

@@ -22,6 +22,11 @@ import { describeSettings, drawPdSettings } from './timings.js'
 export const pdClientPort = 2379
 const pdPeerPort = 2380
 
+interface Group {
+  readonly members: readonly PdMember[]
+  readonly founderIds?: readonly number[] | undefined
+}
+
 /** The machine of a PD member. It assembles the process on each start. */
 export class PdHost {
   pd: PdNode | undefined
@@ -70,6 +75,13 @@ export class PdHost {
     this.disk.wipe()
   }
 
+  /** Wipes the disk of a stopped member. Its next process starts from what `recover-pd` has written there, or else joins. */
+  loseData(): void {
+    this.pd = this.links = undefined
+    this.memberId = 0
+    this.disk.wipe()
+  }
+
   async #start(env: SimEnv): Promise<void> {
     const { world, disk, node } = this
     const { secret } = world
@@ -98,8 +110,8 @@ export class PdHost {
       else world.fatal(node, env, error)
     }
     const raftLog = disk.openLog(env, onFatal)
-    const members = this.memberId === this.own.memberId ? this.#founders : await this.#enter(env, raftLog, assembly)
-    const founderIds = this.#founders.map(member => member.memberId)
+    const { members, founderIds = this.#founders.map(member => member.memberId) } =
+      this.memberId === this.own.memberId ? { members: this.#founders } : await this.#enter(env, raftLog, assembly)
     this.pd = assembly.create({
       name: node.name,
       memberId: this.memberId,
@@ -116,8 +128,8 @@ export class PdHost {
     await world.gateway?.servePd(env, `${node.name}:${pdClientPort}`, assembly.handlers)
   }
 
-  /** Joins the group, unless the log shows that it already has. @returns the member list from the join */
-  async #enter(env: SimEnv, raftLog: RaftLog, { hello }: PdAssembly): Promise<readonly PdMember[]> {
+  /** Joins the group, unless the log shows that it already has. @returns the members and founders from the join */
+  async #enter(env: SimEnv, raftLog: RaftLog, { hello }: PdAssembly): Promise<Group> {
     const {
       own,
       own: { name },
@@ -125,25 +137,26 @@ export class PdHost {
     } = this
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const known = keeper.load({ name, members: undefined })
-    const { memberId, peers = [] } =
-      known !== undefined && known.memberId !== 0
-        ? known
-        : await new MemberBootstrap({
-            ...own,
-            env,
-            keeper,
-            members: [],
-            others: pdAddresses,
-            isJoining: true,
-            clientUrls: () => own.clientUrls,
-            isStopped: () => false,
-            openChannel: address => openChannel({ env, address, hello, secret }),
-          }).run(known)
+    const {
+      memberId,
+      founderIds,
+      peers = [],
+    } = known !== undefined && known.memberId !== 0
+      ? known
+      : await new MemberBootstrap({
+          ...own,
+          env,
+          keeper,
+          members: [],
+          others: pdAddresses,
+          isJoining: true,
+          clientUrls: () => own.clientUrls,
+          isStopped: () => false,
+          openChannel: address => openChannel({ env, address, hello, secret }),
+        }).run(known)
     this.memberId = memberId
-    return [
-      ...peers.filter(peer => peer.name !== name).map(peer => ({ ...peer, clientUrls: [] })),
-      { ...own, memberId },
-    ]
+    const others = peers.filter(peer => peer.name !== name).map(peer => ({ ...peer, clientUrls: [] }))
+    return { members: [...others, { ...own, memberId }], founderIds }
   }
 
   #collectVersions(env: SimEnv, node: PdNode): void {

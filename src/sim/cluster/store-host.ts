@@ -8,6 +8,7 @@ import type { LogBackupHost } from '../../logbackup/store/api.js'
 import { IdentityKeeper } from '../../server/store/identity.js'
 import type { StoreIdentity } from '../../server/store/identity.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
+import { surveyHandler } from '../../server/store/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks } from '../../transport/api.js'
 import { ownFeatures } from '../../wire/features.js'
@@ -133,7 +134,18 @@ export class StoreHost {
         )
       },
     }))
-    await assembly.listen(this.address)
+    const SurveyStore = surveyHandler(() => {
+      const { pd, knownStores, identity, incarnation, adapter, clusterFeatures: features, historySinceMs } = assembly
+      if (pd === undefined || identity === undefined) return undefined
+      return {
+        ...{ keeper, raftLog, pd, knownStores, identity, features, historySinceMs },
+        engine: disk.engine,
+        meta: this.#meta(env, identity.storeId),
+        incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0,
+        timestampMs: adapter?.timestampMs ?? env.clock.wallMs(),
+      }
+    })
+    await assembly.listen(this.address, { handlers: { SurveyStore } })
     await assembly.join()
     const { storeId, clusterId } = assembly.identity!
     const store = { handlers: assembly.handlers, storeId: () => storeId, clusterId: () => clusterId }

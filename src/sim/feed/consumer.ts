@@ -34,6 +34,10 @@ export interface ConsumerOptions {
   /** Files are ingested into the range, so a gap may come at any time. */
   readonly meetsIngests: boolean
   readonly addressOf: (storeAddress: string, port: Port) => string
+  /** Whether a disaster justifies any final error of a subscription at this position. */
+  readonly mayFail?: (position: bigint) => boolean
+  /** The consumer stays paused while this holds. */
+  readonly isAway?: () => boolean
 }
 
 /** A changefeed from its start to a gap, with all its subscriptions. */
@@ -104,6 +108,11 @@ export class Consumer implements StreamOwner {
     this.#spawn(() => this.#follow())
   }
 
+  /** Brings the `mark` of the current run up to date. */
+  saveMark(): void {
+    if (this.#attempt !== undefined) this.#attempt.run.mark = markOf(this.#attempt)
+  }
+
   /** Calls `done` with a new timestamp. */
   timestamp(done: (ts: bigint) => void): void {
     this.#spawn(async () => {
@@ -168,6 +177,7 @@ export class Consumer implements StreamOwner {
       await this.#supervise(attempt)
       if (attempt.end === 'gap') run = undefined
       if (!this.world.isHealed) await this.#sleep(Math.min(this.#random.exponential(awayMeanMs), 3 * awayMeanMs))
+      while (this.options.isAway?.() === true) await this.#sleep(tickMs)
     }
   }
 
@@ -183,7 +193,8 @@ export class Consumer implements StreamOwner {
       // In place of gRPC's keep-alive, which notices a machine that has lost its power.
       for (const { connection, storeEnv } of this.#links.values())
         if (storeEnv?.isDead === true) connection.close('no response to a ping')
-      if (!this.world.isHealed && this.world.scheduler.now > pauseAtMs) this.#end(attempt, 'pause')
+      const isDue = !this.world.isHealed && this.world.scheduler.now > pauseAtMs
+      if (isDue || this.options.isAway?.() === true) this.#end(attempt, 'pause')
     }
   }
 
@@ -282,7 +293,7 @@ export class Consumer implements StreamOwner {
     const isJustified = reason.includes('GC safe point')
       ? history.position < safePoint
       : this.options.meetsIngests && reason.includes('import')
-    if (!isJustified)
+    if (!isJustified && this.options.mayFail?.(history.position) !== true)
       throw history.failure(feedRules.gap, `it is at ${history.position}, the safe point at ${safePoint}: ${reason}`)
     this.#end(attempt, 'gap')
   }

@@ -82,6 +82,10 @@ export class FeedHistory {
     return new OracleFailure(rule, file, `${who}: ${facts}`, [regionId])
   }
 
+  get rows(): readonly StoredVersion[] {
+    return [...this.#rows.values()].flat()
+  }
+
   get rowCount(): number {
     return this.#rows.size
   }

@@ -33,7 +33,7 @@ const ranges = [
 ]
 
 /** The feed has ports of its own, so that it also runs in seeds whose other clients do not use the gateway. */
-const addressOf = (address: string, port: Port): string =>
+export const addressOf = (address: string, port: Port): string =>
   address.replace(/\d+$/, number => String(Number(number) + 1_000 * (3 + ports.indexOf(port))))
 
 interface Served {
@@ -42,29 +42,33 @@ interface Served {
   readonly changes: ChangeStream
 }
 
+function drawConsumers(world: ClusterWorld, plan: FeedPlan): readonly ConsumerOptions[] {
+  const random = world.random.fork('feeds')
+  const view = hasV1Txns(world.plan) ? v1View : v2View
+  const options = plan.consumers.map(
+    (style, at): ConsumerOptions => ({
+      style,
+      view,
+      range: at === 0 ? ranges[0]! : random.pick(ranges)!,
+      meetsIngests: false,
+      addressOf,
+    }),
+  )
+  const range = world.watchedIngests?.range
+  if (range !== undefined) options.push({ style: 'ticdc', view: v2View, range, meetsIngests: true, addressOf })
+  return options
+}
+
 export class SimFeeds implements Feeds {
   readonly #world: ClusterWorld
   readonly #plan: FeedPlan
-  readonly #consumers: Consumer[]
+  readonly consumers: readonly Consumer[]
   readonly #served = new Map<string, Served>()
 
-  constructor(world: ClusterWorld, plan: FeedPlan) {
+  constructor(world: ClusterWorld, plan: FeedPlan, options = drawConsumers(world, plan)) {
     this.#world = world
     this.#plan = plan
-    const random = world.random.fork('feeds')
-    const view = hasV1Txns(world.plan) ? v1View : v2View
-    const options = plan.consumers.map(
-      (style, at): ConsumerOptions => ({
-        style,
-        view,
-        range: at === 0 ? ranges[0]! : random.pick(ranges)!,
-        meetsIngests: false,
-        addressOf,
-      }),
-    )
-    const range = world.watchedIngests?.range
-    if (range !== undefined) options.push({ style: 'ticdc', view: v2View, range, meetsIngests: true, addressOf })
-    this.#consumers = options.map((one, at) => new Consumer(world as Scene, world.addGuest(`feed-${at + 1}`), one))
+    this.consumers = options.map((one, at) => new Consumer(world as Scene, world.addGuest(`feed-${at + 1}`), one))
   }
 
   async serveStore(env: SimEnv, address: string, clusterId: bigint, changes: ChangeStream): Promise<void> {
@@ -88,17 +92,17 @@ export class SimFeeds implements Feeds {
   }
 
   start(): void {
-    for (const consumer of this.#consumers) consumer.start()
+    for (const consumer of this.consumers) consumer.start()
   }
 
   async catchUp(pass: () => Promise<void>): Promise<void> {
     const { scheduler, plan } = this.#world
     const untilMs = scheduler.now + behindMsMax + plan.transactions.lockTtlMs + 2 * longestElectionMs(plan)
     const goal: { ts?: bigint } = {}
-    this.#consumers[0]!.timestamp(ts => (goal.ts = ts))
+    this.consumers[0]!.timestamp(ts => (goal.ts = ts))
     for (;;) {
       const { ts } = goal
-      const lagging = ts === undefined ? 'PD' : this.#consumers.map(one => one.lagging(ts)).find(Boolean)
+      const lagging = ts === undefined ? 'PD' : this.consumers.map(one => one.lagging(ts)).find(Boolean)
       if (lagging === undefined) return
       if (scheduler.now > untilMs) throw new OracleFailure(feedRules.live, file, `${lagging}, and not at ${ts}`)
       await pass()
@@ -107,7 +111,7 @@ export class SimFeeds implements Feeds {
 
   async settle(pass: () => Promise<void>): Promise<void> {
     await this.catchUp(pass)
-    for (const consumer of this.#consumers) consumer.close()
+    for (const consumer of this.consumers) consumer.close()
   }
 
   checkIdle(): void {
@@ -122,7 +126,7 @@ export class SimFeeds implements Feeds {
 
   check(all: readonly StoredVersion[]): void {
     const versions = new Versions(all)
-    for (const consumer of this.#consumers) {
+    for (const consumer of this.consumers) {
       const histories = consumer.runs.flatMap(run => run.histories)
       for (const history of histories) history.checkRows(versions)
       if (consumer.options.meetsIngests) this.#checkIngests(consumer, all)
@@ -147,7 +151,7 @@ export class SimFeeds implements Feeds {
   }
 
   get rows(): number {
-    return this.#consumers
+    return this.consumers
       .flatMap(({ runs }) => runs.flatMap(run => run.histories))
       .reduce((sum, one) => sum + one.rowCount, 0)
   }
