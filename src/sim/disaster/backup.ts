@@ -4,10 +4,10 @@ import type { Summary } from '../../backup/catalog.js'
 import { BackupError } from '../../backup/errors.js'
 import { findPoint, readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { Log } from '../../backup/log/intervals.js'
+import { identityPath } from '../../backup/storage/api.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { logCodec } from '../../engine/log-codec.js'
 import { encodeContinuousTask } from '../../logbackup/task-info.js'
 import { userKey } from '../../mvcc/keys.js'
 import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
@@ -32,7 +32,6 @@ const rules = {
 /** How long the log of a healthy cluster may take to advance, or its end to be reported. */
 const catchUpMsMax = 45_000
 const stepMs = 500
-const codec = { ...plainCodec, sha256: logCodec.sha256 }
 
 function storageOf({ files }: Bucket): BackupStorage {
   const below = (folder: string): string[] =>
@@ -71,9 +70,10 @@ export class Backup {
   ) {
     this.#random = world.random.fork('backup')
     this.bucket = new Bucket(world, this.#random.fork('bucket'))
+    this.bucket.files.set(identityPath, utf8('{}'))
     this.#storage = storageOf(this.bucket)
     const settings = { isEnabled: true, maxFlushIntervalMs: 0, continuousFlushIntervalMs, fileBytes: 1 << 20 }
-    for (const host of world.storeHosts) host.logBackup = env => ({ ...this.bucket.hostOf(env, settings), codec })
+    for (const host of world.storeHosts) host.logBackup = env => this.bucket.hostOf(env, settings)
   }
 
   /** Does what `karst backup stop` and `karst backup create --continuous` do. */
@@ -81,11 +81,13 @@ export class Backup {
     const { world } = this
     await world.command('backup stop', async ({ pd }) => {
       const { task } = await pd.controlLogBackup({})
-      if (task !== undefined) await pd.controlLogBackup({ action: 'stop', revision: task.revision })
+      await pd.controlLogBackup({ action: 'stop', revision: task?.revision ?? 0n })
     })
     const startTs = await world.now()
     this.#folder = `log-${nameOf(startTs)}`
-    const info = encodeContinuousTask({ noop: {} }, startTs, this.#folder)
+    // Stores make more checks in a directory than in an object store.
+    const backend = this.#random.chance(0.5) ? { local: { path: '/backups' } } : { noop: {} }
+    const info = encodeContinuousTask(backend, startTs, this.#folder)
     await world.command('backup create', ({ pd }) => pd.controlLogBackup({ action: 'start', info, startTs }))
     world.note('newLog', this.#folder)
     await this.catchUp(false)
@@ -106,6 +108,7 @@ export class Backup {
     return readLogs(
       this.#storage,
       [...this.#bases.values()].map(({ summary }) => summary),
+      plainCodec,
     )
   }
 
@@ -172,7 +175,7 @@ export class Backup {
       const key = engineKeyOf(text)
       return [toHex(key), { key, startTs: baseTs, commitTs: baseTs, isDelete: false, value: utf8(value) }] as const
     })
-    const versions = await replay({ files, checkpoint: checkpoint!, codec }, new Map(copied), baseTs, toTs)
+    const versions = await replay({ files, checkpoint: checkpoint!, codec: plainCodec }, new Map(copied), baseTs, toTs)
     return new Map([...versions.values()].map(({ key, value }) => [textOfKey(userKey(key)), fromUtf8(value)]))
   }
 

@@ -92,11 +92,13 @@ class Drill {
     world.isHealed = false
     world.nemesis.start()
     backup.bucket.meanDelayMs = random.pick([5, 5, 300])!
+    backup.bucket.failureChance = random.pick([0, 0, 0.05])!
     let isOver = false
     const heal = (): void => {
       if (isOver) return
       world.isHealed = isOver = true
       world.nemesis.heal()
+      backup.bucket.failureChance = 0
     }
     world.scheduler.after(random.between(0.3, 1) * faultsMsMax, heal)
     await this.#observe(random.between(500, 2_500))
