@@ -3,6 +3,7 @@ import { runClusterLevel } from './cluster/run.js'
 import { runTimestampDrill } from './cluster/timestamp-drill.js'
 import type { Level, Outcome } from './outcome.js'
 import { runRaftLevel } from './raft-level/run.js'
+import type { RunOptions } from './raft-level/run.js'
 
 export interface SeedOptions {
   readonly seed: number
@@ -23,22 +24,34 @@ const drills = new Map([
   [5, runCommitOrderDrill],
 ])
 
-/** These seeds end with a log backup in a world of its own, which has the faults of a cluster seed. */
-const logBackupRemainder = 3
+type Drill = (options: RunOptions) => Promise<Outcome>
+
+// These drills are loaded on demand, because they need the gateway's protobuf definitions.
+const logBackup: Drill = async options => await (await import('./log-backup/run.js')).runLogBackupDrill(options)
+const disaster: Drill = async options => await (await import('./disaster/run.js')).runDisasterDrill(options)
+
+/** Some cluster seeds end with a drill in a world of its own. Each costs nearly as much as the seed, so they are few. */
+const lastDrillEach = 32
+const lastDrills = new Map([
+  [3, logBackup],
+  [11, logBackup],
+  [15, disaster],
+  [19, disaster],
+  [27, disaster],
+  [31, disaster],
+])
 
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */
 export async function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
   const clock = performance
   const wallMs = (): number => clock.now()
   if (level === 'raft') return await runRaftLevel({ ...options, wallMs })
-  if (level === 'disaster') return await (await import('./disaster/run.js')).runDisasterDrill({ ...options, wallMs })
+  if (level === 'disaster') return await disaster({ ...options, wallMs })
   const drill = await drills.get(options.seed % drillEach)?.({ ...options, wallMs })
   const outcome = drill?.failure === undefined ? await runClusterLevel({ ...options, wallMs }) : drill
-  if (options.seed % drillEach !== logBackupRemainder || outcome.failure !== undefined || options.untilMs !== undefined)
-    return outcome
-  // Only this drill needs the gateway's protobuf definitions.
-  const logged = await (await import('./log-backup/run.js')).runLogBackupDrill({ ...options, wallMs })
-  return logged.failure === undefined ? outcome : logged
+  if (outcome.failure !== undefined || options.untilMs !== undefined) return outcome
+  const last = await lastDrills.get(options.seed % lastDrillEach)?.({ ...options, wallMs })
+  return last?.failure === undefined ? outcome : last
 }
 
 /** Runs a seed twice to check determinism. `otherHash` is set if the second run differs. */

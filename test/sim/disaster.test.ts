@@ -1,0 +1,39 @@
+import { spawnSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import t from 'tap'
+import { drawDisasterPlan } from '../../src/sim/disaster/plan.js'
+import { SimRandom } from '../../src/sim/random.js'
+import { runTwice } from '../../src/sim/run.js'
+import { isLong } from '../long.js'
+import { mustPass } from './runs.js'
+
+const seeds = Array.from({ length: 40 }, (_, at) => at + 1)
+const disastersOf = (seed: number): string =>
+  drawDisasterPlan(new SimRandom(seed, 'disaster').fork('plan')).disasters.join()
+
+t.test('backups and consumers are right after each kind of disaster', async t => {
+  const kinds = ['majority', 'copy', ...(isLong ? ['allStores', 'pd', 'minority', 'outage'] : [])]
+  for (const kind of kinds) {
+    const seed = seeds.find(one => (isLong ? disastersOf(one).startsWith(kind) : disastersOf(one) === kind))!
+    const { faults, operations } = await mustPass(t, 'disaster', seed, false, true)
+    t.ok(faults[kind], `seed ${seed} has the disaster ${kind}`)
+    t.ok(operations.ok > 0, 'points were restored')
+  }
+})
+
+t.test('the drill is deterministic', { skip: !isLong }, async t => {
+  const { outcome, otherHash } = await runTwice('disaster', { seed: 11, untilMs: undefined, print: undefined })
+  t.same([outcome.failure, otherHash], [undefined, undefined])
+})
+
+t.test('the drill catches the injected bugs', { skip: !isLong }, async t => {
+  const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
+  const names = ['disaster-recovery-unnoticed', 'disaster-copy-overwrites-log', 'disaster-rewind-unnoticed']
+  const { stdout } = spawnSync(process.execPath, [hunter, '--json', '--seeds', '20', ...names], { encoding: 'utf8' })
+  const results = stdout
+    .trim()
+    .split('\n')
+    .map(line => JSON.parse(line) as Readonly<Record<string, string | undefined>>)
+  t.equal(results.length, names.length)
+  for (const { name, status, cleanRule } of results) t.same([status, cleanRule], ['found', undefined], String(name))
+})
