@@ -96,12 +96,24 @@ export class Backup {
   }
 
   async takeBase(): Promise<void> {
-    const { clusterId, ...base } = await this.world.command('a full backup', async client => ({
+    const storedTs = await this.#storedTs()
+    const { clusterId, log, ...base } = await this.world.command('a full backup', async client => ({
+      // The rule of backup/log/running-log.ts, which needs real checksums and a real clock.
+      log: await client.pd
+        .controlLogBackup({})
+        .then(({ task }) =>
+          task && task.endReason === undefined && storedTs <= task.checkpointTs ? this.#folder : null,
+        ),
       ...(await readSnapshot(client)),
       clusterId: String(client.pd.clusterId),
     }))
     const name = nameOf(base.ts as Ts)
-    this.#bases.set(name, { ...base, summary: { name, status: 'complete', ts: String(base.ts), clusterId } })
+    this.#bases.set(name, { ...base, summary: { name, status: 'complete', ts: String(base.ts), clusterId, log } })
+  }
+
+  /** The checkpoint of the newest log, as the location has it. */
+  async #storedTs(): Promise<bigint> {
+    return (await this.#logs()).find(log => log.folder.name === this.#folder)?.checkpoint?.checkpointTs ?? 0n
   }
 
   #logs(): Promise<Log[]> {
@@ -127,8 +139,8 @@ export class Backup {
       })
       if (mayEnd && problem !== undefined) return false
       await world.pass(stepMs)
-      const reachedTs = (await this.#logs()).find(log => log.folder.name === this.#folder)?.checkpoint?.checkpointTs
-      if (reachedTs !== undefined && reachedTs >= wantedTs) return true
+      const reachedTs = await this.#storedTs()
+      if (reachedTs >= wantedTs) return true
       if (world.scheduler.now < untilMs) continue
       const facts = `${this.#folder} is at ${reachedTs}, and not at ${wantedTs}: ${problem ?? 'no problem is reported'}`
       throw new OracleFailure(mayEnd ? rules.visible : rules.falseAlarm, file, `${facts}; ${describeState(world)}`)

@@ -219,7 +219,7 @@ class Drill {
     const blind = { afterTs: composeTs(world.wallMs - 1, 0), untilTs: composeTs(world.issuedUntilMs + 1, 0) }
     world.start(world.nodes)
     await this.#observe(random.pick([300, 5_000, 7_000])!)
-    if (random.chance(0.3)) await backup.takeBase()
+    if (random.chance(0.6)) await backup.takeBase()
     this.#workload.stop()
     world.stop(world.nodes)
     consumers.pauseSome()
