@@ -18,6 +18,8 @@ export class Route {
   isCurrent = true
   /** The number of consecutive attempts that found no leader. */
   misses = 0
+  /** The number of responses in which a store had an older epoch of the region. */
+  olderEpochs = 0
   /** When the region's replicas were last fetched to look for a nearer one. */
   reviewedAtMs = -Infinity
   /** Rotates through the peers while no leader is known. */

@@ -24,6 +24,9 @@ interface Knowledge {
 const hop = (pause: BackoffKind, reason: string): Reaction => ({ then: 'hop', pause, reason })
 const wait = (pause: BackoffKind, reason: string, leastMs = 0): Reaction => ({ then: 'wait', pause, reason, leastMs })
 
+/** After this many responses with an older epoch than the cached one, the route is fetched from PD. */
+const olderEpochsMax = 4
+
 type Of<Kind extends RegionError['kind']> = Extract<RegionError, { kind: Kind }>
 
 /**
@@ -42,7 +45,7 @@ export function reactTo(
     case 'NotLeader':
       return onNotLeader(error, route, peer, known, reason)
     case 'EpochNotMatch':
-      return onEpochNotMatch(error, route, isReplicaRead ? route.leader : peer, known.cache, reason)
+      return onEpochNotMatch(error, route, isReplicaRead ? route.leader : peer, known, reason)
     case 'RegionNotFound':
     case 'MismatchPeerId':
       return onReplicaGone(route, known, reason)
@@ -117,13 +120,15 @@ function onEpochNotMatch(
   error: Of<'EpochNotMatch'>,
   route: Route,
   leader: PeerRef | undefined,
-  cache: RegionCache,
+  { cache, finder }: Knowledge,
   reason: string,
 ): Reaction {
   const theirs = error.currentRegions.find(region => region.regionId === route.region.regionId)
   if (theirs !== undefined && epochIsStale(theirs.epoch, route.region.epoch)) {
     // The peer has not applied the newer epoch yet, or no longer leads. The other peers know which.
     route.setLeader(undefined)
+    // If that goes on, the epoch may be gone for good, because the cluster was started from an older copy of its folders.
+    if (++route.olderEpochs % olderEpochsMax === 0) finder.refresh(route)
     return wait('epochBehind', `${reason}: the store is behind`)
   }
   for (const region of error.currentRegions) cache.insert(region, leader && peerOnStore(region, leader.storeId))

@@ -380,6 +380,25 @@ t.test("the client finds a moved leader from the stores' hints before PD knows i
   }
 })
 
+t.test('the client drops routes whose epochs the cluster has lost by starting from a copy', async t => {
+  const [whole, halves] = [[makeRegion(1, '', '', 3)], [makeRegion(2, '', 'm', 4), makeRegion(1, 'm', '', 4)]]
+  const merged = [makeRegion(1, '', '', 6)]
+  for (const [abandoned, copy] of [
+    [halves, whole],
+    [merged, halves],
+  ] as const) {
+    for (const keys of ['az', 'za']) {
+      const { cluster, env, raw } = await warm(new FakeCluster([...abandoned]))
+      await env.settle(raw.put('z', 'v'))
+      cluster.reshape(copy, true)
+      for (const key of keys) {
+        await env.settle(raw.put(key, 'new'))
+        t.equal(text(await env.settle(raw.get(key))), 'new')
+      }
+    }
+  }
+})
+
 t.test('a closed client says so', async t => {
   const { env, raw, client, cluster } = await warm()
   cluster.leaders.delete(1)
