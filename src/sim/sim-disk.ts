@@ -75,8 +75,8 @@ export class SimDisk {
   engineHangsUntil = 0
   /** Reads that start before this time miss the cache, and take seconds. */
   slowReadsUntil = 0
-  /** The number of syncs that were requested. */
-  syncs = 0
+  /** The number of appends to the log that had Raft entries. */
+  entryAppends = 0
   /** The next sync fails. */
   failNextSync = false
   /** Every sync fails, also after a restart. */
@@ -310,7 +310,6 @@ export class SimDisk {
     const took = 0.05 + this.syncDelayMs + this.#random.exponential(this.quality.syncMeanMs) + bytes / 200_000
     const at = Math.max(now + took, this.#lastSyncAt + 0.001, this.stuckUntil, this.#slowSyncEnd(now))
     this.#lastSyncAt = at
-    this.syncs++
     env.post(at - now, () => {
       this.#endSync(env, run)
     })
@@ -338,6 +337,7 @@ export class SimDisk {
   #watch(batch: LogBatch, onDurable: () => void): () => void {
     assert(batch instanceof OpBatch, 'a batch of this log')
     const sequence = ++this.#sequence
+    if (batch.ops.some(({ kind }) => kind === 'entries')) this.entryAppends++
     this.#pending.push({ sequence, ops: [...batch.ops] })
     return () => {
       this.#settleThrough(sequence)

@@ -9,15 +9,15 @@ export const listedMs = 900
  * What a store needs in order to notice its degradation. A disk that is never written does not show that it is slow.
  * - `nothing`: it notices by itself
  * - `replica`: a voter of some region
- * - `writes`: about one log sync a second
+ * - `writes`: about one append of entries a second
  */
 export type Evidence = 'nothing' | 'replica' | 'writes'
 
 interface Degraded {
   readonly host: StoreHost
   readonly evidence: Evidence
-  /** The disk's count of syncs, and the time, at the first poll. */
-  since?: { readonly syncs: number; readonly atMs: number }
+  /** The disk's count of appends, and the time, at the first poll. */
+  since?: { readonly appends: number; readonly atMs: number }
 }
 
 /** The degraded stores that PD must list as a problem, and has not listed yet. */
@@ -41,7 +41,7 @@ export class ListedStores {
       .flatMap(({ node, pd }) => (node.isAlive && pd?.leadership?.health.findings()) || [])
       .filter(({ kind }) => conditionTable[kind].problem !== undefined)
       .map(({ subject }) => subject.storeId)
-    for (const one of this.#unlisted) one.since ??= { syncs: one.host.disk.syncs, atMs: scheduler.now }
+    for (const one of this.#unlisted) one.since ??= { appends: one.host.disk.entryAppends, atMs: scheduler.now }
     this.#unlisted = this.#unlisted.filter(({ host }) => !listed.includes(host.identity?.storeId))
   }
 
@@ -57,7 +57,8 @@ export class ListedStores {
       ({ pd }) => storeId !== undefined && pd?.isLeader === true && pd.state.stores.get(storeId)?.state === 'up',
     )
     if (!isKnown || since === undefined) return false
-    if (evidence === 'writes') return host.disk.syncs - since.syncs >= (world.scheduler.now - since.atMs) / 1_000
+    if (evidence === 'writes')
+      return host.disk.entryAppends - since.appends >= (world.scheduler.now - since.atMs) / 1_000
     return (
       evidence === 'nothing' ||
       world.leaders().some(({ region }) => region.peers.some(peer => peer.storeId === storeId && peer.role === 'voter'))

@@ -18,19 +18,22 @@ import { longestElectionMs } from './timings.js'
 import type { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/slowdown.ts'
-/** The share of the seeds that have this phase. It is larger if PD has elections. */
-const shares = { onePd: 0.04, threePds: 0.1 } as const
+/** The share of the suitable seeds that have this phase. It is larger if PD has elections. */
+const shares = { onePd: 0.05, threePds: 0.15 } as const
 /** How long leaders are observed at the full slowdown. */
 const observedMs = 20_000
 /** Slow links and event loops delay heartbeats, so their onset may cause elections for this long. */
 const onsetMs = 10_000
+const batchBytesMin = 4_096
 const restartMs = 2_000
 /** A restart of all processes needs several elections and registrations in a row. */
 const restartLimits = 3
 const stepMs = 250
 
 export function withSlowdown(plan: ClusterPlan, random: SimRandom): ClusterPlan {
-  if (!random.chance(plan.pds > 1 ? shares.threePds : shares.onePd)) return plan
+  // With a few tiny messages in flight, a sync carries one entry, and a request waits for a sync of each request before it.
+  const batches = plan.store.raftInflightMessagesMax * plan.store.raftMessageBytesMax >= batchBytesMin
+  if (!batches || !random.chance(plan.pds > 1 ? shares.threePds : shares.onePd)) return plan
   const [part, leastMs, mostMs] = random.pick([
     ['disks', 300, 700],
     ['disks', 900, 1_200],

@@ -1,3 +1,5 @@
+import { DiskState } from '../../common/cluster/conditions.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import { pendingPeersOf } from './followers.js'
 import type { Hibernation } from './hibernation.js'
@@ -10,13 +12,16 @@ import type { Lateness } from './timetable.js'
 import type { Turn } from '../turn.js'
 
 export interface TickPorts {
-  readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'syncLatency' | 'timetable'>
+  readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'disks' | 'elections' | 'env' | 'timetable'>
   readonly turn: Turn
   readonly hibernation: Hibernation
   readonly quarantine: Quarantine
   readonly heartbeats: RegionHeartbeats
   readonly lifecycle: Lifecycle
 }
+
+/** A sync that takes seconds counts as hung while it lasts. */
+const slowStates: readonly DiskState[] = [DiskState.Slow, DiskState.Hung]
 
 /** Runs one tick for each replica that is due (timetable.ts). */
 export class PeerTicks {
@@ -58,8 +63,9 @@ export class PeerTicks {
   #pollPeer(peer: Peer, now: number): void {
     const { shared, turn, lifecycle } = this.#ports
     const isUnderWay = peer.isLeader && !peer.pending.isEmpty && shared.deps.links.isReplicating?.() === true
-    // An entry waits for the sync in progress, and then for its own.
-    const writeMsMax = storeLimits.requestTimeoutMs + Math.min(2 * shared.syncLatency.ms, storeLimits.requestTimeoutMs)
+    const isSlow = ({ storeId }: PeerRef): boolean => slowStates.includes(shared.disks.of(storeId))
+    const hasSlowDisks = peer.isLeader && !peer.pending.isEmpty && peer.region?.peers.some(isSlow) === true
+    const writeMsMax = hasSlowDisks ? storeLimits.slowWriteTimeoutMs : storeLimits.requestTimeoutMs
     if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.callbacks, now - writeMsMax)
     peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
     if (!peer.driver.rounds.isEmpty) turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
