@@ -27,7 +27,10 @@ const report = {
 const synced = { flush: 9, head: 'one', wantedTs: late, writesCheckpoint: true, isBackingUp: true }
 
 export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: readonly LogBackupRequests[N][] } = {
-  SyncLogBackup: [{ ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes }],
+  SyncLogBackup: [
+    { ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes },
+    { ...report, spans: [], problem: '', failure: bytes, endReason: 'why', flushIntervalMs: 2_000 },
+  ],
   ControlLogBackup: [{ action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n) }],
 }
 
@@ -36,5 +39,8 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
     { ...synced, task },
     { ...synced, task: undefined },
   ],
-  ControlLogBackup: [{ task, problems: ['why'], failures: [bytes] }],
+  ControlLogBackup: [
+    { task, problems: ['why'], failures: [bytes] },
+    { task: { ...task, endReason: 'why' }, problems: [], failures: [], recoveredMs: 5, tsoGapsMs: [1, 2] },
+  ],
 }
