@@ -41,7 +41,7 @@ export const describeSource = (source: MasterKeySource): string =>
 export const describeKey = ({ source, arn }: Pick<MasterKey, 'source' | 'arn'>): string =>
   arn === undefined ? describeSource(source) : `the KMS key ${arn}`
 
-/** Names a key without revealing it. `sha256sum` of a key file begins with the same digits, if the file is in lower case and ends a line. */
+/** Names a key without revealing it. `sha256sum` begins with the same digits for a file that `openssl rand -hex 32` has written. */
 export const fingerprintOf = (key: Buffer): string =>
   createHash('sha256')
     .update(`${key.toString('hex')}\n`)

@@ -187,7 +187,7 @@ export class NodeEncryption {
       if (!(error instanceof MasterKeyError)) throw error
       const remedy =
         masterKey.type === 'file'
-          ? `Put the key back, or create a new one with \`(umask 077; openssl rand -hex 32 > ${masterKey.path})\` that karst's user can read`
+          ? `Put the key back, or create one as karst's user with \`(umask 077; openssl rand -hex 32 > ${masterKey.path})\``
           : 'Repair it, or set another master-key and send SIGHUP'
       throw new Error(`${error.message}. Do not stop this process. ${remedy}, and repeat the command`, { cause: error })
     })

@@ -428,7 +428,8 @@ export class Layout {
       if ((await this.#options.pd.runningAt(cluster.clusterId, owner.storeId)) !== undefined) {
         throw new StartupError(
           'addressInUse',
-          `address ${owner.address} belongs to store ${owner.storeId}, which is running. Give this node its own --addr and --advertise-addr.`,
+          `address ${owner.address} belongs to store ${owner.storeId}, which is running. ` +
+            'Give this node its own --addr and --advertise-addr.',
         )
       }
       throw new StartupError(

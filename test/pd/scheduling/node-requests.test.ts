@@ -85,6 +85,17 @@ t.test('a node that has adopted four stores rebuilds the replicas of one', async
   t.equal(model.first[3].regions, 4)
 })
 
+t.test('a node is not safe to stop if a member on its host has lost its master key', async t => {
+  const model = modelOf('abcde')
+  const hostOf = (name: string): string => hostNameOf(model.pd.state.nodes.named(name)!.stores[0]!.address)
+  model.voters = [voter('p1', hostOf('d')), voter('p2', hostOf('e')), voter('p3', 'other')]
+  const member = { memberId: 1, name: 'p1' }
+  model.pd.leadership.health.findings = () => [{ kind: 'master-key-lost', detail: '', subject: { member } }]
+  const reason = /^PD member p1 would lose its data.*encryption reseal --member p1/
+  t.match(model.ask('ChangeScheduling', command('begin-maintenance', 'd')), { error: { reason } })
+  t.same(model.explain('node-stop', 'e').obstacles, [])
+})
+
 t.test("a node is not safe to stop if its host's members are needed for PD's quorum", async t => {
   const model = modelOf('abcde')
   const hostOf = (name: string): string => hostNameOf(model.pd.state.nodes.named(name)!.stores[0]!.address)

@@ -26,6 +26,7 @@ const board = JSON.parse(boardText) as {
 const boundedLabels = [
   'node',
   'store',
+  'member',
   'le',
   'quantile',
   'kind',
@@ -56,7 +57,8 @@ const acceptedFinding = 'exit 3: karst_pd_tso_clock_ahead_ms metric names should
  * seconds of writes.
  */
 async function pagesUnderLoad(dataDir: string): Promise<string[]> {
-  const tls = new TestAuthority(folder(t)).create().issue('node')
+  // A certificate that expires soon gives every process a condition.
+  const tls = new TestAuthority(folder(t)).create().issue('node', { days: 13 })
   const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }
   const cluster = await startCluster({ dataDir, tls, timeoutMs: 300_000, storeConfig })
   try {

@@ -334,6 +334,16 @@ t.test('a node: the clone of a running one is never told to take its stores offl
   t.has(original.stores, [{ storeId, state: 'serving', restarts: 0 }])
 })
 
+t.test('a node: another number of stores keeps what was set online', async t => {
+  const site = await Site.withCluster(t)
+  const configOf = ({ stores }: Supervisor): string => `http://${stores[0]!.statusAddress}/config`
+  const changes = { 'backup.max-bytes-per-sec': '7MiB' }
+  const first = await site.node('n', { addr: anyPort, stores: '1' })
+  t.equal((await fetch(configOf(first), { method: 'POST', body: JSON.stringify(changes) })).status, 200)
+  await first.stop(0)
+  t.has(await (await fetch(configOf(await site.node('n', { addr: anyPort, stores: '2' })))).json(), changes)
+})
+
 t.test('a node: a partly deleted store, and a damaged record', async t => {
   const site = await Site.withCluster(t)
   const first = await site.node('n', { addr: anyPort, stores: '2' })
