@@ -6,9 +6,11 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
+import { createContinuous, stopTask } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import { openStorage } from '../../src/backup/storage/open.js'
+import { verifyLocation } from '../../src/backup/verify.js'
 import { withLink } from '../../src/cli/backup/link.js'
 import { hasSibling } from '../../src/gateway/import/backup-files.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -121,4 +123,27 @@ await t.test('karst backup', async t => {
     await t.rejects(createBackup(link, storage, options))
   })
   await waitFor('the store to cancel its upload', 10_000, () => isClosed || undefined)
+})
+
+await t.test('the stores write a log with the documented permissions, which hide that a file is missing', async t => {
+  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
+  const source = await startCluster({ stores: 1, dataDir: join(root, 'logged'), storeConfig })
+  t.teardown(() => source.close())
+  t.same(documentedPermissions('backup.md', 'create').stores, ['s3:GetObject', 's3:PutObject'])
+  s3.permissions = undefined
+  s3.fault = ({ request, action, key }, usual) =>
+    request.headers.via !== undefined && action !== 'put' && !s3.objects.has(key)
+      ? errorReply(403, 'AccessDenied')
+      : usual
+  const storage = await openStorage(`s3://${bucket}/logged`, { environment: s3.environment, retryMs: patienceMs })
+  const work = { concurrency: 2, bytesPerSecond: 0 }
+  const options = { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', usesNodeCredentials: false }
+  const { log } = await onCluster(source, link => createContinuous(link, storage, options))
+  await source.client().transact(txn => txn.put('k', 'v'))
+  t.match(await onCluster(source, stopTask), { isComplete: true })
+  t.match(await verifyLocation(storage, undefined, work), {
+    summary: { log },
+    logs: [{ name: log, files: 2 }],
+    failures: { length: 0 },
+  })
 })
