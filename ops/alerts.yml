@@ -78,6 +78,14 @@ groups:
           summary: 'store {{ $labels.store }} has a slow disk'
           runbook: 'PD moves its leaders away. See karst ctl slow, check the disk with iostat and dmesg, and replace it if it stays slow.'
 
+      - alert: KarstStoreLinksSlow
+        expr: max by (store) (karst_pd_condition{kind="links-slow"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'store {{ $labels.store }} is 700 ms or more from the quorums of its regions'
+          runbook: 'Its leaders move if other stores are nearer. karst ctl status shows the round-trip time. Check the network and the CPU of its host.'
+
       - alert: KarstEvictionForgotten
         # A new PD leader may miss a scrape, which must not restart the hour.
         expr: max by (store) (max_over_time(karst_pd_store_leaders_evicted[1m])) == 1

@@ -140,19 +140,7 @@ export class Leadership {
       placement: this.placement,
       merger: this.merger,
     })
-    this.health = new Health({
-      config,
-      tree,
-      liveness,
-      state,
-      stores: () => this.scheduler.storeViews(),
-      nowMs: () => this.#nowMs,
-      circumstances: this.#circumstances,
-      unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
-      verdicts: () => this.coordinator.cluster.conditions.refresh(),
-      memberFindings: port.memberFindings,
-      gcProblems: () => this.gc.problems(),
-    })
+    this.health = this.#newHealth()
     this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
@@ -192,6 +180,24 @@ export class Leadership {
     this.#nameCluster()
     this.timestamps.saveWindow()
     this.ids.reserve(0)
+  }
+
+  #newHealth(): Health {
+    const { state, memberFindings } = this.#port
+    const { config, tree, liveness } = this
+    return new Health({
+      config,
+      tree,
+      liveness,
+      state,
+      stores: () => this.scheduler.storeViews(),
+      nowMs: () => this.#nowMs,
+      circumstances: this.#circumstances,
+      unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
+      verdicts: () => this.coordinator.cluster.conditions.refresh(),
+      memberFindings,
+      gcProblems: () => this.gc.problems(),
+    })
   }
 
   #newMerger(): RegionMerger {

@@ -1,11 +1,21 @@
+import { groupOf, knownConditions } from '../common/cluster/conditions.js'
 import { stalledReplicasMax } from '../wire/messages.js'
 import type { HealthProblem, StoreHealth } from '../wire/messages.js'
 
-/** The replicas that a store reports as unable to apply. The last report of a silent store may be out of date. */
+/** A store gives these reasons for stalls that are due to its disk. */
+const diskReason = /^the (disk is full|engine )/
+
+/**
+ * The replicas that a store reports as unable to apply. The last report of a silent store may be out of date.
+ * If the store's disk is listed as a problem itself, the regions that it stalls are not.
+ */
 export function stalledReplicaProblems({ storeId, liveness, stats }: StoreHealth): HealthProblem[] {
   if (liveness !== 'up') return []
   const listed = stats.stalledReplicas?.slice(0, stalledReplicasMax) ?? []
-  const problems = listed.map(
+  const hasBadDisk = knownConditions(stats.conditions).some(({ kind }) => groupOf(kind).startsWith('disk-'))
+  const unexplained = listed.filter(({ reason }) => !(hasBadDisk && diskReason.test(reason)))
+  if (hasBadDisk && unexplained.length === 0) return []
+  const problems = unexplained.map(
     ({ regionId, appliedIndex, commitIndex, stalledMs, reason, advice }): HealthProblem => ({
       kind: 'region-cannot-apply',
       subject: regionId,

@@ -3,6 +3,7 @@ import type { KarstClient } from '../../src/client/client.js'
 import { createPdClient } from '../../src/client/pd-client.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { LogFields, LogLevel, Network } from '../../src/common/env.js'
+import type { Condition } from '../../src/common/cluster/conditions.js'
 import type { StoreId } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { PdClient } from '../../src/pd/api.js'
@@ -83,6 +84,9 @@ export class Cluster implements SimWorld {
   readonly txns = new Map<string, Txns>()
   readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
   readonly memberFigures = new Map<string, () => Readonly<Record<string, number>>>()
+  readonly slowScores = new Map<string, () => number>()
+  /** What the detectors of each store's or member's host report. */
+  readonly hostConditions = new Map<string, readonly Condition[]>()
   readonly storeIds = new Map<string, StoreId>()
   /** `name: reason` of processes that ended by themselves. A script takes out what it expects. */
   readonly ended: string[] = []
@@ -221,7 +225,16 @@ export class Cluster implements SimWorld {
     const founderIds = this.#founders.map(one => one.memberId)
     this.members.set(
       name,
-      assembly.create({ name, memberId, raftLog, members, founderIds, config: this.shape.pd ?? {}, onFatal }),
+      assembly.create({
+        name,
+        memberId,
+        raftLog,
+        members,
+        founderIds,
+        config: this.shape.pd ?? {},
+        onFatal,
+        detectConditions: () => this.hostConditions.get(name) ?? [],
+      }),
     )
     const api = new PdApi({
       env,
@@ -253,6 +266,7 @@ export class Cluster implements SimWorld {
       features: this.shape.storeFeatures ?? ownFeatures,
       keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }),
       logBackup: this.shape.logBackup?.(env, this),
+      detectConditions: () => this.hostConditions.get(name) ?? [],
       signal: never,
       onFatal,
       metaOf: storeId => ({
@@ -277,6 +291,7 @@ export class Cluster implements SimWorld {
     this.stores.set(name, assembly.store!)
     this.txns.set(name, assembly.txns!)
     this.figures.set(name, () => assembly.metrics())
+    this.slowScores.set(name, () => assembly.slowScore)
     this.storeIds.set(name, assembly.identity!.storeId)
   }
 

@@ -101,4 +101,11 @@ t.test('the replicas beyond the listed ones are counted, and the report of a sil
     { kind: 'store-cannot-apply', subject: 2, text: /20 more/ },
   ])
   t.same(stalledReplicaProblems({ ...store, liveness: 'down' }), [])
+  const onFullDisk = (reason: string): unknown[] => {
+    const conditions = [{ kind: 'disk-full', detail: '' }]
+    const stalled = { ...stats, conditions, stalledReplicas: [{ ...replica, reason }] }
+    return stalledReplicaProblems({ ...store, liveness: 'up', stats: stalled })
+  }
+  t.same(onFullDisk('the disk is full'), [], 'the cause is a problem of its own')
+  t.equal(onFullDisk('a file to ingest is lost here').length, 2)
 })

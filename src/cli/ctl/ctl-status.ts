@@ -45,7 +45,7 @@ export function addStatus(ctl: Command): void {
           ...(known?.scheduling?.isPaused ? [pausedProblem] : []),
           ...(await laggingReplicas(
             connection,
-            stores.filter(store => !silent.includes(store)),
+            stores.filter(store => !silent.includes(store) && !hasBadDisk(known?.health, store)),
           )),
           ...(known?.health.problems ?? []),
         ]
@@ -186,6 +186,10 @@ const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<numbe
     subject: storeId,
     text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId) ?? ''])}`,
   }))
+
+/** Replicas fall behind on such a store. The problem is its disk, and rebuilding them would not help. */
+const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): boolean =>
+  health?.problems.some(({ kind, subject }) => subject === storeId && /^store-(disk-|slow)/.test(kind)) === true
 
 const nodeWarnings = ({ warning }: Nodes): readonly Problem[] =>
   warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]

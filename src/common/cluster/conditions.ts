@@ -187,7 +187,7 @@ const rows = {
     barsReplicas: 'relative',
     signal: DiskState.Hung,
     holdMs: 10_000,
-    evictAfterMs: 1_000,
+    evictAfterMs: 2_000,
   },
   'disk-exhausted': { ...fullDisk, signal: DiskState.Exhausted, isLocal: true },
   'disk-full': {
@@ -199,14 +199,25 @@ const rows = {
   'disk-slow': {
     ...slowDisk,
     ...measuredSlowness,
-    remedy: 'moves its leaders to stores that are measured as faster; if all are slow, leaders stay',
+    remedy: 'moves its leaders to stores that it measures as faster, if a log sync takes 500 ms',
     slowsElections: true,
     comparedBy: 'sync',
     evictAfterMs: 1_000,
   },
-  'engine-slow': { ...slowDisk, ...measuredSlowness, slowsElections: true, comparedBy: 'sync', evictAfterMs: 2_000 },
+  'engine-slow': {
+    ...slowDisk,
+    ...measuredSlowness,
+    remedy: 'does the same if an engine write takes 3 s, or flushes are 10 s behind',
+    slowsElections: true,
+    comparedBy: 'sync',
+    evictAfterMs: 2_000,
+  },
   /** Much slower than the disks of other nodes, though perhaps not slow by itself (pd/core/schedule/slow-stores.ts). */
-  'disk-slower': slowDisk,
+  'disk-slower': {
+    ...slowDisk,
+    remedy:
+      'moves the leaders off a node whose disk is four times slower than the others, for longer after each relapse',
+  },
   'links-slow': {
     ...measuredSlowness,
     text: 'has slow links',
@@ -221,6 +232,8 @@ const rows = {
       'moves the leaders of a store that is 700 ms or more from its quorums to stores that are at most half as far',
     advice: "check the host's network and CPU; `karst ctl explain store {id}` shows whether it may lead",
     barsLeaders: 'relative',
+    // A distant site may be intended.
+    allowsRestarts: true,
     comparedBy: 'distance',
     evictAfterMs: 2_000,
   },
@@ -237,6 +250,9 @@ const rows = {
   },
   'pd-unreachable': {
     text: 'cannot reach PD',
+    remedy:
+      'logs `store.pd-away`, and moves its leaders to stores that reach PD after 15 s; PD sees it as disconnected',
+    advice: 'check the network between that host and PD',
     signal: DiskState.WithoutPd,
     isLocal: true,
     // An election of PD's leader takes less. The detector adds the time by which stores differ in noticing an outage.
@@ -249,7 +265,7 @@ const rows = {
     problem: 'store-clock',
     event: ['warn', 'clock-offset'],
     endEvent: ['clock-recovered', "has a clock that agrees with PD's again"],
-    remedy: "expires keys by the cluster's clock",
+    remedy: 'only reports it',
     advice: "synchronize the host's clock",
   },
   'certificate-unusable': {

@@ -46,6 +46,8 @@ export interface StoreVerdict {
   readonly trouble: string | undefined
   /** How slow it is, as a rank among stores; 0 if it is not. Infinity if it cannot lead, whatever the others do. */
   readonly handicap: number
+  /** Whether another store that can lead is strictly better. */
+  readonly isOutranked: boolean
   /** 1 to 100, or 0 if unknown. */
   readonly slowScore: number
 }
@@ -141,6 +143,7 @@ export function verdictsOf(stores: readonly StoreFacts[]): ReadonlyMap<StoreId, 
           ),
         ),
         handicap,
+        isOutranked: handicap > best,
         slowScore: isSlow ? slowScoreMax : facts.score,
       }
       return [storeId, verdict]

@@ -30,7 +30,7 @@ type Shared = Pick<
  */
 const roundPeersMax = 64
 const roundMs = 25
-/** A store whose last report is this many polls old is asked for a new one. */
+/** A store whose last report is this many polls old is asked for a new one. A slow or hung store asks at every poll. */
 const probeAge = 2
 /** A target must sync this many times faster. Single syncs of equally slow disks differ by less. */
 const fasterFactor = 4
@@ -98,7 +98,9 @@ export class LeaderEviction {
   }
 
   #isMeasuredBetter(store: StoreId, { kind, ms = 0 }: Sign): boolean {
-    const { comparedBy, signal } = conditionTable[kind]
+    const { comparedBy, signal, evictAfterMs } = conditionTable[kind]
+    // The wait is of no use with a report from before it. A hibernating leader gets reports only on request.
+    if (evictAfterMs !== undefined && this.#shared.disks.ageOf(store) > 1) return false
     if (comparedBy === undefined) return true
     if (comparedBy === 'distance') return nearerFactor * this.#shared.disks.quorumRttMsOf(store) <= ms
     const syncMs = this.#probes.syncMsOf(store)
@@ -114,12 +116,13 @@ export class LeaderEviction {
    * asks only the degraded ones: if their reports expired, it would accept PD's transfers to them.
    */
   #requestReports(): void {
-    const { disks, peers, timetable } = this.#shared
+    const { conditions, disks, peers, timetable } = this.#shared
+    const isWaiting = conditions.active.some(({ kind }) => conditionTable[kind].evictAfterMs !== undefined)
     const probed = new Set<StoreId>()
     for (const peer of peers.values()) {
       if (!peer.isLeader || !peer.isAsleep) continue
       for (const { storeId } of otherVoters(peer)) {
-        if (disks.ageOf(storeId) < probeAge || probed.has(storeId)) continue
+        if (disks.ageOf(storeId) < (isWaiting ? 1 : probeAge) || probed.has(storeId)) continue
         if (disks.own === DiskState.Healthy && disks.reportOf(storeId) === DiskState.Healthy) continue
         probed.add(storeId)
         peer.wake()

@@ -19,6 +19,7 @@ import { SimLog } from '../../logbackup/kit.js'
 import { isLong } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
+import { slowLinks } from '../../pd/conditions-kit.js'
 import { stallIngest } from '../../pd/replica-faults.js'
 import { nodeMetricsPage } from '../node/kit.js'
 import { opsFile, testRules } from './promtool.js'
@@ -206,6 +207,16 @@ for (const [name, role, delayMs] of [
     }),
   )
 }
+
+t.test('a follower is far from the other stores', t =>
+  watch(t, {}, async (c, expect) => {
+    slowLinks(c, ['store-3'], 900)
+    await c.sleep(90_000)
+    expect('StoreLinksSlow store-3')
+    slowLinks(c, ['store-3'], 0)
+    await c.sleep(50_000)
+  }),
+)
 
 t.test('all disks are slow, so none stands out', t =>
   watch(t, {}, async (c, expect) => {

@@ -163,7 +163,11 @@ t.test('PD does not balance hibernating leaders back to a slow disk', t =>
     await c.until('it leads nothing', () => leaderCount(c, name) === 0)
     const own = (): number => c.figures.get(name)!()['raft_elections_total']!
     const before = own()
-    await c.until('a refusal', () => others(c, name).some(other => c.logged.has(`${other} operator.refused`)), 90_000)
+    await c.sleep(90_000)
+    t.notOk(
+      others(c, name).some(other => c.logged.has(`${other} operator.refused`)),
+      'it does not even try',
+    )
     t.equal(own(), before)
   }),
 )

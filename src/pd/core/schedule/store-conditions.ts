@@ -40,6 +40,7 @@ const unknownStore: StoreVerdict = {
   replicaBar: undefined,
   trouble: undefined,
   handicap: Infinity,
+  isOutranked: true,
   slowScore: 0,
 }
 
