@@ -241,7 +241,8 @@ export class Leadership {
   #nameCluster(): void {
     if (this.#port.state().clusterId !== 0n) return
     const bytes = this.#port.env.random.bytes(8)
-    const drawn = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0)
+    // Below 2^63, because BR stores the id in a signed column, and looks it up there to resume or continue a restore.
+    const drawn = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0) >> 1n
     this.#port.propose({ kind: 'initCluster', clusterId: drawn === 0n ? 1n : drawn }, () => {})
   }
 
