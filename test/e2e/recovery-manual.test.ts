@@ -1,4 +1,7 @@
-/** Each row of the recovery table in docs/operations.md, with the commands that the page gives, ends in a healthy cluster that takes a write. */
+/**
+ * Each row of the recovery table in docs/operations.md, with the commands that the page gives, ends in a healthy cluster that takes a write.
+ * Transactions, a watch and a continuous backup run meanwhile. Under `npm run test:long`, the backup is restored after each row.
+ */
 import { chownSync, lstatSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -7,11 +10,13 @@ import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { engineKeyOfText } from '../../src/verify/cluster-access.js'
+import { connectTo, engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
+import type { Run } from '../cli/kit.js'
 import { read } from '../docs/markdown.js'
 import { isLong } from '../long.js'
+import { expectEntries, expectRestorable, Ledger } from './ledger.js'
 import { NodeCluster, untilGone } from './node-kit.js'
 import { PackagedCluster } from './packaged-cluster.js'
 
@@ -39,18 +44,43 @@ function commandsOf(failure: string): string[] {
   return [...text.matchAll(/karst ((?:ctl|backup) [^`]+)`/g)].map(([, command]) => command!.trim())
 }
 
-/** @param follow  takes the row's commands one by one, and must take them all */
+async function startLogged(t: Test, members: readonly string[], stores: readonly string[]): Promise<PackagedCluster> {
+  const cluster = await PackagedCluster.start(t, members, stores)
+  await cluster.mustRun('backup create /backups --continuous')
+  return cluster
+}
+
+async function startLedger(t: Test, pdAddresses: readonly string[]): Promise<Ledger> {
+  const ledger = await Ledger.start(pdAddresses)
+  t.teardown(() => ledger.close())
+  await ledger.mark()
+  return ledger
+}
+
+async function untilProblem(cluster: PackagedCluster, text: RegExp): Promise<void> {
+  const isReported = ({ code, out }: Run): true | undefined => (code === 1 && text.test(out)) || undefined
+  await waitFor(`the problem ${text.source}`, patienceMs, () => cluster.run('ctl status').then(isReported), 500)
+}
+
+async function expectNothingLost(ledger: Ledger, location: string): Promise<void> {
+  await ledger.expectWhole()
+  const entries = await ledger.markLogged()
+  if (isLong) await expectRestorable(location, entries)
+}
+
+/** @param follow  takes the row's commands one by one, and must take them all. It returns a new ledger if it has ended the old one */
 async function row(
   t: Test,
   cluster: PackagedCluster,
   failure: string,
-  follow: (t: Test, next: () => string) => Promise<void>,
+  follow: (t: Test, next: () => string, ledger: Ledger) => Promise<Ledger | void>,
 ): Promise<void> {
   tested.add(failure)
   await t.test(failure, async t => {
     const commands = commandsOf(failure)
     await cluster.mustRun(`kv put kept ${t.name.length}`)
-    await follow(t, () => commands.shift() ?? 'the-page-has-no-further-command')
+    const ledger = await startLedger(t, cluster.pdAddresses)
+    const successor = await follow(t, () => commands.shift() ?? 'the-page-has-no-further-command', ledger)
     t.same(commands, [], 'every command of the page was run')
     await cluster.untilHealthy()
     await cluster.mustRun(`kv put written ${t.name.length} --mode txn`)
@@ -58,6 +88,7 @@ async function row(
       t.name.length,
       t.name.length,
     ])
+    await expectNothingLost(successor ?? ledger, cluster.path('/backups'))
   })
 }
 
@@ -74,7 +105,7 @@ async function corrupt(cluster: PackagedCluster, store: string): Promise<void> {
 }
 
 t.test("the package's cluster of one PD member and three stores", async t => {
-  const cluster = await PackagedCluster.start(t, ['pd-1'], ['store-1', 'store-2', 'store-3'])
+  const cluster = await startLogged(t, ['pd-1'], ['store-1', 'store-2', 'store-3'])
   const idsOf = (...names: string[]): number[] => names.map(name => cluster.storeIds.get(name)!)
 
   await row(t, cluster, 'a node crashed, and its disk is intact', async () => {
@@ -122,6 +153,8 @@ t.test("the package's cluster of one PD member and three stores", async t => {
     )
     await cluster.start('pd-1')
     await cluster.mustRun(next())
+    await t.resolves(untilProblem(cluster, /log backup task was lost/))
+    await cluster.mustRun(next())
   })
 
   await row(t, cluster, 'a store lost its data', async (t, next) => {
@@ -139,21 +172,30 @@ t.test("the package's cluster of one PD member and three stores", async t => {
     )
   })
 
-  await row(t, cluster, 'regions permanently lost their majority', async (t, next) => {
+  await row(t, cluster, 'regions permanently lost their majority', async (t, next, ledger) => {
     const lost = idsOf('store-2', 'store-3').join()
     await cluster.until('ctl region check')
+    const logged = await ledger.markLogged()
     await cluster.lose('store-2', 'store-3')
     const recover = next().replace('4,5', lost)
     t.match(await cluster.until(recover), /lost their majority: 1; all replicas: 0[^]*Nothing was changed/)
     await cluster.mustRun(`${recover} --yes`)
     await cluster.start('store-2', 'store-3')
+    t.match(await ledger.watchOutcome(), { message: /an unsafe recovery/ })
+    await ledger.close()
+    await t.resolves(untilProblem(cluster, /log backup.*has ended/))
+    if (isLong) await expectRestorable(cluster.path('/backups'), logged)
+    await cluster.mustRun(next())
+    return await startLedger(t, cluster.pdAddresses)
   })
 
-  await row(t, cluster, 'all stores are permanently lost', async (t, next) => {
+  await row(t, cluster, 'all stores are permanently lost', async (t, next, ledger) => {
     const lost = idsOf(...cluster.stores)
     await cluster.mustRun('backup create /backups')
     await cluster.mustRun('kv put late 1')
+    const logged = await ledger.markLogged()
     await cluster.lose(...cluster.stores)
+    await ledger.close()
     const steps = [next(), next()]
     let output = ''
     for (const id of lost) for (const step of steps) output = await cluster.mustRun(step.replace('ID', String(id)))
@@ -164,15 +206,19 @@ t.test("the package's cluster of one PD member and three stores", async t => {
       'the last command advises the recovery of all these stores',
     )
     await cluster.start(...cluster.stores)
-    t.match(await cluster.mustRun(next().replace('4,5,6', lost.join())), /ALL ROWS LOST/)
+    t.match(await cluster.until(next().replace('4,5,6', lost.join())), /ALL ROWS LOST/)
     t.match(await cluster.run('kv get kept --json'), { out: /"found":false/ })
     await cluster.mustRun(next())
     t.match(await cluster.run('kv get late --json'), { out: /"found":false/ })
+    const connection = connectTo(cluster.pdAddresses, patienceMs)
+    await expectEntries(connection.client, logged).finally(() => connection.close())
+    await cluster.mustRun(next())
+    return await startLedger(t, cluster.pdAddresses)
   })
 })
 
 t.test('three PD members', async t => {
-  const cluster = await PackagedCluster.start(t, ['pd-1', 'pd-2', 'pd-3'], ['store-1'])
+  const cluster = await startLogged(t, ['pd-1', 'pd-2', 'pd-3'], ['store-1'])
 
   await row(t, cluster, 'a PD member lost its data, and a majority is up', async (_t, next) => {
     await cluster.lose('pd-2')
@@ -187,6 +233,7 @@ t.test('three PD members', async t => {
     t.match(await cluster.until(recover), /member +pd-1\n[^]*Nothing was changed/)
     await cluster.mustRun(`${recover} --yes`)
     await cluster.start(...cluster.members)
+    await cluster.mustRun(next())
     await cluster.mustRun(next())
   })
 })
@@ -205,6 +252,8 @@ t.test('one disk of a node is lost', async t => {
   const node = await cluster.node(flags)
   await raw.put('kept', 'value')
   await untilHealthy()
+  t.match(await ctl(`backup create ${cluster.path('backups')} --continuous`), { code: 0 })
+  const ledger = await startLedger(t, [cluster.pdAddress])
   node.signal('SIGKILL')
   await untilGone(node.stores)
   rmSync(cluster.path('c'), { recursive: true })
@@ -225,6 +274,7 @@ t.test('one disk of a node is lost', async t => {
   await untilHealthy()
   await raw.put('written', 'value')
   t.equal(Buffer.from((await raw.get('kept'))!).toString(), 'value')
+  await expectNothingLost(ledger, cluster.path('backups'))
 })
 
 t.test('every row of the table has a test', async t => {

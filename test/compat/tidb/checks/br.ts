@@ -20,6 +20,7 @@ import { killAndRestart, metricOf, whileStaging } from '../faults.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
+import { checkBrPage } from '../manual/br-page.js'
 
 /** It has all that BR, TiDB and the stores need, so that they look for nothing elsewhere. */
 const s3Url = ({ endpoint, region, credentials }: Seaweed, prefix: string): string =>
@@ -183,6 +184,7 @@ const cases: Readonly<Record<string, (testbed: Testbed) => Promise<void>>> = {
   gc: checkRestoreAfterGc,
   'store-down': checkRestoreWithStoreDown,
   log: checkLogTask,
+  manual: checkBrPage,
 }
 const names = [...Object.keys(parts), ...Object.keys(cases)]
 

@@ -12,6 +12,7 @@ import { karstProcess } from '../../../cli/kit.js'
 import { killAndRestart } from '../faults.js'
 import { connectSql, Testbed } from '../kit.js'
 import type { Check } from '../main.js'
+import { checkSecondRuns } from '../manual/second-runs.js'
 import { keysIn, s3Url } from '../pitr/s3.js'
 import { Site } from '../pitr/site.js'
 import { createTables, expectIngestedIndex, expectPoint, phases, pointAt, withTransfers } from '../pitr/workload.js'
@@ -152,10 +153,12 @@ async function checkKarst(s3: Seaweed): Promise<void> {
 
 export const check: Check = {
   about:
-    'log backup under faults, and the restore of three points: with BR, or with `karst backup` if --karst is given',
+    'log backup under faults, the restore of three points, and second runs of BR [--second-runs: only those] [--karst: with `karst backup`]',
   run: async args => {
-    const { values } = parseArgs({ args, options: { karst: { type: 'boolean' } } })
+    const { values } = parseArgs({ args, options: { karst: { type: 'boolean' }, 'second-runs': { type: 'boolean' } } })
     isolateProcess()
+    if (!values.karst) await Testbed.run(checkSecondRuns)
+    if (values['second-runs']) return
     const s3 = await Seaweed.create()
     const folder = mkdtempSync(join(tmpdir(), 'karst-pitr-'))
     try {

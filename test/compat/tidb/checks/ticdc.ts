@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
@@ -7,14 +8,18 @@ import { runBank } from '../bank.js'
 import { connectSql, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
+import { checkChangeFeedPage } from '../manual/change-feed-page.js'
+import { checkMigrationPage } from '../manual/migration-page.js'
 import { runProgram } from '../programs.js'
 import { compareAtEnd, compareAtSyncPoints } from '../ticdc/compare.js'
 import { startMovingCluster, withDisruption } from '../ticdc/disruption.js'
-import { checkImport, checkSafePoint, currentTs } from '../ticdc/gaps.js'
+import { checkImport, checkIndexBuild, checkSafePoint, currentTs } from '../ticdc/gaps.js'
 import { TicdcServer } from '../ticdc/server.js'
 import { createTables, syncPointSeconds, Workload } from '../ticdc/workload.js'
 
-const parts = ['replicate', 'import', 'gc']
+/** These share a cluster and a TiCDC server. */
+const sharedParts = ['replicate', 'import', 'gc']
+const parts = [...sharedParts, 'index', 'manual', 'migration']
 const changefeed = 'standby'
 
 /** Lets `tidb_snapshot` read the whole run. It needs a safe point in this table, which TiDB writes only at its first GC. */
@@ -51,8 +56,32 @@ async function replicate(testbed: Testbed, ticdc: TicdcServer, tidb: TidbProcess
   await standby.kill()
 }
 
+async function withTicdc(
+  { folder, cluster, servers }: Testbed,
+  program: string,
+  body: (ticdc: TicdcServer, sql: Sql) => Promise<void>,
+): Promise<void> {
+  const ticdc = await TicdcServer.start(program, join(folder, 'ticdc'), cluster!.pdAddresses)
+  try {
+    const sql = await connectSql(servers[0]!)
+    await body(ticdc, sql).finally(() => sql.destroy())
+    ticdc.assertRunning()
+  } finally {
+    await ticdc.stop()
+  }
+}
+
+/** TiDB leaves the partitions in one region, as PD does after it has merged small ones. */
+async function inOneRegion(testbed: Testbed, program: string): Promise<void> {
+  const config = join(testbed.folder, 'tidb.toml')
+  writeFileSync(config, 'split-table = false\n')
+  await testbed.startCluster({ stores: 1 })
+  await testbed.startTidb(['--config', config])
+  await withTicdc(testbed, program, checkIndexBuild)
+}
+
 export const check: Check = {
-  about: `TiCDC replicates under faults, and stops at a gap: PATH of cdc [${parts.join('] [')}] [--seconds 120]`,
+  about: `TiCDC replicates under faults, and stops at a gap; the manual's procedures with it: PATH of cdc [${parts.join('] [')}] [--seconds 120]`,
   run: async args => {
     const { values, positionals } = parseArgs({
       args,
@@ -68,20 +97,19 @@ export const check: Check = {
     const program = resolve(path)
     console.log(`# TiCDC ${/Release Version: (.*)/.exec(await runProgram(program, ['version'], { quiet: true }))?.[1]}`)
     isolateProcess()
-    await Testbed.run(async testbed => {
-      const cluster = await (chosen.includes('replicate') ? startMovingCluster(testbed) : testbed.startCluster())
-      const tidb = await testbed.startTidb()
-      const ticdc = await TicdcServer.start(program, join(testbed.folder, 'ticdc'), cluster.pdAddresses)
-      try {
-        if (chosen.includes('replicate')) await replicate(testbed, ticdc, tidb, seconds)
-        const sql = await connectSql(tidb)
-        if (chosen.includes('import')) await checkImport(testbed, ticdc, sql)
-        if (chosen.includes('gc')) await checkSafePoint(testbed, ticdc, sql)
-        sql.destroy()
-        ticdc.assertRunning()
-      } finally {
-        await ticdc.stop()
-      }
-    })
+    if (chosen.some(name => sharedParts.includes(name))) {
+      await Testbed.run(async testbed => {
+        await (chosen.includes('replicate') ? startMovingCluster(testbed) : testbed.startCluster())
+        const tidb = await testbed.startTidb()
+        await withTicdc(testbed, program, async (ticdc, sql) => {
+          if (chosen.includes('replicate')) await replicate(testbed, ticdc, tidb, seconds)
+          if (chosen.includes('import')) await checkImport(testbed, ticdc, sql)
+          if (chosen.includes('gc')) await checkSafePoint(testbed, ticdc, sql)
+        })
+      })
+    }
+    if (chosen.includes('index')) await Testbed.run(testbed => inOneRegion(testbed, program))
+    if (chosen.includes('manual')) await Testbed.run(source => checkChangeFeedPage(source, program))
+    if (chosen.includes('migration')) await Testbed.run(source => checkMigrationPage(source, program))
   },
 }

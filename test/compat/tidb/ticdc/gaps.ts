@@ -1,11 +1,11 @@
-/** Changes that a changefeed cannot get must stop it with an error. */
+/** Changes that a changefeed cannot get must stop it with an error, and nothing else may. */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ts } from '../../../../src/common/ids.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
-import { scalar } from '../kit.js'
+import { rows, scalar } from '../kit.js'
 import type { Sql, Testbed } from '../kit.js'
 import type { ChangefeedStatus, TicdcServer } from './server.js'
 
@@ -62,6 +62,28 @@ export async function checkImport(testbed: Testbed, ticdc: TicdcServer, sql: Sql
   // TiCDC may restart the changefeed after 10 s, and must then meet the same error.
   await sleep(15_000)
   assert.ok((await ticdc.status(id)).checkpointTs < importedTs, 'the checkpoint has passed the import')
+  await ticdc.changefeed('remove', id)
+}
+
+/** The index of each partition is a range of its own between the followed rows, and there are more than a region's history lists. */
+export async function checkIndexBuild(ticdc: TicdcServer, sql: Sql): Promise<void> {
+  const id = 'indexed'
+  await sql.query(`create table ${id} (id int primary key, n int) partition by hash (id) partitions 80;
+    insert into ${id} with recursive ids (id) as (select 1 union all select id + 1 from ids where id < 160) select id, id from ids`)
+  const regions = new Set((await rows(sql, `show table ${id} regions`)).map(([regionId]) => regionId))
+  assert.equal(regions.size, 1, 'the partitions share a region')
+  await ticdc.create(id, 'blackhole://', oneTable(id))
+  await ticdc.untilCheckpoint(id, await currentTs(sql))
+  await pause(ticdc, id)
+  await sql.query(`alter table ${id} add index by_n (n); update ${id} set n = n + 1`)
+  assert.match((await rows(sql, `admin show ddl jobs where table_name = '${id}'`)).join(), /add index.*ingest/)
+  const indexedTs = await currentTs(sql)
+  await ticdc.changefeed('resume', id)
+  const { error } = await ticdc.until(id, 'the index build', one => hasError(one) || one.checkpointTs > indexedTs)
+  assert.equal(error, '')
+  await sql.query(`update ${id} set n = n + 1; alter table ${id} add index by_both (n, id); update ${id} set n = n + 1`)
+  await ticdc.untilCheckpoint(id, await currentTs(sql))
+  console.log('# index builds on 80 partitions are no gap, during a pause and beside the running changefeed')
   await ticdc.changefeed('remove', id)
 }
 
