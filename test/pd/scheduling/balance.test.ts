@@ -182,7 +182,7 @@ t.test('schedulers inspect no region of a balanced cluster, and few under a rule
   }
   model.run(5_000)
   t.equal(looks, 0)
-  model.setRules(['voter', 3, 'a', 'b', 'c'], ['learner', 1, 'nowhere'])
+  model.setRules(['voter', 3, 'a', 'b', 'c'], ['learner', 1, 'a'])
   model.addStore({ zone: 'd' })
   t.same(model.movesIn(5_000), [])
   t.ok(looks > 0 && looks <= 5 * 100, `${looks} looks in 5 s`)
