@@ -25,6 +25,7 @@ export interface Summary {
   readonly base?: string | undefined
   /** As in the manifest. */
   readonly log?: string | null
+  readonly isAheadOfLog?: true
   readonly rows?: number
   readonly bytes?: number
   readonly storedBytes?: number
@@ -42,7 +43,8 @@ export const backupFolders = async (storage: BackupStorage): Promise<BackupFolde
     .reverse()
     .map(name => new BackupFolder(storage, name))
 
-export function summaryOf({ folder, manifest: { ts, clusterId, base, files, log } }: Backup): Summary {
+export function summaryOf({ folder, manifest }: Backup): Summary {
+  const { ts, clusterId, base, files, log, isAheadOfLog } = manifest
   const data = files.filter(({ kind }) => kind !== 'etcd')
   const total = (field: 'rows' | 'bytes'): number => data.reduce((sum, file) => sum + file[field], 0)
   return {
@@ -52,6 +54,7 @@ export function summaryOf({ folder, manifest: { ts, clusterId, base, files, log 
     clusterId,
     base: base?.name,
     ...(log !== undefined && { log }),
+    ...(isAheadOfLog && { isAheadOfLog }),
     rows: total('rows'),
     bytes: total('bytes'),
     storedBytes: data.flatMap(storedFiles).reduce((sum, file) => sum + file.storedBytes, 0),

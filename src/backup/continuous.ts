@@ -253,6 +253,11 @@ export async function createContinuous(
   do base = await createBackup(link, storage, options)
   while (BigInt(base.ts!) < fromTs)
   const task = await storedPast(link, BigInt(base.ts!) as Ts, stillRuns)
+  if (base.isAheadOfLog === true)
+    throw new BackupError(
+      'TaskFailed',
+      `the log was too far behind for backup ${base.name} to be its base. ${stillRuns}`,
+    )
   if (task.fromTs !== fromTs)
     throw new BackupError('TaskFailed', 'the task was replaced during the backup: run this command again')
   return {

@@ -16,7 +16,7 @@ import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
-import { runningLog } from './log/running-log.js'
+import { logReaches, runningLog } from './log/running-log.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -40,6 +40,9 @@ export interface Created extends Summary {
 
 const tsOf = (text: string): Ts => BigInt(text) as Ts
 const fullAdvice = 'Take a full backup'
+const notABase =
+  'the log has not reached this backup, so the backup can be restored by its name, but is not a base of the log. ' +
+  'Check `karst backup status`, and take another when the log advances'
 const lostWrites = 'an unsafe recovery, or a start from a copy of the folders, may have lost writes'
 
 /** Takes a backup, or finishes the one that was interrupted. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
@@ -93,12 +96,14 @@ export async function createBackup(
       plan.ranges.every((_range, at) => at in parts),
       'a manifest covers every range of its plan',
     )
+    const isAheadOfLog = log !== null && !(await logReaches(link, log, tsOf(plan.ts)))
     const manifest: Manifest = {
       ts: plan.ts,
       clusterId,
       ...(plan.base && { base: plan.base }),
       karstVersion: options.karstVersion,
       log,
+      ...(isAheadOfLog && { isAheadOfLog }),
       keyView: await link.keyView(),
       placement: await link.pd.getPlacement(),
       digest: sumDigests(parts.map(part => part.digest)),
@@ -122,7 +127,8 @@ export async function createBackup(
     // Move the GC hold only now. Until here the previous backup was the newest, and the next incremental one needed its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
     await barrier.drop()
-    return { ...summaryOf({ folder, manifest }), isResumed, warnings: access?.warnings ?? [] }
+    const warnings = [...(access?.warnings ?? []), ...(isAheadOfLog ? [notABase] : [])]
+    return { ...summaryOf({ folder, manifest }), isResumed, warnings }
   } finally {
     barrier.stopRenewing()
   }

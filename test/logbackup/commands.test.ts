@@ -1,8 +1,10 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { listBackups } from '../../src/backup/catalog.js'
 import { createBackup } from '../../src/backup/create.js'
 import type { Created, CreateOptions } from '../../src/backup/create.js'
+import { readLogs } from '../../src/backup/log/intervals.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { physicalOf } from '../../src/common/ids.js'
@@ -124,6 +126,35 @@ await t.test(
     t.not(second.log, first.log)
     t.match(second.warnings, [/the previous log had ended/])
     t.match(await karst(command('status')), { code: 0, out: /is running/ })
+  },
+)
+
+await t.test(
+  'a backup is a base only if the log had reached it, because a copy could continue the log without it',
+  async t => {
+    t.teardown(() => karst(command('stop')))
+    const storage = new DirectoryStorage(join(allowed, 'ahead'))
+    const options = { concurrency: 1, bytesPerSecond: 0, isIncremental: false, holdMs: 0, karstVersion: 'test' }
+    const create = (): Promise<Created> => onCluster(cluster, link => createBackup(link, storage, options))
+    t.match(await karst(command('create', join(allowed, 'ahead'), '--continuous')), { code: 0 })
+    const key = bytes('/tidb/br-stream/pause/karst-backup')
+    await etcd.kv.call('Put', { key })
+    await waitFor(
+      'the pause',
+      patienceMs,
+      async () => (await client.pd.controlLogBackup({})).task!.isPaused || undefined,
+    )
+    const ahead = await create()
+    t.match(ahead.warnings, [/is not a base of the log/])
+    await etcd.kv.call('DeleteRange', { key })
+    await waitFor('the resumption', patienceMs, async () =>
+      (await client.pd.controlLogBackup({})).task!.isPaused ? undefined : true,
+    )
+    const reached = await create()
+    t.same(reached.warnings, [])
+    const [log] = await readLogs(storage, await listBackups(storage))
+    const names = log!.bases.map(({ name }) => name)
+    t.same([names.includes(ahead.name), names.includes(reached.name)], [false, true])
   },
 )
 

@@ -48,7 +48,8 @@ export async function readLogs(storage: BackupStorage, backups: readonly Summary
   const logs: Log[] = []
   for (const folder of await logFoldersOf(storage, codec)) {
     const { checkpoint, problems } = await folder.readCheckpoint()
-    const inInterval = backups.flatMap(({ name, status, clusterId, ts: text, log }) => {
+    const inInterval = backups.flatMap(({ name, status, clusterId, ts: text, log, isAheadOfLog }) => {
+      if (isAheadOfLog === true) return []
       if (status !== 'complete' || checkpoint === undefined || clusterId !== checkpoint.clusterId) return []
       const ts = BigInt(text!) as Ts
       return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts, log } : []

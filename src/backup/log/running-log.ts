@@ -4,6 +4,7 @@
  * it should have that log, even when all of the log's files are gone.
  */
 import type { StorageLocation } from '../../common/files/external-storage.js'
+import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { logCodec } from '../../engine/log-codec.js'
 import { continuousTaskName } from '../../logbackup/etcd-keys.js'
@@ -15,6 +16,10 @@ import type { ClusterLink } from '../cluster-link.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from '../storage/api.js'
 import { LogFolder } from './log-folder.js'
+
+/** How long a log may take to reach a backup, on top of the command's timeout. PD waits about as long for a store that is down. */
+const catchUpMs = 30_000
+const pollMs = 200
 
 export function isAt(location: StorageLocation, { directory, s3 }: SharedLocation): boolean {
   if (location.kind === 'directory') return s3 === undefined && location.path === directory
@@ -71,4 +76,24 @@ export async function runningLog(link: ClusterLink, storage: BackupStorage): Pro
     `another cluster has continued ${folder.describe('')}: one of the two was started from a copy of the other's data folders. ` +
       'End the task here with `karst backup stop`. Then use this location only if the other cluster is gone for good',
   )
+}
+
+/**
+ * Waits until the location has the log up to a backup's timestamp. Only then may the backup be a base. Otherwise the cluster could be
+ * put back from a copy that is older than the backup, find nothing in the log that is ahead of it, and continue the log past a base
+ * with rows that it never had.
+ * @returns false if the log is paused, has ended, or does not get there in time
+ */
+export async function logReaches(
+  link: Pick<ClusterLink, 'pd' | 'timeoutMs'> & { readonly router: Pick<ClusterLink['router'], 'nowMs' | 'sleep'> },
+  folder: string,
+  ts: Ts,
+): Promise<boolean> {
+  const { pd, router, timeoutMs } = link
+  for (const untilMs = router.nowMs + timeoutMs + catchUpMs; ; await router.sleep(pollMs, undefined)) {
+    const { task } = await pd.controlLogBackup({ wantedTs: ts })
+    if (task === undefined || definitionOf(task)?.folder !== folder) return false
+    if (task.storedTs >= ts) return true
+    if (task.isPaused || router.nowMs >= untilMs) return false
+  }
 }

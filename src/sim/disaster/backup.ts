@@ -4,6 +4,7 @@ import type { Summary } from '../../backup/catalog.js'
 import { BackupError } from '../../backup/errors.js'
 import { findPoint, readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { Log } from '../../backup/log/intervals.js'
+import { logReaches } from '../../backup/log/running-log.js'
 import { identityPath } from '../../backup/storage/api.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
@@ -11,6 +12,7 @@ import type { Ts } from '../../common/ids.js'
 import { encodeContinuousTask } from '../../logbackup/task-info.js'
 import { userKey } from '../../mvcc/keys.js'
 import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
+import { pause } from '../cluster/drill.js'
 import { describeState } from '../cluster/run.js'
 import { OracleFailure } from '../failure.js'
 import { Bucket, plainCodec } from '../log-backup/bucket.js'
@@ -97,18 +99,23 @@ export class Backup {
 
   async takeBase(): Promise<void> {
     const storedTs = await this.#storedTs()
-    const { clusterId, log, ...base } = await this.world.command('a full backup', async client => ({
-      // The rule of backup/log/running-log.ts, which needs real checksums and a real clock.
-      log: await client.pd
-        .controlLogBackup({})
-        .then(({ task }) =>
-          task && task.endReason === undefined && storedTs <= task.checkpointTs ? this.#folder : null,
-        ),
-      ...(await readSnapshot(client)),
-      clusterId: String(client.pd.clusterId),
-    }))
+    const { base, ...recorded } = await this.world.command('a full backup', async (client, env) => {
+      const { pd } = client
+      const { task } = await pd.controlLogBackup({})
+      // The rule of `runningLog`, which needs real checksums.
+      const log = task && task.endReason === undefined && storedTs <= task.checkpointTs ? this.#folder : null
+      const snapshot = await readSnapshot(client)
+      const router = {
+        get nowMs(): number {
+          return env.clock.monotonicMs()
+        },
+        sleep: (ms: number) => pause(env, ms),
+      }
+      const isAheadOfLog = log !== null && !(await logReaches({ pd, router, timeoutMs: 0 }, log, snapshot.ts as Ts))
+      return { base: snapshot, clusterId: String(pd.clusterId), log, ...(isAheadOfLog && { isAheadOfLog }) }
+    })
     const name = nameOf(base.ts as Ts)
-    this.#bases.set(name, { ...base, summary: { name, status: 'complete', ts: String(base.ts), clusterId, log } })
+    this.#bases.set(name, { ...base, summary: { name, status: 'complete', ts: String(base.ts), ...recorded } })
   }
 
   /** The checkpoint of the newest log, as the location has it. */
