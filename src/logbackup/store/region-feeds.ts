@@ -62,6 +62,9 @@ interface Feed extends RegionFeed {
   readonly bulkWrites: (BulkWrite & { readonly isPrompt: boolean })[]
 }
 
+/** How far the log has come in keys that have no subscription any more. `isScan`: the part that an interrupted scan has finished. */
+type EndedSpan = CheckpointSpan & { readonly isScan?: true }
+
 const feedKnobs = {
   /** The spans that are remembered of regions that the store no longer leads. Without one, the changes are read again. */
   endedMax: knob('logbackup.ended-spans', { usual: 1_024, least: 0 }),
@@ -96,7 +99,7 @@ export class RegionFeeds {
   readonly #feeds = new Map<RegionId, Feed>()
   /** The feeds that have a bulk write, except those whose rows are being read. */
   readonly #awaitingImage = new Set<Feed>()
-  #ended: CheckpointSpan[] = []
+  #ended: EndedSpan[] = []
   #images = 0
   #isClosed = false
   /** Why the rows of a bulk write cannot be read, or empty. */
@@ -145,12 +148,21 @@ export class RegionFeeds {
   /** Subscribes to the regions that have no subscription, and starts reading the rows of bulk writes. */
   update(): void {
     const { store, led, keys } = this.#ports
-    for (const feed of this.#feeds.values()) if (feed.position.loggedTs >= feed.limitTs) this.#end(feed)
+    for (const feed of [...this.#feeds.values()]) {
+      if (feed.position.loggedTs < feed.limitTs) continue
+      this.#end(feed)
+      // Older interrupted scans must not each cost another one.
+      this.#subscribe(feed.region, [])
+    }
     for (const [regionId, { startKey, endKey }] of led) {
       if (this.#feeds.has(regionId) || !overlaps({ start: startKey, end: endKey }, keys.hull)) continue
       // No observer hears of the versions that a merge goes through, so look the region up.
       const region = store.regionAt(startKey)
-      if (region?.regionId === regionId) this.#subscribe(region)
+      if (region?.regionId === regionId)
+        this.#subscribe(
+          region,
+          this.#ended.filter(({ isScan }) => isScan),
+        )
     }
     for (const feed of this.#awaitingImage) {
       if (this.#images === this.#limits.imagesAtOnceMax) break
@@ -158,13 +170,14 @@ export class RegionFeeds {
     }
   }
 
-  #subscribe(region: Region): void {
+  /** @param scans  the interrupted scans whose keys it may leave out at first */
+  #subscribe(region: Region, scans: readonly EndedSpan[]): void {
     const whole = intersection({ start: region.startKey, end: region.endKey }, this.#ports.keys.hull)
     if (whole === undefined) return
     const flushedTs = this.#ports.checkpointTs()
     // After a split or a merge, continue from this store's own position.
     const ts = laterTs(flushedTs, coveredTs(this.#ended, whole))
-    const ahead = { start: whole.start, end: reachAbove(this.#ended, whole.start, ts) }
+    const ahead = { start: whole.start, end: reachAbove(scans, whole.start, ts) }
     const range = { start: ahead.end, end: whole.end }
     const feed: Feed = {
       region,
@@ -200,7 +213,7 @@ export class RegionFeeds {
   }
 
   /** @returns whether the span is news */
-  #remember(span: CheckpointSpan): boolean {
+  #remember(span: EndedSpan): boolean {
     if (span.ts <= laterTs(this.#ports.checkpointTs(), coveredTs(this.#ended, span))) return false
     if (this.#ended.push(span) > this.#limits.endedMax) this.#ended.shift()
     return true
@@ -213,7 +226,7 @@ export class RegionFeeds {
   #onError(feed: Feed, error: StreamError): void {
     const scanned = error.kind === 'region' && feed.bulkWrites.length === 0 ? feed.subscription?.scanned : undefined
     const done = scanned && intersection(feed.range, { start: feed.range.start, end: scanned.end })
-    if (scanned && done && this.#remember({ ...done, ts: scanned.ts })) this.hasScanProgress = true
+    if (scanned && done && this.#remember({ ...done, ts: scanned.ts, isScan: true })) this.hasScanProgress = true
     this.#end(feed)
     if (error.kind === 'gap') this.#ports.onGap(feed.position.loggedTs, error)
   }
