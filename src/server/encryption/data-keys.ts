@@ -11,7 +11,7 @@ import { StartupError } from '../process/startup-error.js'
 import type { SavedKeys } from './key-watch.js'
 import { decodeKeys, readKeysFile, writeKeysFile } from './keys-file.js'
 import type { DataKey, KeysFile } from './keys-file.js'
-import { describeSource, MasterKeyError, masterKeyFor, newMasterKey, unsealWith } from './master-key.js'
+import { describeSource, MasterKeyError, masterKeyFor, newMasterKey, syncKeyFile, unsealWith } from './master-key.js'
 import type { MasterKey } from './master-key.js'
 
 /** Data keys are not rotated while this many are in use. */
@@ -136,6 +136,7 @@ export class DataKeys {
       this.#adopt(next, this.#saved?.text ?? '')
       return false
     }
+    if (source.type === 'file') await syncKeyFile(source.path)
     const isRotated = this.method !== 'plaintext' && this.#keys.length < dataKeysMax
     this.#save(next, isRotated ? this.#withNewKey() : this.#keys)
     return true

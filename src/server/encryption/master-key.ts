@@ -1,6 +1,7 @@
 /** The key that seals a node's data keys with AES-256-GCM. It is read from a file, or AWS KMS generates it and keeps it sealed. */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto'
-import { readFile, stat } from 'node:fs/promises'
+import { open, readFile, realpath, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { MasterKeySource } from '../config/encryption-fields.js'
 
@@ -59,6 +60,26 @@ export async function readKeyFile(path: string): Promise<Buffer> {
   }
   if (/^[0-9a-f]{64}\r?\n?$/i.test(text)) return Buffer.from(text.substring(0, 64), 'hex')
   throw new MasterKeyError(`${path} must hold 64 hex digits and a newline, as \`openssl rand -hex 32\` prints them`)
+}
+
+/**
+ * Makes a key file durable. A file that an operator has just written is only in the page cache, so a power failure could keep KEYS.json
+ * and lose the key that seals it.
+ * @throws MasterKeyError
+ */
+export async function syncKeyFile(path: string): Promise<void> {
+  try {
+    const target = await realpath(path)
+    for (const one of new Set([target, dirname(target), dirname(path)])) {
+      const handle = await open(one, 'r')
+      await handle.sync().finally(() => handle.close())
+    }
+  } catch (error) {
+    const { code = '', message } = error as NodeJS.ErrnoException
+    if (['EIO', 'ENOSPC', 'EDQUOT'].includes(code))
+      throw new MasterKeyError(`the key file cannot be synced to its disk (${message})`, { cause: error })
+    ignore(error, 'some mounts of secrets cannot be synced, and the folder may not be readable')
+  }
 }
 
 /** A key for sealing. @throws MasterKeyError */

@@ -185,9 +185,11 @@ export class NodeEncryption {
     if (masterKey === undefined || this.#keys.saved === undefined) return
     await this.#changeMasterKey(masterKey).catch((error: unknown) => {
       if (!(error instanceof MasterKeyError)) throw error
+      // The file may still hold the only copy of a key that stopped stores need, so the advised command does not overwrite it.
       const remedy =
         masterKey.type === 'file'
-          ? `Put the key back, or create one as karst's user with \`(umask 077; openssl rand -hex 32 > ${masterKey.path})\``
+          ? "Repair the file, or put the key back. If the key is lost, rename any such file, and create a new key as karst's user with " +
+            `\`(set -C; umask 077; openssl rand -hex 32 > ${masterKey.path})\``
           : 'Repair it, or set another master-key and send SIGHUP'
       throw new Error(`${error.message}. Do not stop this process. ${remedy}, and repeat the command`, { cause: error })
     })

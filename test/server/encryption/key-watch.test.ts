@@ -1,6 +1,9 @@
 /** The keys of an open folder are lost in each way that an operator can lose them, and the advice then saves the data. */
+import { execSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -61,6 +64,34 @@ t.test('a deleted, empty or mangled key file needs a key before resealing succee
     newKeyFile(keyPath)
     t.has(await encryption.run({ action: 'reseal' }), { problem: null })
   }
+  t.equal(await rowsAfterRestart(), 1)
+})
+
+t.test('the command that a failed reseal advises does not overwrite a file that may still hold the key', async t => {
+  const { keyPath, encryption, rowsAfterRestart } = await openWithRow(t)
+  const mangled = `${readFileSync(keyPath, 'utf8')}\n`
+  writeFileSync(keyPath, mangled)
+  const advice = await encryption.run({ action: 'reseal' }).then(() => '', String)
+  const follow = (): unknown => execSync(/`(\(.*\))`/.exec(advice)![1]!, { stdio: 'ignore' })
+  t.throws(follow)
+  t.equal(readFileSync(keyPath, 'utf8'), mangled)
+  renameSync(keyPath, `${keyPath}.old`)
+  follow()
+  t.has(await encryption.run({ action: 'reseal' }), { problem: null })
+  t.equal(await rowsAfterRestart(), 1)
+})
+
+t.test('a new key seals nothing until its file is durable', async t => {
+  const { keyPath, encryption, rowsAfterRestart } = await openWithRow(t)
+  const [old, handle] = [readFileSync(keyPath), await open(keyPath)]
+  await handle.close()
+  const failure = Object.assign(new Error('i/o error'), { code: 'EIO' })
+  const { restore } = t.capture(Object.getPrototypeOf(handle) as FileHandle, 'sync', () => Promise.reject(failure))
+  newKeyFile(keyPath)
+  await t.rejects(encryption.run({ action: 'reseal' }), /cannot be synced/)
+  restore()
+  // As after a power failure.
+  writeFileSync(keyPath, old)
   t.equal(await rowsAfterRestart(), 1)
 })
 
