@@ -6,7 +6,7 @@ import { tsZero } from '../common/keys/ts-codec.js'
 import type { ClusterHealth, HealthProblem, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
-import { findingsOf, problemOf, withEncryptionCompared } from './core/findings.js'
+import { findingsOf, firstProblems, problemOf, withEncryptionCompared } from './core/findings.js'
 import type { Finding } from './core/findings.js'
 import { PatrolPace } from './core/patrol-pace.js'
 import { regionViolations, rulesOf } from './core/placement.js'
@@ -161,7 +161,7 @@ export class Health {
       ...counts,
       countedMsAgo: this.countedMsAgo,
       stores,
-      problems: [...first, ...problems].slice(0, problemsMax),
+      problems: firstProblems([...first, ...problems], problemsMax),
       problemCount: first.length + this.#census.problemCount,
     }
   }

@@ -365,6 +365,10 @@ export const conditionTable: Readonly<Record<ConditionKind, ConditionRow>> = row
 /** All kinds, worst first. */
 export const conditionKinds = Object.keys(rows) as readonly ConditionKind[]
 
+/** The kinds of problem whose rows have this flag. */
+export const problemKindsWith = (flag: 'barsStop' | 'allowsRestarts'): readonly string[] =>
+  Object.values(conditionTable).flatMap(row => (row[flag] && row.problem) ?? [])
+
 export interface Condition {
   readonly kind: ConditionKind
   /** What was measured, for people; may be empty. */

@@ -1,5 +1,5 @@
 /** The form in which conditions are reported: as problems, events, metrics, and obstacles to a stop. */
-import { adviceFor, conditionTable, conditionText, groupOf } from '../../common/cluster/conditions.js'
+import { adviceFor, conditionTable, conditionText, groupOf, problemKindsWith } from '../../common/cluster/conditions.js'
 import type { Condition, Subject } from '../../common/cluster/conditions.js'
 import type { HealthProblem } from '../../wire/messages.js'
 
@@ -28,6 +28,18 @@ export function problemOf(finding: Finding): HealthProblem | undefined {
     text: conditionText(finding, subject),
     ...(advice !== undefined && { advice: adviceFor(advice, subject) }),
   }
+}
+
+/**
+ * Shortens a list of problems. Those that allow restarts are left out first: every process may have one, and `karst cluster` must still
+ * see the problems that make a restart unsafe.
+ */
+export function firstProblems(problems: readonly HealthProblem[], max: number): readonly HealthProblem[] {
+  if (problems.length <= max) return problems
+  const minor = problemKindsWith('allowsRestarts')
+  return problems
+    .toSorted((left, right) => Number(minor.includes(left.kind)) - Number(minor.includes(right.kind)))
+    .slice(0, max)
 }
 
 /** Why the subjects of these findings must not be stopped, each with its advice. */

@@ -96,6 +96,17 @@ t.test('a node is not safe to stop if a member on its host has lost its master k
   t.same(model.explain('node-stop', 'e').obstacles, [])
 })
 
+t.test('problems that allow restarts do not push the others out of a long list', async t => {
+  const { health } = modelOf('abc').pd.leadership
+  health.findings = () =>
+    Array.from({ length: 201 }, (_, at) => ({
+      kind: at < 200 ? 'certificate-expiring' : 'master-key-lost',
+      detail: '',
+      subject: { storeId: at + 1 },
+    }))
+  t.match(health.describe().problems, { length: 100, 0: { kind: 'master-key-lost' } })
+})
+
 t.test("a node is not safe to stop if its host's members are needed for PD's quorum", async t => {
   const model = modelOf('abcde')
   const hostOf = (name: string): string => hostNameOf(model.pd.state.nodes.named(name)!.stores[0]!.address)
