@@ -204,13 +204,15 @@ export class Executor {
     await this.#returnToService()
   }
 
-  /** @param isResumed  the host may itself be what is wrong with the cluster, so only the quorums count */
+  /** @param isResumed  the host may itself be what is wrong with the cluster, so only the quorums and its own keys count */
   async #obstacles(address: string, running: readonly Service[], isResumed: boolean): Promise<readonly string[]> {
     const { obstacles, members } = await this.#world.cluster.health()
     const voters = members.filter(({ role = 'voter' }) => role === 'voter')
     const others = voters.filter(({ name, answers }) => answers && name !== instanceOf(address, 'pd'))
     const losesQuorum = running.includes('pd') && others.length <= voters.length / 2
-    return [...(isResumed ? [] : obstacles), ...(losesQuorum ? ['PD would lose its quorum'] : [])]
+    // The node's stores are checked when its maintenance begins.
+    const own = members.find(({ name }) => running.includes('pd') && name === instanceOf(address, 'pd'))
+    return [...(isResumed ? (own?.stopBars ?? []) : obstacles), ...(losesQuorum ? ['PD would lose its quorum'] : [])]
   }
 
   async #returnToService(): Promise<void> {

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
-import { conditionTable } from '../../common/cluster/conditions.js'
+import { problemKindsWith } from '../../common/cluster/conditions.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { commandTls, tlsEnvironment } from '../../server/network/command-tls.js'
 import { httpGet } from '../../server/network/http-get.js'
@@ -24,7 +24,15 @@ export interface Health {
     readonly role?: string
     readonly isLeader: boolean
     readonly answers: boolean
+    /** Why it could not start again, such as a lost master key. */
+    readonly stopBars?: readonly string[]
   }[]
+}
+
+/** The part of `karst ctl status --json` that is read here. */
+export interface StatusJson {
+  readonly members: Health['members']
+  readonly problems: readonly { readonly kind: string; readonly text: string }[]
 }
 
 export interface LiveStore {
@@ -66,12 +74,23 @@ export const nodeOn = (nodes: readonly LiveNode[], address: string): LiveNode | 
   nodes.find(node => node.stores.some(store => store.host === address))
 
 /** Stores have different versions throughout a rolling upgrade, as they differ in encryption while it is turned on. */
-const harmlessKinds = [
-  'versions',
-  ...Object.values(conditionTable).flatMap(({ allowsRestarts, problem }) => (allowsRestarts && problem) ?? []),
-]
+const harmlessKinds = ['versions', ...problemKindsWith('allowsRestarts')]
 const responseMsMax = 10_000
 const outputBytesMax = 64 << 20
+
+export function healthOf({ problems, members }: StatusJson): Health {
+  const obstacles = problems.filter(({ kind }) => !harmlessKinds.includes(kind))
+  const bars = problems.filter(({ kind }) => problemKindsWith('barsStop').includes(kind)).map(one => one.text)
+  return {
+    problems: problems.map(one => one.text),
+    obstacles: obstacles.map(one => one.text),
+    // PD keeps the last report of a member that has stopped since.
+    members: members.map(member => ({
+      ...member,
+      stopBars: bars.filter(bar => member.answers && bar.startsWith(`PD member ${member.name} `)),
+    })),
+  }
+}
 
 export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number): LiveCluster {
   const ctl = <T>(...args: string[]): Promise<T> =>
@@ -106,13 +125,7 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
     }
   }
   return {
-    health: async () => {
-      const { problems, members } = await ctl<Pick<Health, 'members'> & { problems: { kind: string; text: string }[] }>(
-        'status',
-      )
-      const obstacles = problems.filter(({ kind }) => !harmlessKinds.includes(kind))
-      return { problems: problems.map(one => one.text), obstacles: obstacles.map(one => one.text), members }
-    },
+    health: async () => healthOf(await ctl<StatusJson>('status')),
     nodes: async () => {
       const [{ nodes }, { stores }] = await Promise.all([
         ctl<{ nodes: { name: string; state: string; storeIds: number[] }[] }>('node', 'list'),

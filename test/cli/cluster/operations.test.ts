@@ -4,7 +4,9 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { configPathOf, founderDropInOf, hostPaths } from '../../../src/cli/cluster/layout.js'
+import { configPathOf, founderDropInOf, hostPaths, instanceOf } from '../../../src/cli/cluster/layout.js'
+import { healthOf } from '../../../src/cli/cluster/live-cluster.js'
+import type { StatusJson } from '../../../src/cli/cluster/live-cluster.js'
 import { deploy, render, renewCertificates, restart, status, upgrade } from '../../../src/cli/cluster/operations.js'
 import { folder } from '../kit.js'
 import { Model, release } from './model.js'
@@ -134,6 +136,29 @@ t.test('a setting that stops a service reaches one host, and its correction repa
   setLevel(model, 'info')
   await redeploy(model)
   await assertSettled(model, old.version)
+})
+
+t.test('plaintext and expiring certificates allow restarts, and a lost key stops even a resumed one', async t => {
+  const model = await deployed()
+  const { cluster } = model.session.world
+  const modelled = cluster.health.bind(cluster)
+  let problems: StatusJson['problems'] = ['plaintext', 'plaintext-left', 'certificate-expiring', 'rule-unmatched'].map(
+    kind => ({ kind, text: kind }),
+  )
+  cluster.health = async () => healthOf({ members: (await modelled()).members, problems })
+  t.ok(await restart(model.session, []))
+
+  model.edit(text => text.replace(/^\[pd].*/m, '[pd]\nlog.level = "warn"'))
+  model.session.folder.save({
+    ...model.session.folder.state!,
+    interrupted: { address: '10.0.0.2', maintenance: false },
+  })
+  model.starts.length = 0
+  const name = instanceOf('10.0.0.2', 'pd')
+  problems = [{ kind: 'master-key-lost', text: `PD member ${name} would lose its data if it stopped` }]
+  await t.rejects(redeploy(model), /is not safe to stop.*would lose its data/s)
+  t.same(model.starts, [])
+  t.ok(model.session.folder.state!.interrupted, 'the command was a resumed one')
 })
 
 t.test('an upgrade halts at a service that fails, and can be rolled back until the last node has it', async t => {
