@@ -79,7 +79,7 @@ export interface Subscription<Tag> {
   readonly regionId: RegionId
   /**
    * How far an unfinished scan has come: the consumer has every commit and bulk write up to `ts` of the range's keys before `end`. It
-   * stays valid after a region error.
+   * stays valid after a region error, and is undefined after an exception in a delivery.
    */
   readonly scanned?: { readonly end: Uint8Array; readonly ts: Ts } | undefined
   /** Ends the subscription without an event. Idempotent. */

@@ -177,7 +177,10 @@ export class Session implements ChangeSession<unknown>, Owner {
     } catch (thrown) {
       // The consumer may have lost an event, so none of its subscriptions can go on.
       const error = failed(reportException(this.#host.env, thrown))
-      for (const subscription of this.subscriptions) subscription.stop({ kind: 'region', error })
+      for (const subscription of this.subscriptions) {
+        subscription.mayHaveLostEvent = true
+        subscription.stop({ kind: 'region', error })
+      }
       this.flushSoon()
     }
     this.#unpark()

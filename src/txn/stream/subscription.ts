@@ -90,6 +90,8 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   /** Whether the consumer has been told that the first scan is complete. */
   isCaughtUp = false
   isReading = false
+  /** An exception has interrupted a delivery, so the consumer may lack what the queue counts as taken. */
+  mayHaveLostEvent = false
   #batch: Batch | undefined
   /** The bytes that the owner has been told about. */
   #countedBytes = 0
@@ -132,6 +134,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     return this.#countedBytes
   }
   get scanned(): Subscription<unknown>['scanned'] {
+    if (this.mayHaveLostEvent) return undefined
     const { scanned } = this.queue
     const keyBytes = scanned && decodeBytes(scanned.cursor)?.taken
     if (scanned === undefined || keyBytes === undefined || this.#bulkWrites.length > 0) return undefined

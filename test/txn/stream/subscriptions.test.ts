@@ -12,7 +12,7 @@ import { err } from '../../../src/common/result.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
 import { userKey } from '../../../src/mvcc/keys.js'
 import { largeLocks } from '../../../src/mvcc/lock-index.js'
-import type { ChangeStream, ConsumerKind, SubscribeRequest } from '../../../src/txn/stream/api.js'
+import type { ChangeStream, ConsumerKind, SubscribeRequest, Subscription } from '../../../src/txn/stream/api.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import type { Requests } from '../../../src/wire/messages.js'
 import { key, put, TxnStores } from '../stores.js'
@@ -660,6 +660,26 @@ scenario('a log backup refuses nothing, and is told about ingests and destructio
   const again = world.subscribe(from, {}, world.consumer('backup'))
   world.reach(again)
   t.same(again.bulkWrites, backup.bulkWrites)
+})
+
+scenario('a scan reports no progress after its consumer has lost changes to an exception', (t, world) => {
+  const from = world.now()
+  world.writeRows('k', 1_100, 'v')
+  world.reach(world.subscribe(world.now()))
+  let ended: Subscription<undefined> | undefined
+  const session = world.stream.open<undefined>('test', 'backup', {
+    onChanges: () => {
+      throw new Error('a bug in the consumer')
+    },
+    onCaughtUp: () => {},
+    onResolved: () => {},
+    onError: subscription => void (ended = subscription),
+  })
+  const { regionId, epoch } = world.cluster.region()
+  const whole = { regionId, version: epoch.version, start: emptyBytes, end: emptyBytes }
+  session.subscribe({ ...whole, checkpointTs: from, wantsOldValues: false }, undefined)
+  t.ok(world.cluster.world.until(() => ended !== undefined))
+  t.equal(ended?.scanned, undefined)
 })
 
 scenario('an exception in a consumer ends its subscriptions, and no others', (t, world) => {
