@@ -1,5 +1,6 @@
 /** `prune --keep` says how it read its period, and asks before it keeps less than a day. */
 import t from 'tap'
+import { periodOption } from '../../src/cli/backup/kept-period.js'
 import { karstProcess } from './kit.js'
 
 const place = t.testdir()
@@ -16,4 +17,10 @@ await t.test('a longer one needs none', async t => {
   const text = await prune('6mo')
   t.match(text, /6mo is 186 days/)
   t.notMatch(text, /Continue\?/)
+})
+
+await t.test('minutes directly after years are refused', t => {
+  for (const text of ['1y6m', '1y6m2d']) t.throws(() => periodOption(text), /write a period such as 1y6mo/)
+  t.equal(periodOption('1y6mo').ms, (366 + 6 * 31) * 86_400_000)
+  t.end()
 })

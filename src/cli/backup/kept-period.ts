@@ -15,6 +15,9 @@ export interface KeptPeriod {
 export function periodOption(text: string): KeptPeriod {
   const ms = parseDurationMs(text)
   if (ms === undefined || ms <= 0) throw new InvalidArgumentError('Expected a period such as 36h, 14d, 26w, 6mo or 1y.')
+  // Such a period is too long to need a confirmation, and would keep months less than the user has meant.
+  if (/y[\d.]+m(?![os])/.test(text))
+    throw new InvalidArgumentError('m is minutes. For years and months, write a period such as 1y6mo.')
   return { text, ms }
 }
 
