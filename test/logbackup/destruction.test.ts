@@ -42,6 +42,22 @@ for (const pauseMs of isLong ? [0, 30, 150] : [30]) {
   )
 }
 
+const orphans = new SimLog()
+scenario(
+  'the lock of a dead client delays a destruction only until it expires',
+  async (t, one) => {
+    await one.split('p')
+    await orphans.start(one.c)
+    // The primary key was never prewritten, so no client will ever resolve this lock.
+    const prewrite = prewriteOf(await one.now(), [put('row', 'short')], { primary: key('index'), lockTtl: 3_000n })
+    t.match(await one.call('KvPrewrite', 'row', prewrite), /"errors":\[\]/)
+    await one.client.destroyRange(rows)
+    await orphans.catchUp(one.c)
+    t.same(await orphans.rows(), {})
+  },
+  { logBackup: orphans.host },
+)
+
 const log = new SimLog()
 scenario(
   'a destruction waits for a transaction that has a lock in the range, and delays no other key',
