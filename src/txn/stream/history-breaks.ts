@@ -6,7 +6,9 @@ import { gapAt } from '../../common/cluster/tso-gaps.js'
 import type { TsoGap } from '../../common/cluster/tso-gaps.js'
 import { ingestsIn, isRecovery } from '../../common/files/ingest-history.js'
 import type { IngestHistory, Span } from '../../common/files/ingest-history.js'
+import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
+import { tsNext, tsPrevious } from '../../common/keys/ts-codec.js'
 import type { StreamError } from './api.js'
 
 type Gap = StreamError & { readonly kind: 'gap' }
@@ -25,6 +27,15 @@ export function recoveryGap(history: IngestHistory, range: Span, position: Ts): 
     `and may have lost any of its rows: ${advice}`
   return { kind: 'gap', cause: 'recovery', reason }
 }
+
+/**
+ * Whether a timestamp is the first or the last of its millisecond. PD never issues the first, and the last only at its highest rate.
+ *
+ * TiCDC computes such checkpoints by adding an interval to a time, for its sync points and when it catches up, and subscribes from them or
+ * from one less. After an ordinary restart they pass through the TSO gap, so they are no evidence of an abandoned history. A change feed
+ * is never sent one as a resolved timestamp, so that every position from a store can still be checked.
+ */
+export const isFromClock = (ts: Ts): boolean => physicalOf(tsPrevious(ts)) !== physicalOf(tsNext(ts))
 
 export function rewindGap(gaps: readonly TsoGap[], position: Ts): Gap | undefined {
   if (gapAt(gaps, position) === undefined) return undefined

@@ -18,7 +18,7 @@ import type { CommittedChange, ConsumerKind, StreamError, SubscribeRequest, Subs
 import { ChangeQueue } from './change-queue.js'
 import { contextOf } from './followed-regions.js'
 import { bulkWritesAfter, ingestGap, safePointGap } from './gaps.js'
-import { recoveryGap } from './history-breaks.js'
+import { isFromClock, recoveryGap } from './history-breaks.js'
 import { IngestSearch } from './ingest-search.js'
 import { pageCostBytes } from './scan-queue.js'
 import type { PageReader, ScanQueue } from './scan-queue.js'
@@ -258,6 +258,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   dueTs(): Ts | undefined {
     this.queue.resolve(this.region.resolvedTs)
     const ts = this.queue.deliveredTs
+    if (this.owner.kind === 'feed' && isFromClock(ts)) return undefined
     return ts > this.position && this.#bulkWrites.length === 0 ? ts : undefined
   }
 

@@ -29,7 +29,7 @@ import type {
 import { contextOf } from './followed-regions.js'
 import type { FollowedRegions, FollowPorts } from './followed-regions.js'
 import { lateCommitGap, upgradeGap } from './gaps.js'
-import { justStarted, rewindGap } from './history-breaks.js'
+import { isFromClock, justStarted, rewindGap } from './history-breaks.js'
 import type { TsoGaps } from './history-breaks.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
@@ -165,8 +165,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     if (!this.#ports.store.supports('ingestHistory')) return { kind: 'busy', reason: notUpgraded }
     const tsoGaps = this.#ports.tsoGaps()
     if (tsoGaps === undefined) return { kind: 'busy', reason: justStarted }
+    const { checkpointTs } = request
     const gap =
-      upgradeGap(request.checkpointTs, this.#ports.recordedSince()) ?? rewindGap(tsoGaps, request.checkpointTs)
+      upgradeGap(checkpointTs, this.#ports.recordedSince()) ??
+      (isFromClock(checkpointTs) ? undefined : rewindGap(tsoGaps, checkpointTs))
     if (gap !== undefined) return gap
     if (this.#count >= subscriptionsMax)
       return { kind: 'busy', reason: `this store has reached its limit of ${subscriptionsMax} subscriptions` }
