@@ -34,6 +34,7 @@ import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { SilentRegions } from './regions/silent-regions.js'
+import { historyBreaksOf } from './core/history-breaks.js'
 import { IdService } from './id-service.js'
 import { TsoGapKeeper } from './tso-gap-keeper.js'
 import { TsoService } from './tso-service.js'
@@ -104,6 +105,8 @@ export class Leadership {
     const waitMsMax = (): number => port.config.waitMsMax + port.slackMs()
     const windowPorts = { env, config: port.config, notLeader, propose, waitMsMax }
     this.timestamps = new TsoService(windowPorts, state(), port.sinceContactMs)
+    // An earlier leader may have recorded its gap and lost its first window. A timestamp in that gap would fail its consumer.
+    this.tso.advanceTo(historyBreaksOf(state().scheduling.tuning).tsoGaps.at(-1)?.toMs ?? 0)
     // Stores get no response before the guard's epoch is applied, so the first one has the gap.
     this.tsoGaps = new TsoGapKeeper(port, this.tso.physicalMs)
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceContactMs === undefined)

@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Test } from 'tap'
+import { isHistoryBroken } from '../../src/backup/history-check.js'
 import { KarstError } from '../../src/client/errors.js'
 import type { WatchOptions } from '../../src/client/txn/watch.js'
 import { gapAt, joinedGaps } from '../../src/common/cluster/tso-gaps.js'
@@ -12,6 +13,7 @@ import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
 import { describeFailure, encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { deleteKeys, putOp, readKeys } from '../../src/pd/api.js'
+import { recordBreaks } from '../../src/pd/core/history-breaks.js'
 import { coldStartMs, TsoOracle } from '../../src/pd/core/tso.js'
 import { UnsafeRecovery } from '../../src/server/pd/unsafe-recovery.js'
 import type { RecoveryOptions } from '../../src/server/pd/unsafe-recovery.js'
@@ -296,6 +298,79 @@ t.test('a position from a time when the whole cluster was down is refused, and n
     t.same(await openWatch(c, { key: 'a', from: withoutPd })(), ['a', 'a', 'a'], 'stores have run through that time')
     t.match(await openWatch(c, { key: 'a', from: abandoned })(), [/^MissedIngest: .*older copy of its folders/])
     t.same([await feed(c, 'a', abandoned), await feed(c, 'a', from)], ['rewind', 'live'])
+    const syncPoint = composeTs(physicalOf(abandoned), 0)
+    for (const position of [syncPoint, ts(syncPoint - 1n)])
+      t.equal(await feed(c, 'a', position), 'live', 'TiCDC computes its sync points from a time')
+  }),
+)
+
+t.test('a leader issues no timestamp in a gap whose first window was never saved', t =>
+  withLog(t, { members: 3 }, async c => {
+    await putBoth(c)(1)
+    await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
+    const leader = c.members.get(c.leader)!
+    const { tsoBoundMs } = leader.state
+    const tsoGaps = [{ fromMs: tsoBoundMs, toMs: tsoBoundMs + 60_000 }]
+    await new Promise(resolve => {
+      leader.propose(recordBreaks({ tsoGaps }), resolve)
+    })
+    c.kill(c.leader)
+    await c.sleep(10_000)
+    const from = await c.pd.tso(1)
+    t.equal(gapAt(tsoGaps, from), undefined)
+    t.equal(await feed(c, 'a', from), 'live')
+  }),
+)
+
+for (const how of ['stop', 'kill'] as const) {
+  t.test(`the last and the first timestamp around a full restart are valid positions, and the log goes on: ${how}`, t =>
+    withLog(t, {}, async (c, log) => {
+      await log.start(c)
+      for (const downMs of [0, 120_000]) {
+        await putBoth(c)(downMs)
+        const [last, stores] = [await c.pd.tso(1), [...c.stores.keys()]]
+        for (const name of ['pd-1', ...stores]) await (how === 'stop' ? c.stop(name) : Promise.resolve(c.kill(name)))
+        await c.sleep(downMs)
+        await c.startMember('pd-1')
+        await Promise.all(stores.map(name => c.startStore(name)))
+        const first = await c.pd.tso(1)
+        for (const from of [last, ts(first - 1n)]) {
+          t.equal(await feed(c, 'a', from), 'live')
+          t.same(await openWatch(c, { key: 'a', from })(), [])
+          t.notOk(await isHistoryBroken(c.pd, from))
+        }
+        await log.catchUp(c)
+        t.same(await log.rows(), { a: `${downMs}`, z: `${downMs}` })
+        t.notOk((await taskOf(c)).isPaused)
+      }
+    }),
+  )
+}
+
+t.test('a recovery that is run again after an interruption also ends a log that was started in between', t =>
+  withLog(t, {}, async (c, log) => {
+    await log.start(c)
+    const [put, lost] = [putBoth(c), ['store-1', 'store-2']]
+    await put(1)
+    await log.catchUp(c)
+    for (const store of lost) c.kill(store)
+    await c.sleep(4_000)
+    const isAborted = (): boolean =>
+      [...c.members.get('pd-1')!.state.stores.values()].some(({ state }) => state === 'tombstone')
+    t.equal(await recover(c, lost, { isAborted }), 'aborted')
+    const { revision, endReason } = await taskOf(c)
+    t.match(endReason, /unsafe recovery/)
+    t.same(await log.rows(), { a: '1', z: '1' })
+
+    await c.pd.controlLogBackup({ action: 'stop', revision })
+    log.bucket.files.clear()
+    const startTs = await c.pd.tso(1)
+    const info = encodeContinuousTask({ noop: {} }, startTs, 'log-20000101-000000-001')
+    await c.pd.controlLogBackup({ action: 'start', info, startTs })
+    t.equal(await recover(c, lost), 'finished')
+    await put(2)
+    await c.sleep(15_000)
+    t.match(await taskOf(c), { checkpointTs: 0n, endReason: /unsafe recovery/ })
   }),
 )
 
