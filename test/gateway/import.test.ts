@@ -297,6 +297,26 @@ await t.test('so is one that arrives between two polls of a watch', async t => {
   t.equal(await keyspace.import([['x1', 'v']]), undefined)
 })
 
+await t.test("RocksDB finds a watch's keys in a staged file, and among the ingested versions", async t => {
+  const commitTs = await client.pd.tso(1)
+  await client.transact(txn => txn.put('tsk0', 'written'))
+  const from = await client.pd.tso(1)
+  // Large enough to be read in several pages, and to be ingested as a file.
+  const many = Array.from({ length: 3_000 }, (_, at) => [`sa${10_000 + at}`, 'v'.repeat(1_000)] as const)
+  const [changes, live] = ['tsk', 'tsl'].map(prefix => client.watch({ prefix, from })[Symbol.asyncIterator]())
+  const first = live!.next()
+  await client.transact(txn => txn.put('tsl0', 'written'))
+  await first
+  const next = live!.next()
+  t.match(await keyspace.import([...many, ['sl1', 'v'], ['sz', 'v']], commitTs), /being watched/)
+  t.equal(await keyspace.import([...many, ['sm1'], ['sz', 'v']], commitTs), undefined)
+  for (const name of ['tsk2', 'tsl2']) await client.transact(txn => txn.put(name, 'written'))
+  t.same([text((await changes!.next()).value.key), text((await next).value.key)], ['tsk2', 'tsl2'])
+  for (const one of [changes, live]) await one!.return?.()
+  for (const prefix of ['tsa12999', 'tsm'])
+    await t.rejects(client.watch({ prefix, from })[Symbol.asyncIterator]().next(), { code: 'MissedIngest' })
+})
+
 /** Writes an SST file with TiKV's data prefix. The engine's own writer serves for that: a part of a staged file is a plain SST file. */
 async function writeSst(name: string, rows: readonly (readonly [key: Uint8Array, value: string])[]): Promise<void> {
   const path = mkdtempSync(join(folder, 'writer-'))
