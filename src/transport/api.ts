@@ -108,7 +108,7 @@ export interface RaftLinks {
   flush(): void
   /** Whether entries are queued for a slow link and moving, or were a moment ago. A write may then take any time, and still succeed. */
   isReplicating?(): boolean
-  /** Keeps redialling a store whose connection is down, as a message to it would. */
+  /** Keeps dialling a store whose connection is down or was never opened, as a message to it would. */
   redial?(to: StoreId): void
 }
 

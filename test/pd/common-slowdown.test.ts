@@ -56,6 +56,23 @@ t.test('a store that has written nothing since all disks slowed down gets no lea
   }),
 )
 
+for (const slowed of [['store-1'], ['store-1', 'store-2', 'store-3']]) {
+  t.test(`followers that have never been connected are measured, with slow links of ${slowed.join()}`, t =>
+    play(t, { members: 1, stores: 3 }, async c => {
+      const { raw } = c.client()
+      c.load(() => raw.put('a', '1', { retryUndetermined: true, timeoutMs: 30_000 }), 2_000)
+      t.same(leaderCounts(c), [1, 0, 0])
+      slowLinks(c, slowed, 900)
+      await c.sleep(30_000)
+      t.equal(leaderCounts(c)[0], slowed.length === 1 ? 0 : 1)
+      t.same(
+        (await c.pd.getHealth()).problems.map(({ kind, subject }) => [kind, subject]),
+        slowed.map(name => ['store-links-slow', c.storeIds.get(name)]),
+      )
+    }),
+  )
+}
+
 t.test('maintenance of the only fast store moves its leaders to the slow ones, which keep them', t =>
   playSpread(t, async c => {
     for (const name of ['store-2', 'store-3']) c.machine(name).disk.syncDelayMs = 600

@@ -235,7 +235,8 @@ const rows = {
     // A distant site may be intended.
     allowsRestarts: true,
     comparedBy: 'distance',
-    evictAfterMs: 2_000,
+    // A distance is the lowest of eight pings, so a store with more connections notices a delay seconds before the others.
+    evictAfterMs: 5_000,
   },
   'disk-low': {
     ...diskSpace,

@@ -70,7 +70,7 @@ const detectors: readonly Detector[] = [
     ms >= remoteMs && {
       kind: 'links-slow',
       ms,
-      spreadMs: 2 * ms,
+      spreadMs: ms,
       detail: `a round trip to its regions' quorums takes ${ms} ms`,
       fields: { rttMs: ms },
     },

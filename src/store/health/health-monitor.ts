@@ -77,7 +77,6 @@ export class HealthMonitor {
     // An overdue sync is signalled while it lasts. It warns leaders whose own syncs are about to count as hung.
     const least = vitals.hungMs > 0 ? DiskState.Slow : DiskState.Healthy
     disks.own = Math.max(least, ...active.map(({ kind }) => conditionTable[kind].signal ?? 0)) as DiskState
-    disks.ownQuorumRttMs = vitals.quorumRttMs
     disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
     this.#eviction.poll()
     if (disks.own >= DiskState.Slow) this.#failOrphanedWrites()
@@ -94,6 +93,8 @@ export class HealthMonitor {
     if (hungMs >= exitMs)
       throw new HungDiskError('io', `a sync of the raft log has not returned for ${hungMs / 1_000} s`)
     this.#unflushedMs = memtableBytes >= config.memtableBytesMax ? this.#unflushedMs + storeLimits.pollMs : 0
+    const quorumRtt = neighbours.measureQuorumRtt()
+    shared.disks.ownQuorumRttMs = Math.round(quorumRtt.mostMs)
     return {
       disk,
       hungMs,
@@ -102,7 +103,7 @@ export class HealthMonitor {
       lastSyncMs: syncLatency.lastMs,
       applyMs: Math.round(diskMsOf(applyLatency, busy)),
       unflushedMs: this.#unflushedMs,
-      quorumRttMs: Math.round(neighbours.quorumRttMs),
+      quorumRttMs: Math.round(quorumRtt.leastMs),
       isPdUnreachable: deps.pd.isUnreachable === true,
       heartbeatMs: Math.min(config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax),
     }

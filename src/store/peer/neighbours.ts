@@ -11,9 +11,19 @@ const silentPollsMax = 2
 const forgottenPolls = 60
 /** Followers send each other nothing, so only a redial at this interval shows that a store with a common region is back. */
 const redialPolls = 20
-/** A store whose neighbours are all nearer than this does not examine its regions for their distance. */
-const nearMs = 150
+/** A store whose neighbours are all nearer than this is at most half as far as any slow store, and need not know more. */
+const nearMs = 350
 const sampledRegionsMax = 16
+/** A path's round-trip time is the lowest of eight samples. The first is from the handshake, and can be far too low. */
+const settlingPolls = 9
+
+function quorumRttMsOf(regions: readonly Region[], rttMsTo: (id: StoreId) => number): number {
+  const quorums = regions.flatMap(({ peers }) => {
+    const distances = peers.map(one => rttMsTo(one.storeId)).sort((left, right) => left - right)
+    return distances.find(ms => haveMajority(peers, one => rttMsTo(one.storeId) <= ms)) ?? []
+  })
+  return quorums.sort((left, right) => left - right)[(quorums.length - 1) >> 1] ?? 0
+}
 
 /** The parts of StoreShared that `Neighbours` needs. */
 export interface NeighboursHolder extends Pick<StoreDependencies, 'env' | 'config'> {
@@ -26,6 +36,8 @@ interface Neighbour {
   rttMs: number
   receivedBytes: number
   silentPolls: number
+  /** The polls since it first connected. */
+  polls: number
 }
 
 /** What this store has observed of the stores that it sends Raft messages to: their distance, and whether the connection is stable. */
@@ -57,19 +69,23 @@ export class Neighbours {
   }
 
   /**
-   * The round-trip time to a quorum that most of a sample of this store's regions have at least; 0 if all stores are near.
-   * A store that was never measured is near.
+   * The round-trip time to a quorum that most of a sample of this store's regions have; 0 if all stores are near. Followers send each
+   * other nothing, so it dials the stores that it has not measured. Meanwhile `leastMs` counts them as near, and `mostMs` as far.
    */
-  get quorumRttMs(): number {
-    if (this.farthestMs < nearMs) return 0
-    const sample: number[] = []
-    for (const { region } of this.#shared.peers.values()) {
-      if (region === undefined) continue
-      const reachesQuorum = (ms: number): boolean => haveMajority(region.peers, one => this.rttMs(one.storeId) <= ms)
-      const quorums = region.peers.map(one => this.rttMs(one.storeId)).filter(reachesQuorum)
-      if (quorums.length > 0 && sample.push(Math.min(...quorums)) === sampledRegionsMax) break
+  measureQuorumRtt(): { readonly leastMs: number; readonly mostMs: number } {
+    if (this.farthestMs < nearMs) return { leastMs: 0, mostMs: 0 }
+    const { deps, peers } = this.#shared
+    const sample: Region[] = []
+    for (const { region } of peers.values())
+      if (region !== undefined && sample.push(region) === sampledRegionsMax) break
+    for (const { storeId } of sample.flatMap(region => region.peers))
+      if (storeId !== deps.storeId && !this.#known.has(storeId)) deps.links.redial?.(storeId)
+    const isMeasured = (id: StoreId): boolean =>
+      id === deps.storeId || (this.#known.get(id)?.polls ?? 0) >= settlingPolls + this.farthestMs / storeLimits.pollMs
+    return {
+      leastMs: quorumRttMsOf(sample, id => this.rttMs(id)),
+      mostMs: quorumRttMsOf(sample, id => (isMeasured(id) ? this.rttMs(id) : this.farthestMs)),
     }
-    return sample.sort((left, right) => left - right)[(sample.length - 1) >> 1] ?? 0
   }
 
   /** Whether a store is in another zone than this one. False if either has no `zone` label. */
@@ -84,7 +100,7 @@ export class Neighbours {
     let one = this.#known.get(id)
     if (one === undefined) {
       const stability = new Stability(this.#shared.config.stableMs ?? storeLimits.stableMs)
-      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPolls: 0 }))
+      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPolls: 0, polls: 0 }))
     }
     this.#measure(id, one)
     this.farthestMs = Math.max(this.farthestMs, one.rttMs)
@@ -103,6 +119,7 @@ export class Neighbours {
     this.farthestMs = 0
     for (const [id, one] of this.#known) {
       this.#measure(id, one)
+      one.polls++
       if (one.silentPolls === silentPollsMax) this.onLinkDown(id)
       if (one.silentPolls % redialPolls === redialPolls - 1 && this.#sharesRegion(id))
         this.#shared.deps.links.redial?.(id)

@@ -95,7 +95,9 @@ class Links implements RaftLinksHandle {
   }
 
   redial(to: StoreId): void {
-    this.#targets.get(to)?.redial()
+    if (this.#isClosed) return
+    if (!this.#targets.has(to)) this.#targets.set(to, new RaftTarget(to, this.#parts))
+    this.#targets.get(to)!.redial()
   }
 
   send(to: StoreId, envelope: RaftEnvelope): boolean {
