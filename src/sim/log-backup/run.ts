@@ -141,6 +141,7 @@ class Drill {
     await this.#pass(faultsMs / 2)
     world.heal()
     bucket.failureChance = 0
+    bucket.meanDelayMs = 5
     // Requests that were sent before the healing may still be running.
     await this.#pass(6_000)
     const last = await this.#catchUp()
