@@ -159,6 +159,8 @@ function keptBackups(state: LocationState): Set<string> {
     if (base !== undefined && checkpoint!.checkpointTs >= cutTs) kept.add(base.name)
   }
   for (const backup of backups.filter(({ name }) => name < nameOf(cutTs)).reverse()) {
+    // It is no base, so the log needs an earlier backup once it advances again.
+    if (backup.isAheadOfLog === true) continue
     if (mayBeContinued(backup, state)) kept.add(backup.name)
     if (backup.status === 'complete') break
   }

@@ -72,7 +72,12 @@ export async function verifyLocation(
     )
     const isLost = lastBeside !== undefined && checkpoint === undefined && log.problems.length === 0
     const damage = isLost ? [folder.missing('checkpoints/*.json')] : log.problems
-    if (checkpoint !== undefined && BigInt(lastBeside?.ts ?? 0) > checkpoint.checkpointTs)
+    // `create` waits until the location has the log up to the backup, and marks the backup if it gave up.
+    const reached = inScope.findLast(one => one.log === folder.name && one.isAheadOfLog !== true)
+    if (checkpoint !== undefined && reached !== undefined && BigInt(reached.ts ?? 0) > checkpoint.checkpointTs) {
+      const lack = `the newest file of ${folder.describe('checkpoints')} is missing: the log had reached backup ${reached.name}`
+      fail(text, [new BackupError('FileMissing', `${lack}. Put it back`)])
+    } else if (checkpoint !== undefined && BigInt(lastBeside?.ts ?? 0) > checkpoint.checkpointTs)
       warnings.push(
         `${folder.name} ends before backup ${lastBeside!.name}: it is behind, or a checkpoint file is missing`,
       )

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { listBackups, manifestPath, nameOf } from '../../src/backup/catalog.js'
 import { BackupFolder } from '../../src/backup/format.js'
+import type { Manifest } from '../../src/backup/format.js'
 import { sumDigests } from '../../src/backup/key-digest.js'
 import { readLogs, summarizeLog } from '../../src/backup/log/intervals.js'
 import type { LogSummary } from '../../src/backup/log/intervals.js'
@@ -229,6 +230,30 @@ await t.test('prune counts back from the earlier of the newest restorable point 
   t.same((await keep(whole, startMs + 1e9)).backups, [at(5), at(15)].map(nameOf))
   t.match(await keep(whole, startMs - 30 * 86_400_000), { files: 0, warnings: [/ahead of this machine's clock/] })
   t.same((await keep(whole.without(/\/1-0000000035.*meta/), startMs + 1e9)).backups, [nameOf(at(5))])
+})
+
+/** Adds a backup that was finished while the log was behind it. */
+async function backUpAhead(storage: MemoryStorage, second: number): Promise<void> {
+  await backUp(storage, second, logName)
+  const folder = new BackupFolder(storage, nameOf(at(second)))
+  const manifest: Manifest = { ...(await folder.readDocument<Manifest>(manifestPath))!, isAheadOfLog: true }
+  await folder.writeDocument(manifestPath, manifest)
+}
+
+await t.test('prune keeps the last base of a stalled log, because the backups since then are no bases', async t => {
+  const storage = whole.without(/none/)
+  for (const second of [50, 70]) await backUpAhead(storage, second)
+  t.equal(await failuresOf(storage), '')
+  await pruneTo(storage, 60)
+  t.match(await summaryOf(storage), { status: 'restorable', fromTs: String(at(30)), toTs: String(at(40)) })
+})
+
+await t.test('a checkpoint from before a base is neither approved nor taken for the latest point', async t => {
+  const storage = whole.without(/checkpoints\/1/)
+  for (const name of [undefined, nameOf(at(30))])
+    t.match(await failuresOf(storage, name), /checkpoints is missing: the log had reached backup/)
+  await t.rejects(choosePoint(storage, undefined, { to: 'latest', name: undefined }), { code: 'PointUnavailable' })
+  t.match(await survey(storage, at(7)), { files: 4 })
 })
 
 await t.test('prune keeps the base of a backup whose manifest is away', async t => {
