@@ -9,6 +9,8 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { open } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { inspect } from 'node:util'
 import t from 'tap'
@@ -40,6 +42,21 @@ function treeOf(root: string, files: readonly string[]): (path: string) => strin
 
 const inDirectory = (storages: ExternalStorages, path: string): Promise<ExternalStorage> =>
   storages.open({ kind: 'directory', path })
+
+await t.test('a write that is cancelled during its sync leaves the file of that name as it is', async t => {
+  const root = realpathSync(t.testdir({ 'a.sst': 'newer' }))
+  const storages = storeStorages(settings, undefined, () => [])
+  const storage = await inDirectory(storages, root)
+  const controller = new AbortController()
+  const handle = await open(root)
+  await handle.close()
+  t.capture(Object.getPrototypeOf(handle) as FileHandle, 'sync', () => {
+    controller.abort()
+    return Promise.resolve()
+  })
+  await t.rejects(storage.write('a.sst', bytes, controller.signal))
+  t.same([readdirSync(root), readFileSync(join(root, 'a.sst'), 'utf8')], [['a.sst'], 'newer'])
+})
 
 await t.test('a directory', async t => {
   const at = treeOf(realpathSync(t.testdir()), ['backups/other.txt'])

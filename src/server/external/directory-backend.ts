@@ -134,6 +134,8 @@ async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSigna
   try {
     await file.writeFile(bytes, { signal })
     await file.sync()
+    // A sync can hang for long, and the caller may have written a newer file of this name since it gave up.
+    signal.throwIfAborted()
     await rename(temporary, target)
   } catch (error) {
     await rm(temporary, { force: true }).catch((second: unknown) => {
