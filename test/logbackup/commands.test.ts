@@ -116,7 +116,10 @@ await t.test(
       JSON.parse((await karst(command('create', location, '--continuous', '--json'))).out) as never
     const first = await create()
     await announceRecovery(client.pd)
-    t.match(await karst(command('status')), { code: 1, out: /has failed[^]*unsafe recovery[^]*cannot be continued/ })
+    t.match(await karst(command('status')), {
+      code: 1,
+      out: /has failed[^]*unsafe recovery[^]*cannot be continued.*backup stop.*--continuous/,
+    })
     t.match(await karst(command('status', '--json')), { code: 1, out: /"hasEnded": ?true/ })
     t.match(await karst(command('create', location, '--incremental')), {
       code: 1,

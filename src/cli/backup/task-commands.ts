@@ -59,7 +59,7 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
   if (hasEnded) {
     const commands =
       kind === 'karst'
-        ? '`karst backup create --continuous`'
+        ? '`karst backup stop`, and then `karst backup create LOCATION --continuous`'
         : '`br log stop`, `br log start` with a new storage, and `br backup full`'
     printLine(`this log cannot be continued. To start a new one, run ${commands}`)
   } else if (state === 'failed' || state === 'paused')
