@@ -12,6 +12,7 @@ declare const LogStateKind: {
     readonly SafePoint: 3;
     readonly PdPosition: 4;
     readonly Checks: 5;
+    readonly PdFacts: 7;
     readonly VoteGuard: 9;
 };
 type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind];

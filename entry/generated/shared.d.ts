@@ -406,6 +406,12 @@ interface EventReport {
     readonly isBySender: boolean;
 }
 
+/** A condition on the wire, where it may be of a later release. */
+interface ReportedCondition$1 {
+    readonly kind: string;
+    readonly detail: string;
+}
+
 /**
  * A count and a digest of the regions that a store leads, to check that PD has the store's latest report of each. The digest does not
  * depend on order: adding a region a second time removes it.
@@ -1717,6 +1723,8 @@ interface SyncLogBackupRequest {
     readonly wantedTs: bigint;
     readonly problem: string;
     readonly failure: Uint8Array;
+    readonly endReason?: string | undefined;
+    readonly flushIntervalMs?: number | undefined;
 }
 interface SyncLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -1737,6 +1745,12 @@ interface ControlLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
     readonly problems: readonly string[];
     readonly failures: readonly Uint8Array[];
+    readonly recoveredMs?: number | undefined;
+    readonly tsoGapsMs?: readonly number[] | undefined;
+}
+interface ReportedCondition {
+    readonly kind: string;
+    readonly detail: string;
 }
 interface GetMembersResponse {
     readonly clusterId: bigint;
@@ -1784,6 +1798,9 @@ interface StoreHeartbeatResponse {
     readonly hostParents?: readonly string[] | undefined;
     readonly hasLogTask?: boolean | undefined;
     readonly historySinceMs?: number | undefined;
+    readonly tsoGapsMs?: readonly number[] | undefined;
+    readonly hasEndedLogTask?: boolean | undefined;
+    readonly slowScore?: number | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -1943,6 +1960,9 @@ interface GreetMemberResponse {
     readonly isUnfit?: boolean | undefined;
     readonly degradation?: string | undefined;
     readonly machineNames?: readonly string[] | undefined;
+    readonly conditions?: readonly (ReportedCondition)[] | undefined;
+    readonly syncMs?: number | undefined;
+    readonly loopDelayMs?: number | undefined;
 }
 interface SyncRegionsRequest {
     readonly term: number;
@@ -2082,6 +2102,9 @@ interface SurveyStoreResponse {
     readonly features: bigint;
     readonly safePoint: bigint;
     readonly historySinceMs?: number | undefined;
+    readonly tsoGapsMs?: readonly number[] | undefined;
+    readonly hadLogTask?: boolean | undefined;
+    readonly tsoBoundMs?: number | undefined;
 }
 interface KvGetRequest {
     readonly context: RequestContext;
@@ -2496,7 +2519,11 @@ interface MemberResponses {
         readonly isUnfit?: boolean | undefined;
         /** How the responder is degraded, for an operator. */
         readonly degradation?: string | undefined;
+        /** How long the responder's log syncs take, and how late its event loop runs. */
+        readonly syncMs?: number | undefined;
+        readonly loopDelayMs?: number | undefined;
         readonly machineNames?: readonly string[] | undefined;
+        readonly conditions?: readonly ReportedCondition$1[] | undefined;
     };
     SyncHeat: {
         readonly column: Uint8Array | undefined;
@@ -2940,6 +2967,8 @@ interface LogTask {
     readonly storedTs: Ts;
     /** For `karst backup`: the last `.meta` file of each store, as of the checkpoint. */
     readonly heads: readonly string[];
+    /** Why the task has ended for good. It is then paused too, and stores do not get it. */
+    readonly endReason?: string | undefined;
 }
 interface LogBackupRequests {
     /** A store reports its progress, and gets the task. */
@@ -2959,10 +2988,14 @@ interface LogBackupRequests {
         readonly problem: string;
         /** `brpb.StreamBackupError`, if the store has given up. PD then pauses the task. */
         readonly failure: Uint8Array;
+        /** Why the log must never be continued. PD then ends the task. */
+        readonly endReason?: string | undefined;
+        /** How often the store flushes this task. */
+        readonly flushIntervalMs?: number | undefined;
     };
     /** Shows or changes the task. */
     ControlLogBackup: {
-        /** `status`, `start`, `resume` or `stop`. `resume` also replaces the task's `info`. */
+        /** `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, or `recover` before an unsafe recovery. */
         readonly action: string;
         /** For `resume` and `stop`: the task's revision. */
         readonly revision: bigint;
@@ -2985,10 +3018,14 @@ interface LogBackupResponses {
     };
     ControlLogBackup: {
         readonly task: LogTask | undefined;
-        /** Each store's current problem. */
+        /** Why the log does not advance. Without a task: that one was lost with PD's data. */
         readonly problems: readonly string[];
         /** The `brpb.StreamBackupError` of each store that has paused the task. */
         readonly failures: readonly Uint8Array[];
+        /** PD's time of the last step of an unsafe recovery. */
+        readonly recoveredMs?: number | undefined;
+        /** As in the response to StoreHeartbeat. */
+        readonly tsoGapsMs?: readonly number[] | undefined;
     };
 }
 
@@ -3263,6 +3300,8 @@ interface StoreStats {
     readonly stalledReplicaCount?: number | undefined;
     /** The replicas that differed in the last consistency check of a region on this store. */
     readonly inconsistentReplicas?: readonly InconsistentReplica[] | undefined;
+    /** The conditions that the store has detected itself. */
+    readonly conditions?: readonly ReportedCondition$1[] | undefined;
 }
 interface RegionBeat {
     readonly region: Region;
@@ -3349,6 +3388,8 @@ interface HealthProblem {
     readonly kind: string;
     readonly subject: number;
     readonly text: string;
+    /** What an operator should do, if the text does not say it. */
+    readonly advice?: string | undefined;
 }
 /** The cluster's current problems, as the PD leader sees them. */
 interface ClusterHealth {
@@ -3420,6 +3461,10 @@ interface StoreSurvey {
     readonly features: bigint;
     /** Ingests before this time may be missing from the regions' histories. Absent if PD has not responded since this store started. */
     readonly historySinceMs?: number | undefined;
+    /** These three are from PD's last response to a heartbeat, also across restarts. */
+    readonly tsoGapsMs?: readonly number[] | undefined;
+    readonly hadLogTask?: boolean | undefined;
+    readonly tsoBoundMs?: number | undefined;
 }
 /** The requests whose types say more than their schemas can, such as that a number is a region's id. */
 interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
@@ -3663,10 +3708,16 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly placementDigest?: number | undefined;
         /** Stores that should receive no leaders. */
         readonly barredStoreIds?: readonly StoreId[] | undefined;
+        /** The slow score in PD's verdict on this store, from 1 to 100. 0 or absent: not known. */
+        readonly slowScore?: number | undefined;
         /** The labels above `host` by which PD groups stores into nodes. */
         readonly hostParents?: readonly string[] | undefined;
         /** The cluster has a log backup task, which the store gets with SyncLogBackup. */
         readonly hasLogTask?: boolean | undefined;
+        /** A log backup task has ended or was lost, and no operator has acted on that yet. */
+        readonly hasEndedLogTask?: boolean | undefined;
+        /** Times whose timestamps this history of the cluster has skipped (common/cluster/tso-gaps.ts): from, to, from, to … */
+        readonly tsoGapsMs?: readonly number[] | undefined;
         /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
         readonly historySinceMs?: number | undefined;
         readonly position?: PdPosition | undefined;
@@ -4035,6 +4086,8 @@ declare class Route {
     isCurrent: boolean;
     /** The number of consecutive attempts that found no leader. */
     misses: number;
+    /** The number of responses in which a store had an older epoch of the region. */
+    olderEpochs: number;
     /** When the region's replicas were last fetched to look for a nearer one. */
     reviewedAtMs: number;
     constructor(region: Region, leader: PeerRef | undefined);
@@ -5226,7 +5279,8 @@ interface Range {
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
- * point, or with MissedIngestError if an import or a restore adds versions behind its position.
+ * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
+ * writes by an unsafe recovery or a start from a copy of its folders.
  */
 declare class Watch implements AsyncIterable<Change> {
     #private;
