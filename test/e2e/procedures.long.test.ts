@@ -6,7 +6,7 @@ import t from 'tap'
 import type { Test } from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { isolateProcess, S3Server } from '../backup/s3-server.js'
+import { bucket, isolateProcess, S3Server } from '../backup/s3-server.js'
 import { PageShell } from '../docs/page-shell.js'
 import { expectEntries, expectRestorable, Ledger } from './ledger.js'
 import { NodeCluster } from './node-kit.js'
@@ -27,6 +27,7 @@ const shell = new PageShell({
     '/backups': cluster.path('backups'),
     'http://10.0.0.9:8333': s3.endpoint,
     '=…': '=test',
+    's3://bucket/': `s3://${bucket}/`,
   },
   environment: s3.environment,
 })

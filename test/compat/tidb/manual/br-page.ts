@@ -35,7 +35,7 @@ export async function checkBrPage(source: Testbed): Promise<void> {
       const expectEqual = async (): Promise<void> => assert.deepEqual(await contentsOf(copy), await contentsOf(sql))
       await sql.query(`create database shop; use shop;
         create table people (id int primary key, name text); insert into people values (1, 'Ada'), (2, 'Bob');
-        create table orders (id int primary key, n int, key (n)); insert into orders values (1, 10), (2, 20)`)
+        create table orders (id int primary key nonclustered, n int, key (n)); insert into orders values (1, 10), (2, 20)`)
       await shell.block(page, 'BR', 0)
       await expectEqual()
       await sql.query("delete from people where id = 1; insert into people values (3, 'Cy')")

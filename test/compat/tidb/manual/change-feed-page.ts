@@ -59,7 +59,7 @@ class Procedures {
     assert.match(await shell.block(page, 'Start', 1), /1\tAda\n2\tBea/)
     assert.match(await shell.block(page, 'Monitor'), /"state": "normal"[^]*ticdc/)
     assert.match(await shell.block(page, 'Verify'), /^(2\t\d+\n)\1$/)
-    await sql.query(`create table shop.orders (id int primary key, n int, key (n));
+    await sql.query(`create table shop.orders (id int primary key nonclustered, n int, key (n));
       insert into shop.orders values (1, 10), (2, 20), (3, 30)`)
     await this.expectFollowed('at the start', 3)
     await shell.run('br backup full --pd 10.0.0.1:2379 -s local:///backups/monday')

@@ -1,6 +1,7 @@
 /** The commands of docs/migration.md, between two karst clusters: first with BR alone, and then with a changefeed, there and back. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
+import { PageShell } from '../../../docs/page-shell.js'
 import { connectSql, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import { TicdcServer } from '../ticdc/server.js'
@@ -29,6 +30,7 @@ async function write(sql: Sql): Promise<void> {
 async function copyData({ sql, shell }: Stage, folder: string): Promise<void> {
   await shell.block(page, 'Prerequisites', 0, { 'to-karst': folder })
   assert.equal(await shell.block(page, 'Large rows'), '')
+  await shell.block(page, 'Sequences')
   await shell.block(page, '1. Hold back GC on the source')
   await shell.block(page, '2. Copy the data')
   await write(sql)
@@ -40,6 +42,7 @@ async function moveWithBr(stage: Stage, moved: Sql): Promise<void> {
   for (const index of [0, 1]) await shell.block(page, '3. Stop writes, and copy the changes', index)
   assert.equal(await shell.block(page, '4. Verify'), 'equal\n')
   assert.deepEqual(await contentsOf(moved), await contentsOf(sql))
+  await shell.run(PageShell.span(page, '5. Cut over', 'copy_sequences'))
   await shell.block(page, '5. Cut over')
   await write(moved)
   await shell.block(page, reopen)

@@ -11,9 +11,10 @@ import { runProgram } from '../programs.js'
 
 export type Contents = Readonly<Record<string, readonly Row[]>>
 
-/** The rows of each table of the database `shop`, whose indexes must match them. */
+/** The rows of each table of the database `shop`, whose indexes must match them, and the kinds of their primary keys. */
 export async function contentsOf(sql: Sql): Promise<Contents> {
-  const contents: Record<string, Row[]> = {}
+  const kinds = "select table_name, tidb_pk_type from information_schema.tables where table_schema = 'shop' order by 1"
+  const contents: Record<string, Row[]> = { 'primary keys': await rows(sql, kinds) }
   for (const [name] of await rows(sql, "show full tables from shop where table_type = 'BASE TABLE'")) {
     await sql.query(`admin check table shop.${name!}`)
     contents[name!] = await rows(sql, `select * from shop.${name!} order by id`)
