@@ -189,12 +189,15 @@ function blockingDamage(
         checkpoint !== undefined &&
         checkpoint.checkpointTs >= cutTs &&
         name >= nameOf(checkpoint.fromTs) &&
+        name < nameOf(cutTs) &&
         bases.every(({ ts }) => ts > cutTs),
     )
   return [
     ...logs.flatMap(({ problems }) => problems.map(({ message }) => message)),
     ...backups
-      .filter(({ name, status, ts }) => status === 'damaged' && (kept.has(name) ? ts === undefined : isOnlyBase(name)))
+      .filter(
+        ({ name, status, ts }) => status === 'damaged' && ((kept.has(name) && ts === undefined) || isOnlyBase(name)),
+      )
       .map(({ name, problem }) => `backup ${name} is damaged: ${problem!}`),
   ]
 }

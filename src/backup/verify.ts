@@ -74,7 +74,9 @@ export async function verifyLocation(
     const damage = isLost ? [folder.missing('checkpoints/*.json')] : log.problems
     // `create` waits until the location has the log up to the backup, and marks the backup if it gave up.
     const reached = inScope.findLast(one => one.log === folder.name && one.isAheadOfLog !== true)
-    if (checkpoint !== undefined && reached !== undefined && BigInt(reached.ts ?? 0) > checkpoint.checkpointTs) {
+    const isShort = checkpoint !== undefined && BigInt(reached?.ts ?? 0) > checkpoint.checkpointTs
+    // A damaged checkpoint file is reported below, and explains it.
+    if (reached !== undefined && isShort && log.problems.length === 0) {
       const lack = `the newest file of ${folder.describe('checkpoints')} is missing: the log had reached backup ${reached.name}`
       fail(text, [new BackupError('FileMissing', `${lack}. Put it back`)])
     } else if (checkpoint !== undefined && BigInt(lastBeside?.ts ?? 0) > checkpoint.checkpointTs)

@@ -280,8 +280,8 @@ await t.test('an ended log is deleted once something shows that it ended before 
   t.equal(await failuresOf(storage), '')
 })
 
-await t.test('a backup that was not taken beside the log is no base of it', async t => {
-  const storage = whole.without(/none/)
+await t.test('a backup that was not taken beside the log is no base of it, even if the marker is away', async t => {
+  const storage = whole.without(/started\.token/)
   await backUp(storage, 20, null)
   await backUp(storage, 21, 'log-20200101-000020-000')
   t.same(

@@ -1,8 +1,10 @@
 /** Writes the log of a continuous backup from given changes, as the stores would. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { nameOf } from '../../src/backup/catalog.js'
+import { backupFolders, manifestPath, nameOf } from '../../src/backup/catalog.js'
+import type { Manifest } from '../../src/backup/format.js'
 import type { Destruction } from '../../src/backup/log/destructions.js'
+import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
@@ -56,6 +58,14 @@ export class LogMaker {
       this.#write(metaPathsOf(file)[this.isFlat ? 1 : 0], metadata),
       changes.length > 0 ? this.#write(path, bytes) : '',
     ]
+  }
+
+  /** Names this log in the manifests of the location's backups, as if the cluster had been writing it when they were taken. */
+  async claimBackups(): Promise<void> {
+    for (const folder of await backupFolders(new DirectoryStorage(this.root))) {
+      const manifest = (await folder.readDocument<Manifest>(manifestPath))!
+      if (BigInt(manifest.ts) >= this.fromTs) await folder.writeDocument(manifestPath, { ...manifest, log: this.name })
+    }
   }
 
   /** @returns the path of the document */

@@ -29,6 +29,7 @@ await t.test(`${files} log files are restored within ${heapMib} MiB of heap`, as
   const fromTs = await pd.tso(1)
   const log = new LogMaker(location, String(pd.clusterId), fromTs)
   t.match(await karst(['backup', 'create', location, '--pd', source.pdAddresses.join()]), { code: 0 })
+  await log.claimBackups()
   const firstTs = await pd.tso(1)
   for (let at = 1; at <= files; at++) {
     const commitTs = (firstTs + BigInt(at)) as Ts

@@ -113,6 +113,7 @@ const thirdBase = await backUp(true)
 const [lastMeta] = await log.flush(2, await commit({ c: '2', gone: 'back' }))
 const late = await mark()
 const document = log.checkpoint(late.ts)
+await log.claimBackups()
 await log.flush(1, await commit({ beyond: 'the checkpoint' }))
 
 const at = (ts: Ts): PointOptions['to'] => ({ fromTs: ts, toTs: ts })
@@ -369,6 +370,7 @@ await t.test('prune removes an ended log once a newer backup has taken its place
   )
   await t.rejects(restore('latest', {}, ended.storage), { code: 'PointUnavailable', message: /is newer/ })
   next.checkpoint(await now())
+  await next.claimBackups()
   t.match(await prune(ended.storage, { keepMs: 1, isDryRun: false }), {
     backups: [firstBase, secondBase, thirdBase],
     logs: [log.name],

@@ -54,10 +54,8 @@ export async function readLogs(storage: BackupStorage, backups: readonly Summary
       const ts = BigInt(text!) as Ts
       return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts, log } : []
     })
-    // A backup that was not taken beside this log may be of a copy of the cluster. Release 0.5.0 goes by the timestamp alone.
-    const own = inInterval.filter(({ log }) => log === undefined || log === folder.name)
-    const usable = own.length < inInterval.length && (await folder.isOfOlderRelease()) ? inInterval : own
-    const bases = usable.map(({ name, ts }) => ({ name, ts }))
+    // A backup that was not taken beside this log may be of a copy of the cluster. Manifests of release 0.5.0 do not say.
+    const bases = inInterval.flatMap(({ log, ...base }) => (log === undefined || log === folder.name ? base : []))
     logs.push({ folder, checkpoint, bases, problems })
   }
   return logs

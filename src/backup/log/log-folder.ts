@@ -10,7 +10,6 @@ import {
   logFolders,
   metaPathsOf,
   placeOf,
-  startedPath,
 } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
@@ -57,15 +56,6 @@ export class LogFolder {
   /** @param name  may have `*` for what is not known */
   missingMeta(name: string): BackupError {
     return this.missing(metaPathsOf({ ...placeOf(name)!, name })[this.#lastPlace])
-  }
-
-  /** Whether only stores of release 0.5.0 have written the log. */
-  async isOfOlderRelease(): Promise<boolean> {
-    const marker = await this.storage.read(`${this.name}/${startedPath}`).catch((error: unknown) => {
-      if (!isDamage(error)) throw error
-      return 'damaged'
-    })
-    return marker === undefined
   }
 
   /** The newest checkpoint, and the problems of the documents that cannot be used. Several stores write one each. */
