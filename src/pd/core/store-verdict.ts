@@ -4,7 +4,7 @@
  */
 import type { StoreId } from '../../common/ids.js'
 import { byRank, conditionTable, DiskState, knownConditions } from '../../common/cluster/conditions.js'
-import type { Bar, Condition, ConditionKind } from '../../common/cluster/conditions.js'
+import type { Bar, Condition, ConditionKind, ConditionRow } from '../../common/cluster/conditions.js'
 import { bytesText } from '../../common/metrics/number-text.js'
 import type { StoreMeta, StoreStats } from '../../wire/messages.js'
 import type { Liveness } from './store-liveness.js'
@@ -101,6 +101,9 @@ function handicapOf({ meta }: StoreFacts, kinds: readonly ConditionKind[]): numb
   return 2 * signal + Number(isWorse)
 }
 
+/** Whether the store itself has found its disk or its links slow or hung. */
+const isMeasuredSlowness = ({ signal }: ConditionRow): boolean => signal === DiskState.Slow || signal === DiskState.Hung
+
 function refusalText(
   { meta: { storeId }, slowStore }: StoreFacts,
   kind: ConditionKind | undefined,
@@ -130,7 +133,7 @@ export function verdictsOf(stores: readonly StoreFacts[]): ReadonlyMap<StoreId, 
             (handicap > best ? kinds.find(kind => column(kind) === 'relative') : undefined),
         )
       const absence = kinds.findLast(kind => conditionTable[kind].isAbsence === true)
-      const isSlow = kinds.some(kind => conditionTable[kind].comparedBy !== undefined)
+      const isSlow = kinds.some(kind => isMeasuredSlowness(conditionTable[kind]))
       const verdict: StoreVerdict = {
         conditions,
         absence: state === 'tombstone' ? `store ${storeId} is tombstone` : refusalText(facts, absence),
