@@ -2,6 +2,7 @@ import type { Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { createPdClient } from '../../src/client/pd-client.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
+import { nodeLabel } from '../../src/common/cluster/nodes.js'
 import type { LogFields, LogLevel, Network } from '../../src/common/env.js'
 import type { Condition } from '../../src/common/cluster/conditions.js'
 import type { StoreId } from '../../src/common/ids.js'
@@ -58,6 +59,8 @@ export interface Shape {
   readonly storeFeatures?: bigint
   /** The members keep the event history. */
   readonly hasEvents?: boolean
+  /** Each store is a node of its own, named like it. */
+  readonly hasNodes?: boolean
   readonly pd?: Partial<PdConfig>
   readonly store?: Partial<StoreConfig>
   /** Absent: the stores take no part in log backup. */
@@ -273,7 +276,7 @@ export class Cluster implements SimWorld {
         storeId,
         address,
         statusAddress: '',
-        labels: {},
+        labels: this.shape.hasNodes === true ? { [nodeLabel]: name } : {},
         version: 'test',
         state: 'up',
         startedAtWallMs: 0,

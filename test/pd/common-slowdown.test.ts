@@ -105,22 +105,30 @@ t.test('PD backs off from a target that is refused for a reason that its store d
 )
 
 t.test('a store that is joining is neither disconnected nor down, however long PD has led', t =>
-  play(t, { members: 1, stores: 1, hasEvents: true, pd: { maxReplicas: 1, maxStoreDownMs: 25_000 } }, async c => {
-    await c.sleep(30_000)
-    const { stores } = c.members.get('pd-1')!.state
-    // The store registers, and is gone before its first heartbeat.
-    c.links.slowDown('pd-1', 'store-2', 200)
-    c.startStore('store-2').catch(() => {})
-    await c.until('it registers', () => stores.size === 2)
-    c.kill('store-2')
-    const storeId = [...stores.keys()][1]!
-    const kinds = async (): Promise<string[]> =>
-      (await c.pd.getEvents({ ...allEvents, storeIds: [storeId] })).events.map(({ kind }) => kind)
-    await c.sleep(10_000)
-    t.same(await kinds(), ['store-joined'])
-    await c.sleep(12_000)
-    t.same(await kinds(), ['store-disconnected', 'store-joined'], 'unless it never reports')
-  }),
+  play(
+    t,
+    { members: 1, stores: 1, hasEvents: true, hasNodes: true, pd: { maxReplicas: 1, maxStoreDownMs: 25_000 } },
+    async c => {
+      await c.sleep(30_000)
+      const { stores } = c.members.get('pd-1')!.state
+      // The store registers, and is gone before its first heartbeat.
+      c.links.slowDown('pd-1', 'store-2', 200)
+      c.startStore('store-2').catch(() => {})
+      await c.until('it registers', () => stores.size === 2)
+      c.kill('store-2')
+      const storeId = [...stores.keys()][1]!
+      const kinds = async (): Promise<string[]> =>
+        (await c.pd.getEvents({ ...allEvents, storeIds: [storeId] })).events.map(({ kind }) => kind)
+      const nodesDown = async (): Promise<number> =>
+        (await c.pd.getEvents({ ...allEvents, kind: 'node-down' })).events.length
+      await c.sleep(10_000)
+      t.same(await kinds(), ['store-joined'])
+      t.equal(await nodesDown(), 0)
+      await c.sleep(12_000)
+      t.same(await kinds(), ['store-disconnected', 'store-joined'], 'unless it never reports')
+      t.equal(await nodesDown(), 1)
+    },
+  ),
 )
 
 t.test("a store learns the slow score of PD's verdict", t =>
