@@ -1,5 +1,7 @@
 import type { StoreId } from '../../common/ids.js'
 import { DiskState } from '../../common/cluster/conditions.js'
+import { haveMajority } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { Message } from '../../raft/types.js'
 import { diskStateIn, quorumRttIn, withDiskState, withQuorumRtt } from '../peer/heartbeat-signals.js'
 
@@ -28,6 +30,8 @@ export class DiskStates {
   #listedFull: ReadonlySet<StoreId> = new Set()
   own: DiskState = DiskState.Healthy
   ownQuorumRttMs = 0
+  /** Whether a sync of this store's Raft log hangs. `own` is also `Hung` if only reads do. */
+  isLogHung = false
   /** Whether another store is known to lack space. */
   isAnyOtherFull = false
 
@@ -60,6 +64,14 @@ export class DiskStates {
   isFull(storeId: StoreId): boolean {
     const state = this.of(storeId)
     return state === DiskState.Full || state === DiskState.Exhausted || this.#listedFull.has(storeId)
+  }
+
+  /**
+   * Whether an election among these peers needs a vote that this store cannot make durable, as with two voters. A leader that stays
+   * can still serve reads, whereas a transfer would leave the region without a leader.
+   */
+  blocksElection(peers: readonly PeerRef[]): boolean {
+    return this.isLogHung && !haveMajority(peers, one => one.storeId !== this.#storeId)
   }
 
   /** The number of polls since the store's last report; Infinity if that has expired. */

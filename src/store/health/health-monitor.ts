@@ -77,6 +77,7 @@ export class HealthMonitor {
     // An overdue sync is signalled while it lasts. It warns leaders whose own syncs are about to count as hung.
     const least = vitals.hungMs > 0 ? DiskState.Slow : DiskState.Healthy
     disks.own = Math.max(least, ...active.map(({ kind }) => conditionTable[kind].signal ?? 0)) as DiskState
+    disks.isLogHung = vitals.hungMs >= hungMsMin
     disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.pollMs))
     this.#eviction.poll()
     if (disks.own >= DiskState.Slow) this.#failOrphanedWrites()

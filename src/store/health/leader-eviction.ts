@@ -149,6 +149,7 @@ export class LeaderEviction {
   #evict(peer: Peer): 'done' | 'retry' {
     const { disks } = this.#shared
     if (!peer.isLeader || !peer.runsRaft || peer.isPreparingTransfer || peer.node.leadTransferee !== 0) return 'done'
+    if (disks.blocksElection(peer.region?.peers ?? [])) return 'done'
     const voters = otherVoters(peer)
     const better = voters.filter(one => this.#isBetter(one.storeId) && this.#couldCommit(peer, one))
     if (better.length === 0) return 'done'

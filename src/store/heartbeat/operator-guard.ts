@@ -136,6 +136,8 @@ export function validateDisks(
   { disks, deps }: Pick<StoreShared, 'deps' | 'disks'>,
 ): string | undefined {
   if (step.kind === 'transferLeader') {
+    if (disks.blocksElection(region!.peers))
+      return `the election would need the vote of store ${deps.storeId}, whose disk hangs`
     const state = disks.of(step.peer.storeId)
     // A slow store does not return leaders to a store that PD bars, as for maintenance.
     if (state === DiskState.Slow && deps.topology?.isBarred(deps.storeId) === true) return undefined
