@@ -124,6 +124,8 @@ export class RegionCall<N extends RpcName> {
   #deadlineMs: number
   #backoff: Backoff | undefined
   #hops = 0
+  /** The attempts that ran out of time. */
+  #lateAttempts = 0
   #isFinished = false
   #isSent = false
   /** Set while the attempt is a replica read, which the peer serves whether or not it leads. */
@@ -156,8 +158,13 @@ export class RegionCall<N extends RpcName> {
     this.#deadlineMs = parts.env.clock.monotonicMs() + settings.timeoutMs
   }
 
+  /**
+   * A write's limit doubles with each late attempt. On slow disks it waits longer than the limit for its latches, and each retry
+   * would join the end of that queue again, behind its own transaction's heartbeats.
+   */
   get #attemptMs(): number {
-    return this.#settings.attemptMs ?? (this.#settings.kind === 'read' ? readAttemptMs : Infinity)
+    const { attemptMs, kind } = this.#settings
+    return kind === 'read' ? (attemptMs ?? readAttemptMs) : (attemptMs ?? Infinity) * 2 ** this.#lateAttempts
   }
 
   /** `done` runs once. It runs synchronously only if `build` rejects the first route or the signal is already aborted. */
@@ -283,6 +290,7 @@ export class RegionCall<N extends RpcName> {
       if (isOpen) this.#mayHaveHappened = true
       return this.#abort()
     }
+    if (failure.kind === 'Timeout') this.#lateAttempts++
     if (failure.kind !== 'QueueFull') this.#leave(route, peer)
     if (failure.kind === 'ConnectionLost' || failure.kind === 'Refused') this.#parts.pool.lost(peer.storeId)
     else if (failure.kind === 'Timeout' && this.#replica !== undefined) this.#parts.pool.doubt(peer.storeId)
@@ -307,6 +315,7 @@ export class RegionCall<N extends RpcName> {
       return
     }
     if (error.kind === 'DeadlineExceeded' && this.#attemptMs < Infinity) {
+      this.#lateAttempts++
       return this.#wait('stale', `the deadline expired at store ${peer.storeId}`)
     }
     if (error.kind === 'DeadlineExceeded') this.#obstacle = `the deadline expired at store ${peer.storeId}`

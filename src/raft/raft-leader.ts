@@ -18,17 +18,29 @@ import {
   sendWithheld,
 } from './raft-replication.js'
 
+/** The most election timeouts that a transfer waits for slow disks. */
+const transferTimeoutsMax = 10
+
 export function tickLeader(raft: Raft): void {
   if (raft.hasTimedOut(raft.config.electionTicks)) {
     raft.electionSince = raft.ticks.now
     if (raft.config.checkQuorum) checkQuorum(raft)
     // A transfer is abandoned after one election timeout. If TimeoutNow was sent, leases are safe again only in a new term.
-    raft.leadTransferee = noNode
+    if (!isTransferSlow(raft)) raft.leadTransferee = noNode
     if (raft.role === 'leader' && raft.timeoutNowSent && raft.strictGuard) renewTerm(raft)
   }
   if (raft.role !== 'leader' || raft.ticks.now < raft.heartbeatTick) return
   raft.heartbeatSince = raft.clockTick
   broadcastHeartbeat(raft)
+}
+
+/**
+ * Whether the target of a transfer gets more time to catch up, because a quorum has not synced the last entry either. New
+ * proposals would wait for the same disks, and on slow ones a busy leader could otherwise never hand over.
+ */
+function isTransferSlow({ slowVotes, timeoutNowSent, log, ticks, transferSince, config }: Raft): boolean {
+  if (slowVotes === undefined || timeoutNowSent || log.committed === log.lastIndex()) return false
+  return ticks.now - transferSince < transferTimeoutsMax * config.electionTicks
 }
 
 function checkQuorum(raft: Raft): StepResult {
@@ -166,7 +178,7 @@ function onTransferLeader(raft: Raft, _message: Message, to: Progress): void {
   if (to.isLearner || to.id === raft.leadTransferee) return
   raft.leadTransferee = noNode
   if (to.id === raft.id) return
-  raft.electionSince = raft.ticks.now
+  raft.electionSince = raft.transferSince = raft.ticks.now
   raft.leadTransferee = to.id
   sendWithheld(raft)
   if (to.match === raft.log.lastIndex()) sendTimeoutNow(raft, to)

@@ -73,6 +73,8 @@ export class Raft {
   pendingReads: Message[] = []
 
   leadTransferee: NodeId = noNode
+  /** The tick at which the latest transfer began. */
+  transferSince = 0
   /** TimeoutNow was sent in this term. It may still be in flight after the transfer is abandoned, so the leader then renews its term. */
   timeoutNowSent = false
   /** No configuration change may be proposed until this index is applied. */

@@ -111,7 +111,7 @@ export const storeLimits = {
   uninitializedMax: 4_096,
   /** The timeout of a request that specifies none. */
   requestTimeoutMs: 10_000,
-  /** How long a leader waits for a write if a replica has a slow disk: that time, plus ten syncs of 5 s. */
+  /** How long a store waits for a write if a replica of its region has a slow disk: that time, plus ten syncs of 5 s. */
   slowWriteTimeoutMs: 60_000,
   /** Engine snapshots that readers hold across turns, and how long each may be held without renewal. */
   pinsMax: 4_096,

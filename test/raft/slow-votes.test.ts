@@ -103,6 +103,7 @@ class Member {
   }
 }
 
+const busyTransfer = 'a transfer with an entry in flight'
 const causes: Record<string, (leader: Member, others: readonly Member[]) => void> = {
   'a transfer': (leader, [target]) => {
     leader.driver.node.transferLeader(target!.driver.node.id)
@@ -127,14 +128,15 @@ function elect(cause: string, syncs: readonly (readonly [number, number])[], rou
     for (const untilMs = world.nowMs + limitMs; find() === undefined && world.nowMs < untilMs; ) world.runFor(50)
     return find()
   }
-  const leader = cause in causes ? leaderAfter(0)! : undefined
+  const leader = cause in causes || cause === busyTransfer ? leaderAfter(0)! : undefined
   if (leader !== undefined) world.runFor(500)
   for (const [at, [leastMs, mostMs]] of syncs.entries())
     group[at]!.syncMs = () => leastMs + world.below(mostMs - leastMs + 1)
   const [sinceMs, others] = [world.nowMs, group.filter(one => one !== leader)]
   const term = leader?.driver.node.term ?? 0
   if (leader === undefined) for (const { driver, env } of group) driver.campaignEarly(env.random.below(5))
-  else causes[cause]!(leader, others)
+  else if (cause !== busyTransfer) causes[cause]!(leader, others)
+  else if (leader.driver.node.propose(Uint8Array.of(1)) === 'ok') causes['a transfer']!(leader, others)
   return leaderAfter(term) === undefined ? Infinity : world.nowMs - sinceMs
 }
 
@@ -163,6 +165,13 @@ for (const cause of [...Object.keys(causes), 'a cold start']) {
     }
   })
 }
+
+t.test('a transfer waits for entries that are being synced', async t => {
+  for (const syncMs of [1_500, 5_000]) {
+    const ms = elect(busyTransfer, all(3, syncMs), 0, 10 * syncMs)
+    t.ok(ms <= 5 * syncMs, `syncs of ${syncMs} ms: ${ms} ms`)
+  }
+})
 
 t.test('on fast disks, a failover takes little more than the vote guard', async t => {
   const times = Array.from({ length: 21 }, (_, round) => elect("the leader's death", all(3, 1, 3), round, 10_000))

@@ -25,6 +25,9 @@ const observedMs = 20_000
 /** Slow links and event loops delay heartbeats, so their onset may cause elections for this long. */
 const onsetMs = 10_000
 const batchBytesMin = 4_096
+/** In this share of the seeds, writes are rare until the full slowdown has lasted for `quietMs`. */
+const quietShare = 0.6
+const quietMs = 15_000
 const restartMs = 2_000
 /** A restart of all processes needs several elections and registrations in a row. */
 const restartLimits = 3
@@ -62,8 +65,12 @@ export function slowAll(world: ClusterWorld, slowdown: Omit<Slowdown, 'election'
   const { part, leastMs, mostMs, rampMs } = slowdown
   const { scheduler, nodes, links } = world
   const sinceMs = scheduler.now
-  const drawMs = (): number => random.between(leastMs, mostMs) * Math.min(1, (scheduler.now - sinceMs + 1) / rampMs)
-  if (part === 'disks') for (const { disk } of [...world.storeHosts, ...world.pdHosts]) disk.slowSyncMs = drawMs
+  const drawMs = (from = random): number =>
+    from.between(leastMs, mostMs) * Math.min(1, (scheduler.now - sinceMs + 1) / rampMs)
+  for (const { disk } of part === 'disks' ? [...world.storeHosts, ...world.pdHosts] : []) {
+    const own = random.fork(disk.name)
+    disk.slowSyncMs = () => drawMs(own)
+  }
   return () => {
     if (part === 'loops') for (const node of nodes) node.iterationMs = Math.ceil(drawMs())
     if (part !== 'links') return
@@ -85,7 +92,7 @@ class SlowPhase {
   /** The time limit of a request, and of an election: ten syncs plus 10 s. */
   readonly #limitMs: number
   readonly #client: SteadyClient
-  readonly #vary: () => void
+  #vary = (): void => {}
 
   constructor(world: ClusterWorld, slowdown: Slowdown, runUntil: RunUntil, describe: () => string) {
     this.#world = world
@@ -95,7 +102,6 @@ class SlowPhase {
     this.#random = world.random.fork('slowdown')
     this.#limitMs = 10 * slowdown.mostMs + 10_000 + 2 * longestElectionMs(world.plan)
     this.#client = new SteadyClient(world, this.#random, world.addGuest('patient-client'), this.#limitMs)
-    this.#vary = slowAll(world, slowdown, this.#random)
   }
 
   get #nowMs(): number {
@@ -105,18 +111,27 @@ class SlowPhase {
   async run(): Promise<void> {
     const { nemesis, plan } = this.#world
     const { part, rampMs, election } = this.#slowdown
+    const barrier = { isSet: false }
+    this.#client.holdVersions(() => {
+      barrier.isSet = true
+    })
+    while (!barrier.isSet) await this.#step()
+    this.#vary = slowAll(this.#world, this.#slowdown, this.#random)
     nemesis.count(`allSlow.${part}`)
     nemesis.note('slowdown', describeSlowdown(plan))
     const stableAt = this.#nowMs + (part === 'disks' ? 0 : rampMs + onsetMs)
     const slowestAt = Math.max(stableAt, this.#nowMs + rampMs)
-    this.#client.start(stableAt, 0)
+    this.#client.trickle()
+    this.#client.start(stableAt, this.#random.chance(quietShare) ? slowestAt + quietMs - this.#nowMs : 0)
     while (this.#nowMs < stableAt) await this.#step()
     await this.#observeLeaders(slowestAt)
     nemesis.note('election', election)
-    this.#client.settledAt = Infinity
+    // A death leaves the outcome of some writes unknown. A transfer on slow disks must not.
+    if (election !== 'transfer' || part !== 'disks') this.#client.settledAt = Infinity
     await (election === 'transfer' ? this.#transfer() : this.#restart(this.#victims()))
     await this.#awaitLeaders(election === 'transfer' ? this.#limitMs : restartLimits * this.#limitMs)
-    const settledAt = (this.#client.settledAt = this.#nowMs)
+    const settledAt = this.#nowMs
+    this.#client.settledAt = Math.min(this.#client.settledAt, settledAt)
     while (!this.#client.calls.haveSucceededSince(settledAt)) await this.#step()
     this.#client.stop()
   }

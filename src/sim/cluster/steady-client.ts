@@ -1,5 +1,6 @@
 import type { KarstClient } from '../../client/client.js'
 import { KarstError, TooOldError } from '../../client/errors.js'
+import type { Transaction } from '../../client/txn/transaction.js'
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import { OracleFailure } from '../failure.js'
@@ -14,8 +15,13 @@ const file = 'sim/cluster/steady-client.ts'
 const usualTimeoutMs = 10_000
 /** The mean pause between calls of one kind. The load stays below the rate at which some seeds split a region. */
 const thinkMs = 400
+const trickleMs = 5_000
 /** In some seeds the cluster is idle until this long before the settling time ends, so that its regions hibernate. */
 const lateStartMs = 10_000
+/** The default time limit of a transaction with its retries. */
+const transactMsMin = 30_000
+/** Longer than any run. */
+const barrierMs = 3_600_000
 
 /** No call takes this many time limits, including a transaction's retries. */
 const hangingTimeouts = 6
@@ -97,11 +103,28 @@ export class SteadyClient {
     this.#repeat(afterMs, 'a timestamp', () => this.#timestamp())
   }
 
+  /** Adds single writes with pauses of seconds. Alone, they give the stores too few syncs to rate their disks alike. */
+  trickle(): void {
+    this.#repeat(0, 'a rare put', () => this.#putAndGet(this.#world.keys[0]!), thinkMs, trickleMs)
+  }
+
+  /** Holds GC at the present, so that a transaction may take longer than the seed's GC life time. */
+  holdVersions(done: () => void): void {
+    const { pd } = this.#client
+    const hold = async (): Promise<void> => {
+      await pd.setGcBarrier({ owner: 'steady-client', ts: await pd.tso(1), reason: 'slow commits', ttlMs: barrierMs })
+      done()
+    }
+    this.#env.post(0, () => {
+      this.#world.watch(this.#env.node, this.#env, hold())
+    })
+  }
+
   stop(): void {
     this.#isStopped = true
   }
 
-  #repeat(afterMs: number, what: string, call: () => Promise<void>, meanMs = thinkMs): void {
+  #repeat(afterMs: number, what: string, call: () => Promise<void>, meanMs = thinkMs, pauseMs = 0): void {
     const { scheduler } = this.#world
     this.calls.expect(what)
     const attempt = async (): Promise<void> => {
@@ -120,7 +143,7 @@ export class SteadyClient {
         this.calls.end(what, isExpected)
         if (startedAt >= this.settledAt && !isExpected) this.failure ??= text
       }
-      this.#repeat(0, what, call, meanMs)
+      this.#repeat(pauseMs, what, call, meanMs, pauseMs)
     }
     this.#env.post(afterMs + this.#random.exponential(meanMs), () => {
       if (!this.#isStopped) this.#world.watch(this.#env.node, this.#env, attempt())
@@ -148,14 +171,15 @@ export class SteadyClient {
 
   async #transact(keys: readonly string[]): Promise<void> {
     const value = `v${this.#world.nextValue()}`
-    await this.#client.transact(async txn => {
+    const body = async (txn: Transaction): Promise<void> => {
       const values = []
       for (const key of keys) values.push(await txn.get(key))
       const texts = values.map(one => one && fromUtf8(one))
       if (texts.some(text => text !== texts[0]))
         throw new OracleFailure('a transaction is atomic', file, `${keys.join(' and ')} are ${texts.join(' and ')}`)
       for (const key of keys) txn.put(key, value)
-    })
+    }
+    await this.#client.transact(body, { withinMs: Math.max(transactMsMin, this.calls.timeoutMs) })
   }
 
   async #timestamp(): Promise<void> {

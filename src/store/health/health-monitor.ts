@@ -137,8 +137,9 @@ export class HealthMonitor {
     const { shared, turn } = this.#ports
     const beforeMs = shared.env.clock.monotonicMs() - storeLimits.pollMs
     const reason = "the store's disk is degraded, and it no longer leads"
-    for (const { isLeader, pending } of shared.peers.values()) {
-      if (isLeader) continue
+    for (const { isLeader, pending, node } of shared.peers.values()) {
+      // Until the next leader has committed an entry, a retry would not succeed either. If all disks are slow, that takes seconds.
+      if (isLeader || node.termAt(node.committed) !== node.term) continue
       pending.giveUpInvisible(reason, turn.callbacks, beforeMs)
       pending.timeOut(reason, turn.callbacks, beforeMs)
     }

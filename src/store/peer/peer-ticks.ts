@@ -64,7 +64,7 @@ export class PeerTicks {
     const { shared, turn, lifecycle } = this.#ports
     const isUnderWay = peer.isLeader && !peer.pending.isEmpty && shared.deps.links.isReplicating?.() === true
     const isSlow = ({ storeId }: PeerRef): boolean => slowStates.includes(shared.disks.of(storeId))
-    const hasSlowDisks = peer.isLeader && !peer.pending.isEmpty && peer.region?.peers.some(isSlow) === true
+    const hasSlowDisks = !peer.pending.isEmpty && peer.region?.peers.some(isSlow) === true
     const writeMsMax = hasSlowDisks ? storeLimits.slowWriteTimeoutMs : storeLimits.requestTimeoutMs
     if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.callbacks, now - writeMsMax)
     peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
