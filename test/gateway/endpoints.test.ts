@@ -296,6 +296,9 @@ await t.test("the collector's saved safe point", async t => {
       })
       return `${Buffer.from(serviceId).toString()} ${minSafePoint}`
     }
+    t.equal(await need('lightning', 1n), 'gc_worker 0')
+    t.equal(await need('lightning', 0n), 'gc_worker 0', 'Lightning pauses GC at the minimum that it was sent')
+    t.equal(await need('lightning', 0n, 0n), 'gc_worker 0')
     t.equal(await need('backup', 10n), 'gc_worker 0', "as in TiKV's PD, which TiCDC needs to accept a start timestamp")
     t.equal(await need('gc_worker', 20n, 0x7fff_ffff_ffff_ffffn), 'backup 10')
     t.equal(await need('late', 5n), 'backup 10', 'below the lowest nobody gets a place')

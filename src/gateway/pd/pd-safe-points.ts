@@ -33,10 +33,12 @@ export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePo
     if (denial !== undefined) throw new CallError(Status.PERMISSION_DENIED, denial)
     const service = new TextDecoder().decode(serviceId)
     const owner = call?.identity?.barrierOwner(service) ?? service
-    const status = await set(pd, owner, safePoint, ttlMsOf(TTL))
+    // Lightning pauses GC at the minimum that it was sent, which is 0 before the first GC. The lowest barrier that PD accepts is 1.
+    const ts = safePoint === 0n && owner !== collector ? 1n : safePoint
+    const status = await set(pd, owner, ts, ttlMsOf(TTL))
     // In TiKV's PD the collector always has a service safe point, and TiCDC refuses a start timestamp that is itself the minimum. Here
     // the collector has none before TiDB's first GC, and after a rebuild of PD, so the GC safe point stands in for it.
-    const isSet = status.barriers.some(barrier => barrier.owner === owner && barrier.ts === safePoint)
+    const isSet = status.barriers.some(barrier => barrier.owner === owner && barrier.ts === ts)
     const lacksCollector = service !== collector && !status.barriers.some(barrier => barrier.owner === collector)
     const lowest = lowestOf(isSet && lacksCollector ? { ...status, barriers: [] } : status)
     return { header, ...lowest, serviceId: new TextEncoder().encode(lowest.service) }
