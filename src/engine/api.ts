@@ -371,6 +371,8 @@ export interface Engine extends EngineReader {
   stats(): EngineStats
   /** Reads a block from the disk, without the read threads. `done` runs when the disk has responded, possibly at once. */
   probeDisk(done: () => void): void
+  /** Call it regularly while a probe runs. Whether it waits for the disk, and not for a thread. If absent, it always does. */
+  checkProbeStuck?(): boolean
   /** Files found damaged since the last call. Reads of their rows fail with `corruption`; other reads are not affected. */
   damages(): readonly EngineDamage[]
   /** Deletes the files that lie entirely in [start, end], including damaged ones. No replica may have rows there. */

@@ -1,3 +1,4 @@
+import { randomFill } from 'node:crypto'
 import { constants } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -19,6 +20,10 @@ export class DiskProbe {
    * `blockBytes`: the file system has no direct reads.
    */
   #offset = 0
+  /** The number of file operations that were started, and that number when the latest completed marker was queued. */
+  #steps = 0
+  #markedSteps = -1
+  #isMarkerQueued = false
 
   constructor(folder: string) {
     this.#file = join(folder, 'CURRENT')
@@ -28,17 +33,39 @@ export class DiskProbe {
   async read(): Promise<void> {
     const isDirect = this.#offset < blockBytes
     try {
-      const file = await open(this.#file, constants.O_RDONLY | (isDirect ? constants.O_DIRECT : 0))
+      const file = await this.#step(open(this.#file, constants.O_RDONLY | (isDirect ? constants.O_DIRECT : 0)))
       try {
-        const read = (): Promise<unknown> => file.read(this.#buffer, this.#offset, blockBytes, 0)
+        const read = (): Promise<unknown> => this.#step(file.read(this.#buffer, this.#offset, blockBytes, 0))
         while (this.#offset < blockBytes && (await read().then(() => false, isMisaligned))) this.#offset += alignedBytes
         if (!isDirect) await read()
       } finally {
-        await file.close()
+        await this.#step(file.close())
       }
     } catch (error) {
       if (isMisaligned(error)) this.#offset = blockBytes
     }
+  }
+
+  /**
+   * Whether a running `read` has waited for the disk since an earlier call. It can also be slow on a good disk: a busy event loop
+   * delays each of its steps, and a backup folder that hangs can block all of libuv's threads. So each call queues a marker, a job
+   * that needs no disk. The queue is in order, so a step that is still running after a later marker has completed has a thread.
+   */
+  checkStuck(): boolean {
+    const steps = this.#steps
+    if (!this.#isMarkerQueued) {
+      this.#isMarkerQueued = true
+      randomFill(new Uint8Array(1), () => {
+        this.#isMarkerQueued = false
+        this.#markedSteps = steps
+      })
+    }
+    return this.#markedSteps === steps
+  }
+
+  #step<T>(operation: Promise<T>): Promise<T> {
+    this.#steps++
+    return operation
   }
 }
 

@@ -306,6 +306,10 @@ export class RocksEngine implements Engine {
     void (this.#probe ??= new DiskProbe(this.path)).read().then(done)
   }
 
+  checkProbeStuck(): boolean {
+    return this.#probe?.checkStuck() === true
+  }
+
   stats(): EngineStats {
     try {
       const [

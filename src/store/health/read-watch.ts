@@ -1,6 +1,8 @@
 import type { Engine, EngineStats } from '../../engine/api.js'
 import { storeLimits } from '../config.js'
 
+type ProbedEngine = Pick<Engine, 'probeDisk' | 'checkProbeStuck'>
+
 /** The interval of the probe, in polls. */
 const probePolls = 5
 
@@ -14,14 +16,16 @@ const probePolls = 5
  * paused process does not blame its disk.
  */
 export class ReadWatch {
-  readonly #engine: Pick<Engine, 'probeDisk'>
+  readonly #engine: ProbedEngine
   #oldestRead: number | undefined
   #readPolls = 0
   #isProbing = false
   /** The polls since the latest probe began. */
   #probePolls = 0
+  /** The polls in a row that found it waiting for the disk. */
+  #stuckPolls = 0
 
-  constructor(engine: Pick<Engine, 'probeDisk'>) {
+  constructor(engine: ProbedEngine) {
     this.#engine = engine
   }
 
@@ -29,8 +33,9 @@ export class ReadWatch {
   poll({ oldestRead }: Pick<EngineStats, 'oldestRead'>): number {
     this.#readPolls = oldestRead !== undefined && oldestRead === this.#oldestRead ? this.#readPolls + 1 : 0
     this.#oldestRead = oldestRead
+    this.#stuckPolls = this.#isProbing && this.#engine.checkProbeStuck?.() !== false ? this.#stuckPolls + 1 : 0
     if (++this.#probePolls >= probePolls && !this.#isProbing) this.#probe()
-    return storeLimits.pollMs * Math.max(this.#readPolls, this.#isProbing ? this.#probePolls : 0)
+    return storeLimits.pollMs * Math.max(this.#readPolls, this.#stuckPolls)
   }
 
   #probe(): void {

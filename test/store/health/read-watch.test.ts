@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
@@ -47,7 +48,30 @@ t.test('a probe that hangs does not block the event loop, and one of a missing f
   execFileSync('mkfifo', [join(folder, 'CURRENT')])
   const reading = probe.read()
   t.equal(await Promise.race([reading, setTimeout(50, 'hangs')]), 'hangs')
+  while (!probe.checkStuck()) await setTimeout(5)
   const writer = openSync(join(folder, 'CURRENT'), 'r+')
   await reading
   closeSync(writer)
 })
+
+t.test(
+  "a probe that waits for libuv's threads, as behind a backup folder that hangs, is no sign of a hang",
+  async t => {
+    const folder = t.testdir({ db: {} })
+    const engine = openRocksEngine({ path: join(folder, 'db') })
+    const pipe = join(folder, 'pipe')
+    execFileSync('mkfifo', [pipe])
+    const blocked = Array.from({ length: Number(process.env['UV_THREADPOOL_SIZE'] ?? 4) }, () => open(pipe))
+    const watch = new ReadWatch(engine)
+    let longestMs = 0
+    for (let count = 0; count < 15; count++) {
+      longestMs = Math.max(longestMs, watch.poll({}))
+      await setTimeout(2)
+    }
+    const writer = openSync(pipe, 'r+')
+    for (const file of await Promise.all(blocked)) await file.close()
+    closeSync(writer)
+    await engine.close()
+    t.equal(longestMs, 0)
+  },
+)
