@@ -124,9 +124,7 @@ export class StoreShared {
   readonly grown = new Set<Peer>()
   /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
   readonly leaving = new Set<RegionId>()
-  readonly elections: Elections = new Elections(peer =>
-    this.leaderChoice.isHeldBack(peer, this.timetable.ticks.now - peer.leaderContactTick),
-  )
+  readonly elections: Elections = new Elections(peer => this.leaderChoice.isHeldBack(peer, peer.leaderlessTicks))
   readonly neighbours: Neighbours = new Neighbours(this)
   readonly leaderChoice: LeaderChoice = new LeaderChoice(this)
   readonly table: RegionTable

@@ -118,6 +118,7 @@ export class Peer extends PeerStatus implements Locality {
   #grownIndex = logIndex(0)
   #absorbed: readonly DestroyedPeer[] = noPeers
   #leaderContactTick: number
+  #membershipCheckTick = 0
   #lastReadMs = -Infinity
   #lastPollMs = -Infinity
   /** Bytes proposed here since the last size check. */
@@ -377,10 +378,14 @@ export class Peer extends PeerStatus implements Locality {
 
   /** The tick of the last message from a leader, or of the last membership check with PD. */
   get leaderContactTick(): number {
-    return this.#leaderContactTick
+    return Math.max(this.#leaderContactTick, this.#membershipCheckTick)
+  }
+  /** The ticks since the last message from a leader. */
+  get leaderlessTicks(): number {
+    return this.#context.ticks.now - this.#leaderContactTick
   }
   restartStaleTimer(): void {
-    this.#leaderContactTick = this.#context.ticks.now
+    this.#membershipCheckTick = this.#context.ticks.now
   }
 
   /** @returns whether the periodic check of the waiting requests is due. It then counts as done. */
@@ -391,7 +396,7 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   get #staleTick(): number {
-    return this.#leaderContactTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
+    return this.leaderContactTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
   }
   /** Whether the peer has had no leader for so long that it may have been removed without noticing. */
   get isStale(): boolean {

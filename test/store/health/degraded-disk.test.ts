@@ -278,3 +278,20 @@ t.test('with a long tick, a full store still leaves the others time for two elec
     t.same([...roles], ['follower'])
   }),
 )
+
+t.test("frequent membership checks do not prolong a full store's wait before it campaigns", t =>
+  play(t, { ...shape, stores: 4, pd: { maxReplicas: 4 }, store: { peerStaleMs: 1_000 } }, async c => {
+    await c.client().raw.put('a', '1')
+    const leader = await leaderOf(c)
+    const [full, other] = others(c, leader) as [string, string]
+    c.machine(full).disk.fill(belowReserve, 0)
+    await c.sleep(3_000)
+    for (const name of [leader, other]) c.kill(name)
+    const roles = new Set<string>()
+    for (let second = 0; second < 10; second++) {
+      await c.sleep(1_000)
+      for (const { role } of c.stores.get(full)!.peers(0)) roles.add(role)
+    }
+    t.ok(roles.has('preCandidate'), [...roles].join())
+  }),
+)
