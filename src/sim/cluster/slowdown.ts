@@ -122,7 +122,9 @@ class SlowPhase {
     const stableAt = this.#nowMs + (part === 'disks' ? 0 : rampMs + onsetMs)
     const slowestAt = Math.max(stableAt, this.#nowMs + rampMs)
     this.#client.trickle()
-    this.#client.start(stableAt, this.#random.chance(quietShare) ? slowestAt + quietMs - this.#nowMs : 0)
+    const isQuiet = this.#random.chance(quietShare)
+    if (isQuiet && part === 'disks' && rampMs === 0) this.#skewFirstSyncs()
+    this.#client.start(stableAt, isQuiet ? slowestAt + quietMs - this.#nowMs : 0)
     while (this.#nowMs < stableAt) await this.#step()
     await this.#observeLeaders(slowestAt)
     nemesis.note('election', election)
@@ -134,6 +136,22 @@ class SlowPhase {
     this.#client.settledAt = Math.min(this.#client.settledAt, settledAt)
     while (!this.#client.calls.haveSucceededSince(settledAt)) await this.#step()
     this.#client.stop()
+  }
+
+  /**
+   * Gives the first store that syncs, which is the leader of a write, the longest time, and the first sync of each other store the
+   * shortest. The leader then rates its disk as slow while its followers do not. Independent draws rarely differ that much.
+   */
+  #skewFirstSyncs(): void {
+    const { leastMs, mostMs } = this.#slowdown
+    const times = [mostMs]
+    for (const { disk } of this.#world.storeHosts) {
+      const drawMs = disk.slowSyncMs
+      disk.slowSyncMs = () => {
+        disk.slowSyncMs = drawMs
+        return times.pop() ?? leastMs
+      }
+    }
   }
 
   async #step(): Promise<void> {
