@@ -307,6 +307,8 @@ export class MemEngine implements Engine {
   reopen(options: MemEngineOptions): void {
     this.#options = options
     this.#closed = false
+    // The reads of a killed process never return, and the next one must not take them for hung.
+    this.#reads.clear()
     this.#versions = options.versions && new MemVersions(options.versions)
   }
 
