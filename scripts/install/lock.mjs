@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { SetupError } from './setup-error.mjs'
 import { say } from './steps.mjs'
 
-const waitMsMax = 300_000
+/** A first set-up takes over five minutes on a slow or busy machine. The limit only matters if a dead holder's pid was reused. */
+const waitMsMax = 1_800_000
 /** A lock file that is still empty after this time belongs to a process that died before it wrote its pid. */
 const emptyMsMax = 5_000
 
