@@ -11,7 +11,6 @@ import { UnsafeRecovery } from '../../../src/server/pd/unsafe-recovery.js'
 import { connectFrom } from '../../../src/sim/cluster/connect-from.js'
 import { features, ownFeatures } from '../../../src/wire/features.js'
 import { engineKey } from '../../pd/cluster-kit.js'
-import { key } from '../stores.js'
 import { scenario, ways } from './importer.js'
 
 for (const way of ways)
