@@ -89,6 +89,8 @@ const readAttemptMs = 2000
 const queuedRequestMs = 1
 /** Nothing is sent with less time left than this, because a write would most likely end undetermined. */
 const attemptMsMin = 10
+/** With less time left, a write is not retried on a full disk. Space rarely returns so soon, and a late response would hide the cause. */
+const diskFullLeftMsMin = 800
 const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
 const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> = {
   normal: undefined,
@@ -374,6 +376,7 @@ export class RegionCall<N extends RpcName> {
     const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()
     if (leftMs <= attemptMsMin) return this.#expire()
     this.#arm()
+    if (kind === 'diskFull' && leftMs < diskFullLeftMsMin) return
     // Delays shrink towards the deadline, so that a late recovery is not missed.
     const pauseMs = Math.min(this.#backoff.nextMs(kind, leastMs), leftMs / 2)
     this.#pause = this.#parts.env.setTimer(pauseMs, () => {

@@ -169,6 +169,20 @@ for (const { error, asked, minMs, maxMs, pd, name } of cases) {
   })
 }
 
+t.test(
+  'a write that meets a full disk until its deadline names the disk, although the store responds slowly',
+  async t => {
+    const { cluster, env, raw } = await warm(one(), 1500)
+    const full: Trouble = { error: { kind: 'DiskFull', storeIds: [], reason: 'no inodes' } }
+    cluster.troubles.push(...Array<Trouble>(20).fill(full))
+    const ended = failure(env, raw.put('k', '2'))
+    // Any attempt in the last 300 ms gets no response in time.
+    env.setTimer(1200, () => cluster.troubles.fill('silence'))
+    t.match(await ended, { code: 'Timeout', message: /DiskFull.*no inodes/ })
+    t.equal(env.timers, 0)
+  },
+)
+
 t.test('NotLeader with a hint goes there at once and stays there', async t => {
   const { cluster, env, raw } = await warm()
   cluster.leaders.set(1, 3)
