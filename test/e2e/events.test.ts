@@ -35,7 +35,7 @@ t.test("a store's damage and repairs are events, without the reason, which may q
   for (const [event, kind] of Object.entries(kinds)) {
     const draft = storeEventOf(event, fields)
     t.same([draft?.kind, /6b6579|undefined/.test(draft?.text ?? '')], [kind, false], event)
-    const logged = ['-rlF', '--exclude-dir=events', `, '${event}'`, 'src']
+    const logged = ['-rlF', '--exclude-dir=events', '-e', `, '${event}'`, '-e', `log: ['${event}'`, 'src']
     t.doesNotThrow(() => execFileSync('grep', logged, { cwd: packageRoot }), 'which a store logs')
   }
   t.equal(storeEventOf('store.ready', fields), undefined)

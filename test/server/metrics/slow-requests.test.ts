@@ -90,7 +90,8 @@ t.test('a transaction waits for a lock, or for the latch of one that writes', t 
     const client = cluster.client()
     const [holder, waiter] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
     await holder.lock(['k'])
-    const release = cluster.sleep(400).then(() => holder.rollback())
+    // Within the client's first wait of 200 ms, so that the waiter sends one request.
+    const release = cluster.sleep(150).then(() => holder.rollback())
     t.same(await slowDuring(cluster, () => Promise.all([waiter.lock(['k']), release])), ['KvPessimisticLock k: lock'])
     await waiter.rollback()
     delaySyncs(cluster, followers, 200)
