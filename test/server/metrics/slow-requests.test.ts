@@ -90,8 +90,8 @@ t.test('a transaction waits for a lock, or for the latch of one that writes', t 
     const client = cluster.client()
     const [holder, waiter] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
     await holder.lock(['k'])
-    // Within the client's first wait of 200 ms, so that the waiter sends one request.
-    const release = cluster.sleep(150).then(() => holder.rollback())
+    // The waiter starts after 100 ms. Its wait then ends within the client's first slice of 200 ms, so it sends one request.
+    const release = cluster.sleep(250).then(() => holder.rollback())
     t.same(await slowDuring(cluster, () => Promise.all([waiter.lock(['k']), release])), ['KvPessimisticLock k: lock'])
     await waiter.rollback()
     delaySyncs(cluster, followers, 200)
