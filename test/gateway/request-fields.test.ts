@@ -306,6 +306,8 @@ function usual(method: string, apiVersion: number): Message {
 /** A second request, for fields that count only in place of others. */
 const alternatives: Readonly<Record<string, Message>> = {
   KvResolveLock: { startVersion: 0n, keys: [], txnInfos: [{ txn: 3n }] },
+  // A service safe point of 0 is set at 1, so those two do not differ.
+  UpdateServiceGCSafePoint: { safePoint: 5n },
   Watch: { rangeEnd: txnKey('a') },
 }
 
