@@ -6,4 +6,5 @@ export const {
   PermissionDeniedError, RefusedError, RetryableTxnError, StartupError, TimeoutError, TooOldError, TxnEndedError, TxnLostError,
   UndeterminedError, UnsupportedError, WriteConflictError, bigInteger, boolean, bytes, clientMetrics, connect, count, double, integer, limits,
   openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
+  InvalidValueError, codecs,
 } = requireEntry('index')

@@ -1,5 +1,5 @@
 import type { ByteSlab } from '../common/encoding/byte-slab.js'
-import { copyBytes, equalBytes, prefixEnd, utf8 } from '../common/encoding/bytes.js'
+import { compareBytes, copyBytes, equalBytes, prefixEnd, utf8 } from '../common/encoding/bytes.js'
 import type { Labels } from '../common/cluster/labels.js'
 import { limits } from '../common/flow/limits.js'
 import { encodedLength } from '../common/encoding/memcomparable.js'
@@ -7,6 +7,7 @@ import { PackedKeys, keyHeaderBytes, writeKeyLength } from '../common/encoding/p
 import { keyspaceBounds, wireKey, wireKeyOfText, wirePrefixBytes, writeWirePrefix } from '../rawkv/codec.js'
 import { boundBytesMax, ttlSecondsMax } from '../rawkv/limits.js'
 import { InvalidArgumentError, LimitExceededError } from './errors.js'
+import { familyOfRange } from './value-keys.js'
 
 /** A key or a value. A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array
@@ -159,7 +160,14 @@ export function toWireRange(keyspace: number, range: KeyRangeInput): { start: Ui
   }
   const start = range.start === undefined ? whole.start : bound(range.start, 'a start', boundBytesMax)
   const end = range.end === undefined ? whole.start : bound(range.end, 'an end', boundBytesMax)
-  return { start, end: equalBytes(end, whole.start) ? whole.end : end }
+  const bounds = { start, end: equalBytes(end, whole.start) ? whole.end : end }
+  const family = familyOfRange(range)
+  if (family === undefined) return bounds
+  // The values of other keys have other codecs.
+  const [first, last] = [wireKey(keyspace, family.start), wireKey(keyspace, family.end)]
+  const within = (key: Uint8Array): Uint8Array =>
+    compareBytes(key, first) < 0 ? first.slice() : compareBytes(key, last) > 0 ? last.slice() : key
+  return { start: within(bounds.start), end: within(bounds.end) }
 }
 
 /** The end of a prefix's range. A prefix of only 0xff bytes has no successor, so its range ends with the keyspace. */

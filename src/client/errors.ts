@@ -12,6 +12,7 @@ export type KarstErrorCode =
   | 'Aborted'
   | 'LimitExceeded'
   | 'InvalidArgument'
+  | 'InvalidValue'
   | 'PartialWrite'
   | 'PdUnavailable'
   | 'ClusterMismatch'
@@ -98,6 +99,28 @@ export class InvalidArgumentError extends KarstError {
   override readonly name = 'InvalidArgumentError'
   constructor(reason: string, options?: ErrorOptions) {
     super('InvalidArgument', reason, options)
+  }
+}
+
+/** What a schema found wrong with a value. `path` leads to the field. */
+export interface ValueIssue {
+  readonly message: string
+  readonly path: readonly PropertyKey[]
+}
+
+/** The codec of a typed key has rejected a stored value, or a value that was to be written. Nothing was written. */
+export class InvalidValueError extends KarstError {
+  override readonly name = 'InvalidValueError'
+  /** @param issues  empty unless a schema rejected the value */
+  constructor(
+    readonly key: Uint8Array,
+    during: 'read' | 'write',
+    reason: string,
+    readonly issues: readonly ValueIssue[] = [],
+    options?: ErrorOptions,
+  ) {
+    const what = during === 'read' ? 'cannot decode the stored value of' : 'cannot write this value to'
+    super('InvalidValue', `${what} ${keyText(key)}: ${reason}`, options)
   }
 }
 

@@ -3,6 +3,10 @@ import type { RawKey, TxnKey } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 import { text } from './key-elements.js'
 import type { KeyCursor, KeyElement } from './key-elements.js'
+import { checkCodec } from './value-codecs.js'
+import type { ValueCodec } from './value-codecs.js'
+import { ValueFamily } from './value-keys.js'
+import type { ValueKey } from './value-keys.js'
 
 type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyElement<T[at]> }
 /** A prefix of the tuple `T`, possibly empty. */
@@ -24,6 +28,7 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
   readonly #name: string
   readonly #prefix: Uint8Array
   readonly #elements: readonly KeyElement<unknown>[]
+  #family: ValueFamily | undefined
 
   constructor(name: string, elements: Elements<T>) {
     this.#name = name
@@ -33,6 +38,19 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
     this.#prefix = Uint8Array.from(prefix)
   }
 
+  /**
+   * Returns the same keys with a codec for their values. Writes of those keys take typed values, and gets, scans and watches return them:
+   *
+   *   const users = txnKeys('user', integer).withValues(codecs.json<User>())
+   *   const user = await txn.get(users.key(7))   // User | undefined
+   */
+  withValues<V, In = V>(codec: ValueCodec<V, In>): TypedKeys<ValueKey<K extends RawKey ? RawKey : TxnKey, V, In>, T> {
+    checkCodec(codec)
+    const keys = new TypedKeys<never, T>(this.#name, this.#elements as unknown as Elements<T>)
+    keys.#family = new ValueFamily(codec as ValueCodec<unknown>, this.#prefix, concatBytes(this.#prefix, afterAll))
+    return keys
+  }
+
   /** Encodes a key. @throws InvalidArgumentError */
   key(...values: T): K {
     if (values.length !== this.#elements.length) {
@@ -40,7 +58,7 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
         `a key of ${this.#name} has ${this.#elements.length} elements, not ${values.length}`,
       )
     }
-    return this.#encode(values) as K
+    return this.#typed(this.#encode(values))
   }
 
   /** The range of all keys that begin with these elements. Without arguments, the whole family. */
@@ -49,7 +67,11 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
       throw new InvalidArgumentError(`a key of ${this.#name} has ${this.#elements.length} elements, not ${head.length}`)
     }
     const start = this.#encode(head)
-    return { start: start as K, end: concatBytes(start, afterAll) as K }
+    return { start: this.#typed(start), end: this.#typed(concatBytes(start, afterAll)) }
+  }
+
+  #typed(key: Uint8Array): K {
+    return (this.#family?.attach(key) ?? key) as K
   }
 
   #encode(values: readonly unknown[]): Uint8Array {

@@ -30,11 +30,15 @@ export { rawKeys, txnKeys } from '../client/typed-keys.js'
 export type { TypedKeys } from '../client/typed-keys.js'
 export { bigInteger, boolean, bytes, double, integer, text } from '../client/key-elements.js'
 export type { KeyElement } from '../client/key-elements.js'
+export { codecs } from '../client/value-codecs.js'
+export type { StandardSchema, ValueCodec } from '../client/value-codecs.js'
+export type { ValueKey, ValueOf, ValueRange, ValueRow } from '../client/value-keys.js'
 export {
   AbortedError,
   ClosedError,
   ClusterMismatchError,
   InvalidArgumentError,
+  InvalidValueError,
   KarstError,
   LimitExceededError,
   MissedIngestError,
@@ -47,7 +51,7 @@ export {
   UndeterminedError,
   UnsupportedError,
 } from '../client/errors.js'
-export type { KarstErrorCode } from '../client/errors.js'
+export type { KarstErrorCode, ValueIssue } from '../client/errors.js'
 export {
   CommitUndeterminedError,
   DeadlockError,
