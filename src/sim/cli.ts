@@ -8,6 +8,7 @@ import { addBugOption, simulatorFor } from './injected-bugs.js'
 import type { Simulator } from './injected-bugs.js'
 import type { Level, Outcome } from './outcome.js'
 import { addPdModel } from './pd-model/command.js'
+import { addScenarios } from './scenarios/command.js'
 
 interface Flags {
   readonly seed?: number
@@ -58,6 +59,7 @@ Examples:
   addBugOption(sim)
   addPdModel(sim)
   addCases(sim)
+  addScenarios(sim)
 }
 
 async function main(simulator: Simulator, flags: Flags): Promise<number> {

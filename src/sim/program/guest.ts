@@ -16,6 +16,7 @@ export class Guest {
   readonly random: SimRandom
   readonly #node: SimNode
   readonly #env: SimEnv
+  #pausedUntil = 0
 
   /** @param onThrow  receives exceptions that escape from the program's timer callbacks */
   constructor(
@@ -48,7 +49,31 @@ export class Guest {
     })
   }
 
-  stage<S>(client: KarstClient, state: S): Stage<S> {
+  /** Of overlapping pauses, the one that ends last counts. */
+  readonly pause = (ms: number): void => {
+    checkDuration('pause', ms)
+    const { scheduler } = this.world
+    const until = scheduler.now + ms
+    if (until <= this.#pausedUntil) return
+    this.#pausedUntil = until
+    this.#log(`is paused for ${Math.round(ms)} ms`)
+    this.#node.pause()
+    scheduler.after(ms, () => {
+      if (this.#pausedUntil === until) this.#node.resume()
+    })
+  }
+
+  kill(): void {
+    if (this.#node.isAlive) this.#log('is killed')
+    this.#node.kill('by the program')
+  }
+
+  readonly #log = (text: string): void => {
+    const { scheduler, trace } = this.world
+    trace.event({ time: scheduler.now, node: this.name, region: 0, kind: 'log', detail: text }, hashText(text))
+  }
+
+  stage<S>(client: KarstClient, state: S, spawn: Stage<S>['spawn']): Stage<S> {
     return {
       name: this.name,
       seed: this.random.seed,
@@ -57,18 +82,21 @@ export class Guest {
       random: randomOf(this.random),
       state,
       sleep: ms => {
-        if (!(ms >= 0 && ms < Infinity))
-          throw new InvalidArgumentError(`sleep takes a finite time of 0 ms or more, not ${String(ms)}`)
+        checkDuration('sleep', ms)
         return new Promise(resolve => {
           this.after(ms, resolve)
         })
       },
-      log: text => {
-        const { scheduler, trace } = this.world
-        trace.event({ time: scheduler.now, node: this.name, region: 0, kind: 'log', detail: text }, hashText(text))
-      },
+      log: this.#log,
+      pause: this.pause,
+      spawn,
     }
   }
+}
+
+function checkDuration(call: string, ms: number): void {
+  if (!(ms >= 0 && ms < Infinity))
+    throw new InvalidArgumentError(`${call} takes a finite time of 0 ms or more, not ${String(ms)}`)
 }
 
 function randomOf(random: SimRandom): Dice {

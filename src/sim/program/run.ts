@@ -1,4 +1,5 @@
 import type { KarstClient } from '../../client/client.js'
+import { InvalidArgumentError, LimitExceededError } from '../../client/errors.js'
 import { checkTiling } from '../cluster/region-audit.js'
 import { describeState, form } from '../cluster/run.js'
 import { Warnings } from '../../client/warnings.js'
@@ -13,7 +14,7 @@ import { Guest } from './guest.js'
 import type { Settings } from './options.js'
 import { drawProgramPlan } from './plan.js'
 import { cutRegions } from './region-cuts.js'
-import type { Act, Scenario, Stage } from './scenario.js'
+import type { Act, Scenario, SpawnedProcess, Stage } from './scenario.js'
 import { Shield } from './shield.js'
 import { Story } from './story.js'
 import { twinsOf } from './twins.js'
@@ -21,6 +22,7 @@ import { twinsOf } from './twins.js'
 const stepMs = 250
 /** A healed cluster must serve all keys within this time. */
 const recoverMsMax = 60_000
+const spawnedMax = 1_000
 
 /** Why a seed failed, and where: in an actor, `setup`, `check`, or karst itself. */
 export interface Breach {
@@ -55,6 +57,7 @@ export class ProgramRun<S> {
   #breach: Breach | undefined
   /** The names of the acts that are still running. */
   #open: ReadonlySet<string> = new Set()
+  #spawned = 0
 
   constructor(
     readonly scenario: Scenario<S>,
@@ -68,6 +71,13 @@ export class ProgramRun<S> {
     this.#shield = new Shield(twins, settings.stuckMs, error => {
       this.#fail('a promise that nobody handles', error)
     })
+  }
+
+  /** Moves the wall clocks of all PD members, and so the timestamps that follow them. */
+  jumpPdClocks(byMs: number): void {
+    const { pdHosts, trace, scheduler } = this.#world
+    for (const { node } of pdHosts) node.clock.jumpWall(byMs)
+    trace.event({ time: scheduler.now, node: 'nemesis', region: 0, kind: 'wallJump', detail: `PD ${byMs} ms` })
   }
 
   async play(): Promise<ProgramOutcome> {
@@ -136,21 +146,7 @@ export class ProgramRun<S> {
   async #perform<T>(seats: readonly Seat[], acts: readonly Act<T>[], state: T): Promise<boolean> {
     const { scheduler } = this.#world
     const open = (this.#open = new Set(seats.map(({ guest }) => guest.name)))
-    for (const [at, { guest, client }] of seats.entries()) {
-      const act = async (): Promise<void> => {
-        await acts[at]!(guest.stage(client, state))
-      }
-      guest.after(0, () => {
-        act().then(
-          () => {
-            open.delete(guest.name)
-          },
-          (error: unknown) => {
-            this.#fail(guest.name, error)
-          },
-        )
-      })
-    }
+    for (const [at, seat] of seats.entries()) this.#start(seat, acts[at]!, state, () => open.delete(seat.guest.name))
     const { timeoutMs } = this.settings
     await this.#runUntil(scheduler.now + timeoutMs, () => open.size === 0)
     if (open.size > 0 && !this.#isOver) {
@@ -160,6 +156,35 @@ export class ProgramRun<S> {
       )
     }
     return !this.#isOver
+  }
+
+  #start<T>({ guest, client }: Seat, act: Act<T>, state: T, onDone: () => void): void {
+    const run = async (): Promise<void> => {
+      await act(guest.stage(client, state, child => this.#spawn(guest, child, state)))
+    }
+    guest.after(0, () => {
+      run().then(onDone, (error: unknown) => {
+        this.#fail(guest.name, error)
+      })
+    })
+  }
+
+  #spawn<T>(parent: Guest, act: Act<T>, state: T): SpawnedProcess {
+    if (typeof act !== 'function') throw new InvalidArgumentError('spawn takes a function')
+    if (++this.#spawned > spawnedMax) throw new LimitExceededError('spawned processes', this.#spawned, spawnedMax)
+    const seat = this.#seat(`${act.name === '' ? 'process' : act.name}-s${this.#spawned}`)
+    let onDone: () => void
+    // The parent's timer resolves it, so that a parent which is paused or killed does not continue.
+    const done = new Promise<void>(resolve => (onDone = () => parent.after(0, resolve)))
+    this.#start(seat, act, state, () => {
+      seat.client.close()
+      onDone()
+    })
+    const kill = (): void => {
+      seat.guest.kill()
+      onDone()
+    }
+    return { done, kill, pause: seat.guest.pause }
   }
 
   readonly #runUntil = (until: number, isOver = (): boolean => false): Promise<void> =>

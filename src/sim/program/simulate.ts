@@ -23,7 +23,7 @@ import type { Act, Scenario } from './scenario.js'
 import { seedVariable, SimulationError } from './simulation-error.js'
 
 export type { FaultName, SimulateOptions } from './options.js'
-export type { Act, Dice, ProgramClock, Scenario, Stage } from './scenario.js'
+export type { Act, Dice, ProgramClock, Scenario, SpawnedProcess, Stage } from './scenario.js'
 export { SimulationError } from './simulation-error.js'
 
 const clientNames = optionNames<ClientOptions>('client of simulate', clientFields)

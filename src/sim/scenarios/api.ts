@@ -1,0 +1,18 @@
+import type { SimulateOptions } from '../program/options.js'
+import type { Scenario } from '../program/scenario.js'
+
+/** What karst's own scenarios get beyond the public interface of `karst/sim`. */
+export interface ScenarioTools {
+  /** Counts an event that makes the run meaningful, such as a takeover. The command prints the sums. */
+  readonly count: (name: string, times?: number) => void
+  /** Moves the wall clocks of all PD members forwards or backwards. */
+  readonly jumpClocks: (byMs: number) => void
+}
+
+/** A program for `karst/sim` that tests a feature of the client. */
+export interface BuiltInScenario<S> {
+  /** The runner chooses the seeds. */
+  readonly options: SimulateOptions
+  /** Called for each seed. */
+  readonly create: (tools: ScenarioTools) => Scenario<S>
+}

@@ -1,0 +1,52 @@
+import { Argument } from 'commander'
+import type { Command } from 'commander'
+import { runScenario } from './run.js'
+import { scenarios } from './table.js'
+
+interface Flags {
+  readonly seed?: number
+  readonly seeds?: number
+  readonly from: number
+  readonly log?: 'full'
+  readonly json?: boolean
+  readonly plant?: string
+}
+
+const print = (text: string): void => {
+  process.stdout.write(`${text}\n`)
+}
+
+/** Registers `karst sim scenario`, which shares the flags of `karst sim`. */
+export function addScenarios(sim: Command): void {
+  sim
+    .command('scenario')
+    .description('test a feature of the client under faults; accepts --seed, --seeds, --from, --log and --json')
+    .addArgument(new Argument('<name>', 'the scenario to run').choices(Object.keys(scenarios)))
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const flags = command.optsWithGlobals<Flags>()
+      if (flags.plant !== undefined)
+        command.error(`error: a scenario takes no --plant; run npm test -- --plants ${flags.plant}`)
+      process.exitCode = await runSeeds(name, flags)
+    })
+}
+
+/** @returns the exit code */
+async function runSeeds(name: string, flags: Flags): Promise<number> {
+  const first = flags.seed ?? flags.from
+  const count = flags.seed !== undefined ? 1 : (flags.seeds ?? 1)
+  const totals = new Map<string, number>()
+  let failed = 0
+  for (let seed = first; seed < first + count; seed++) {
+    const outcome = await runScenario(name, seed, flags.log === 'full' && flags.json !== true ? print : undefined)
+    const { failure, counts } = outcome
+    if (failure !== undefined) failed++
+    for (const [what, times] of Object.entries(counts)) totals.set(what, (totals.get(what) ?? 0) + times)
+    if (flags.json === true) print(JSON.stringify({ scenario: name, seed, ok: failure === undefined, ...outcome }))
+    else if (failure !== undefined)
+      print(`✗ ${name}  seed=${seed}  ${failure}\n  replay   npm run sim -- scenario ${name} --seed ${seed} --log full`)
+  }
+  const counted = [...totals.keys()].sort().map(what => `\n  ${String(totals.get(what)).padStart(8)}  ${what}`)
+  if (flags.json !== true)
+    print(`${failed === 0 ? '✓' : '✗'} sim  scenario ${name}, ${count} seeds, ${failed} failed${counted.join('')}`)
+  return failed === 0 ? 0 : 1
+}

@@ -1,0 +1,9 @@
+import type { BuiltInScenario } from './api.js'
+
+/** Hides the type of a scenario's state. */
+export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> => scenario as BuiltInScenario<unknown>
+
+/** The scenarios of `karst sim scenario`, by name. */
+export const scenarios: Readonly<Record<string, BuiltInScenario<unknown>>> = {
+  // One row for each scenario.
+}
