@@ -21,7 +21,7 @@ import type { LargeTransaction, LargeTxnOptions } from './txn/large-transaction.
 import type { TxnTicket } from './txn/errors.js'
 import type { Snapshot, SnapshotOptions } from './txn/snapshot.js'
 import type { Transaction, TxnOptions } from './txn/transaction.js'
-import type { Watch, WatchOptions } from './txn/watch.js'
+import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/watch.js'
 import { TxnClient } from './txn/txn-client.js'
 import type { TransactOptions, TxnFate } from './txn/txn-client.js'
 import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
@@ -157,7 +157,9 @@ export class KarstClient {
   }
 
   /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
-  watch(options: WatchOptions): Watch {
+  watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In>
+  watch(options: WatchOptions): Watch
+  watch(options: WatchOptions): Watch<unknown> {
     return this.#txn.watch(options)
   }
 

@@ -24,7 +24,7 @@ import type { TxnServices } from './transaction.js'
 import { checkLifetime, toTxnOptions, txnNames } from './txn-options.js'
 import type { TransactOptions, TxnOptions } from './txn-options.js'
 import { WatchBarrier } from './watch-barrier.js'
-import { Watch, WatchFeeds } from './watch.js'
+import { Watch, WatchFeeds, watchFields } from './watch.js'
 import type { WatchOptions } from './watch.js'
 
 export type { TransactOptions } from './txn-options.js'
@@ -39,16 +39,7 @@ const largeNames = optionNames<LargeTxnOptions>('beginLarge', {
   flushBytes: true,
 })
 const snapshotNames = optionNames<SnapshotOptions>('snapshot', { readFrom: true, agoMs: true })
-const watchNames = optionNames<WatchOptions>('watch', {
-  prefix: true,
-  start: true,
-  end: true,
-  key: true,
-  from: true,
-  withState: true,
-  withOldValues: true,
-  signal: true,
-})
+const watchNames = optionNames<WatchOptions>('watch', watchFields)
 
 /** How long `close` waits for running commits and rollbacks. */
 const closeTimeoutMs = 1_000

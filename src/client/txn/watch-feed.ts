@@ -21,14 +21,14 @@ import type { TxnCalls } from './calls.js'
 import type { WatchBlockers } from './watch-blockers.js'
 
 /** A committed change of one key. */
-export interface Change {
-  readonly key: Uint8Array
+export interface Change<V = Uint8Array, K = Uint8Array> {
+  readonly key: K
   /** undefined if the key was deleted. */
-  readonly value: Uint8Array | undefined
+  readonly value: V | undefined
   /** The commit timestamp, which all changes of one transaction share. */
   readonly commitTs: bigint
   /** Only with the option `withOldValues`: the value before this change, or undefined if the key did not exist. */
-  readonly oldValue?: Uint8Array | undefined
+  readonly oldValue?: V | undefined
 }
 
 /** A position in the changes, ordered by timestamp and then by engine key. An empty key means after all changes at `ts`. */

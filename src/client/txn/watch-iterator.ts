@@ -2,6 +2,7 @@ import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Batch, Change } from './watch-feed.js'
+import type { Position } from './watch-position.js'
 import { Listener } from './watch-shared.js'
 
 /** A watch's source of changes. It yields batches, or a shared feed's Listener, which supplies the batches until it falls behind. */
@@ -14,6 +15,27 @@ interface PendingNext {
 }
 
 const over: Next = { value: undefined, done: true }
+
+function copyOf(change: Change): Change {
+  const { key, value, commitTs, oldValue } = change
+  const copy = { key: copyBytes(key), value: value && copyBytes(value), commitTs }
+  return 'oldValue' in change ? { ...copy, oldValue: oldValue && copyBytes(oldValue) } : copy
+}
+
+/** The batches of a watch, including those of a Listener, with changes that belong to the caller. */
+export async function* ownBatches(batches: Batches): AsyncGenerator<Batch, void, undefined> {
+  for await (const source of batches) {
+    if (!(source instanceof Listener)) {
+      yield source
+      continue
+    }
+    for (let news = source.poll(); news !== 'behind'; news = source.poll()) {
+      if (news === undefined) await new Promise<void>(resolve => (source.onNews = resolve))
+      else if ('changes' in news) yield { changes: news.changes.map(copyOf), resolvedTs: news.resolvedTs }
+      else throw news
+    }
+  }
+}
 
 /** Delivers changes one at a time, with one promise each. Changes that are already buffered need no event-loop turn. */
 // Hot path: measure changes with bench watch.
@@ -28,6 +50,8 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   #listener: Listener | undefined
   #isFetching = false
   #isOver = false
+  /** The last change that was delivered. The caller may overwrite its change, so this one has its own key. */
+  last: Position | undefined
 
   /**
    * @param taken  everything committed up to there has been delivered
@@ -60,10 +84,9 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   /** The changes of a listener are shared with other watches, so the caller gets a copy. */
   #take(): Next {
     const change = this.#batch.changes[this.#at++]!
-    if (this.#listener === undefined) return { value: change, done: false }
-    const { key, value, commitTs, oldValue } = change
-    const copy = { key: copyBytes(key), value: value && copyBytes(value), commitTs }
-    return { value: 'oldValue' in change ? { ...copy, oldValue: oldValue && copyBytes(oldValue) } : copy, done: false }
+    const isShared = this.#listener !== undefined
+    this.last = isShared ? change : { key: copyBytes(change.key), commitTs: change.commitTs }
+    return { value: isShared ? copyOf(change) : change, done: false }
   }
 
   readonly #serve = (): void => {

@@ -1,7 +1,7 @@
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { MissedIngestError } from '../errors.js'
-import type { Batch, WatchFeed } from './watch-feed.js'
+import type { Batch, Change, WatchFeed } from './watch-feed.js'
 
 interface Received {
   readonly batch: Batch
@@ -12,12 +12,10 @@ interface Received {
 const waitingBytesMax = 8 << 20
 const overheadBytes = 64
 
-const bytesOf = ({ changes }: Batch): number =>
-  changes.reduce(
-    (sum, { key, value, oldValue }) =>
-      sum + overheadBytes + key.length + (value?.length ?? 0) + (oldValue?.length ?? 0),
-    overheadBytes,
-  )
+export const bytesOfChange = ({ key, value, oldValue }: Change): number =>
+  overheadBytes + key.length + (value?.length ?? 0) + (oldValue?.length ?? 0)
+
+const bytesOf = ({ changes }: Batch): number => changes.reduce((sum, one) => sum + bytesOfChange(one), overheadBytes)
 
 /** One feed for all watches of a client that follow the same range from the present. */
 export class SharedFeed {

@@ -1,11 +1,16 @@
-import { compareBytes, emptyBytes, textKey } from '../../common/encoding/bytes.js'
+import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import { physicalOf, ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { tsMax, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
+import { tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal } from '../arguments.js'
-import type { TxnKeyInput } from '../arguments.js'
+import type { TxnKey, TxnKeyInput } from '../arguments.js'
 import { AbortedError, ClosedError, InvalidArgumentError } from '../errors.js'
+import { isPromise } from '../value-codecs.js'
+import { familyOfRange } from '../value-keys.js'
+import type { ValueKey, ValueRange } from '../value-keys.js'
+import { optionNames } from '../warnings.js'
+import type { FieldsOf } from '../warnings.js'
 import type { Background } from './background.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { pageRowsDefault } from './scan.js'
@@ -15,10 +20,16 @@ import type { WatchBarrier } from './watch-barrier.js'
 import { WatchBlockers } from './watch-blockers.js'
 import { WatchFeed } from './watch-feed.js'
 import type { Batch, Change, Cursor } from './watch-feed.js'
-import { ChangeIterator } from './watch-iterator.js'
+import { ChangeIterator, ownBatches } from './watch-iterator.js'
 import type { Batches } from './watch-iterator.js'
+import { positionText, toPosition } from './watch-position.js'
+import type { Position } from './watch-position.js'
 import { SharedFeed } from './watch-shared.js'
 import type { Listener } from './watch-shared.js'
+import { transactionBytesDefault, TransactionGrouper } from './watch-transactions.js'
+import type { WatchEvent, WatchTransactionsOptions } from './watch-transactions.js'
+import { valueDecoder } from './watch-values.js'
+import type { ChangeDecoder } from './watch-values.js'
 
 export interface WatchOptions {
   /** Watch the keys with this prefix. Alternatives: the range [`start`, `end`), or a single `key`. Default: all keys. */
@@ -27,10 +38,10 @@ export interface WatchOptions {
   readonly end?: TxnKeyInput
   readonly key?: TxnKeyInput
   /**
-   * Start after this change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch, pass its
-   * `resolvedTs` or the last change that you processed.
+   * Start after this position or change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch,
+   * pass its `position` or the last change that you processed.
    */
-  readonly from?: bigint | Pick<Change, 'key' | 'commitTs'>
+  readonly from?: string | bigint | Pick<Change, 'key' | 'commitTs'>
   /**
    * First deliver the existing keys as puts at the watch's start timestamp, then the changes. Cannot be combined with `from`. The
    * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
@@ -40,6 +51,25 @@ export interface WatchOptions {
   readonly withOldValues?: boolean
   readonly signal?: AbortSignal
 }
+
+/** The options of a watch whose key or range has a codec. */
+export type ValueWatchOptions<V, In = V> = Omit<WatchOptions, 'prefix' | 'start' | 'end' | 'key'> &
+  (ValueRange<TxnKey, V, In> | { readonly key: ValueKey<TxnKey, V, In> })
+
+/** A watch that delivers decoded values. */
+export type ValueWatch<V, In = V> = Watch<Change<V, ValueKey<TxnKey, V, In>>>
+
+export const watchFields: FieldsOf<WatchOptions> = {
+  prefix: true,
+  start: true,
+  end: true,
+  key: true,
+  from: true,
+  withState: true,
+  withOldValues: true,
+  signal: true,
+}
+const transactionsNames = optionNames<WatchTransactionsOptions>('watch.transactions', { bytesMax: true })
 
 /** How far in the past a shared feed may start. Watches that joined an older one would wait while it catches up, or fail with it. */
 const sharedAgeMsMax = 5_000
@@ -102,7 +132,7 @@ interface Range {
  * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
  * writes by an unsafe recovery or a start from a copy of its folders.
  */
-export class Watch implements AsyncIterable<Change> {
+export class Watch<C = Change> implements AsyncIterable<C> {
   readonly #feeds: WatchFeeds
   readonly #range: Range
   readonly #withState: boolean
@@ -115,7 +145,13 @@ export class Watch implements AsyncIterable<Change> {
   #leave: ((reason: Error) => void) | undefined
   #reason: Error | undefined
   #resolvedTs: bigint = 0n
+  /** The position after the last delivery, or the start. `#changes` has its own. */
+  #last: Position | undefined
+  /** The iterator of a watch that delivers single changes without decoding them. */
+  #changes: ChangeIterator | undefined
+  #decode: ChangeDecoder<C> | undefined
   #isUsed = false
+  #isClosed = false
 
   constructor(feeds: WatchFeeds, options: WatchOptions) {
     this.#feeds = feeds
@@ -123,6 +159,8 @@ export class Watch implements AsyncIterable<Change> {
     this.#withState = withState
     this.#withOldValues = options.withOldValues === true
     this.#signal = signal
+    const family = familyOfRange(options)
+    this.#decode = family && (valueDecoder(family) as ChangeDecoder<C>)
     const { keyspace, calls, timeoutMs } = feeds.context
     const range =
       prefix !== undefined
@@ -138,7 +176,8 @@ export class Watch implements AsyncIterable<Change> {
     if (compareBytes(this.#range.start, this.#range.end) >= 0)
       throw new InvalidArgumentError('the start of a watch must be before its end')
     if (from !== undefined) {
-      this.#begin = cursorOf(from, keyspace)
+      this.#last = toPosition(from)
+      this.#begin = cursorOf(this.#last, keyspace)
       return
     }
     // The watch begins now, not when it is first iterated. Until then it holds only this timestamp, so an unused watch costs nothing.
@@ -147,7 +186,17 @@ export class Watch implements AsyncIterable<Change> {
     const idle = (): void => {
       if (!this.#isUsed) this.#detach()
     }
-    this.#begin.then(idle, idle)
+    this.#begin.then(commitTs => {
+      this.#last = { commitTs }
+      idle()
+    }, idle)
+  }
+
+  /** @internal Makes a watch that has not been iterated deliver what `decode` returns for each change. */
+  static decoding<T>(watch: Watch, decode: ChangeDecoder<T>): Watch<T> {
+    const decoding = watch as Watch<unknown> as Watch<T>
+    decoding.#decode = decode
+    return decoding
   }
 
   /** Everything committed up to this timestamp has been delivered, so a new watch can resume from it. 0: nothing yet. */
@@ -155,23 +204,124 @@ export class Watch implements AsyncIterable<Change> {
     return this.#resolvedTs
   }
 
+  /**
+   * The place after the last change or transaction that was delivered. It is a string, so it can be stored in JSON. Pass it as `from` to
+   * continue there. undefined until the watch has its start timestamp, and has delivered all of its initial state.
+   */
+  get position(): string | undefined {
+    if (this.#withState && this.#resolvedTs === 0n) return undefined
+    const last = this.#changes?.last ?? this.#last
+    return last && positionText(last.commitTs > this.#resolvedTs ? last : { commitTs: this.#resolvedTs })
+  }
+
   /** @throws InvalidArgumentError if the watch was already iterated */
-  [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
+  [Symbol.asyncIterator](): AsyncIterableIterator<C> {
+    this.#use()
+    if (this.#decode !== undefined) return this.#iterate(this.#decoded(this.#decode))
+    this.#changes = new ChangeIterator(this.#batches(), this.#taken, () => {
+      this.#end(this.#reason ?? new ClosedError())
+    })
+    if (this.#isClosed) void this.#changes.return()
+    return this.#changes as AsyncIterableIterator<Change> as AsyncIterableIterator<C>
+  }
+
+  /**
+   * Delivers the changes in whole transactions, and marks the end of the initial state. Use it instead of iterating the watch itself.
+   * A transaction above `bytesMax` ends the watch with LimitExceededError, and `position` is then just before it.
+   * @throws InvalidArgumentError if the watch was already iterated
+   */
+  transactions(options: WatchTransactionsOptions = {}): AsyncIterableIterator<WatchEvent<C>> {
+    checkOptions(options)
+    this.#feeds.context.warnings.checkOptions(transactionsNames, options)
+    const { bytesMax = transactionBytesDefault } = options
+    if (!Number.isSafeInteger(bytesMax) || bytesMax < 1)
+      throw new InvalidArgumentError(`bytesMax must be a whole number of bytes above 0, not ${String(bytesMax)}`)
+    this.#use()
+    return this.#iterate(this.#events(new TransactionGrouper(this.#withState, bytesMax)))
+  }
+
+  /** Ends the watch. A loop over it ends without an error, and gets no further change. Idempotent. */
+  close(): void {
+    this.#isClosed = true
+    this.#end(new ClosedError())
+    void this.#changes?.return()
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  #use(): void {
     if (this.#isUsed)
       throw new InvalidArgumentError('a watch can be iterated only once; start a new one from the last change')
     this.#isUsed = true
     this.#detach()
-    this.#attach()
-    return new ChangeIterator(
-      this.#batches(),
-      resolvedTs => {
-        if (resolvedTs > this.#resolvedTs) this.#resolvedTs = resolvedTs
-        if (resolvedTs > 0n && this.#reason === undefined) this.#feeds.barrier.hold(this, resolvedTs)
+    if (this.#reason === undefined) this.#attach()
+  }
+
+  readonly #taken = (resolvedTs: Ts): void => {
+    if (resolvedTs > this.#resolvedTs) this.#resolvedTs = resolvedTs
+    if (resolvedTs > 0n && this.#reason === undefined) this.#feeds.barrier.hold(this, resolvedTs)
+  }
+
+  /** A generator's own `return` would wait for the next change, or do nothing before the first. This one ends the watch at once. */
+  #iterate<T>(items: AsyncGenerator<T, void, undefined>): AsyncIterableIterator<T> {
+    const over = { value: undefined, done: true } as const
+    const iterator: AsyncIterableIterator<T> = {
+      [Symbol.asyncIterator]: () => iterator,
+      next: () =>
+        items.next().catch((error: unknown) => {
+          if (this.#isClosed) return over
+          this.#end(error as Error)
+          throw this.#reason!
+        }),
+      return: () => {
+        this.close()
+        return Promise.resolve(over)
       },
-      () => {
-        this.#end(this.#reason ?? new ClosedError())
-      },
-    )
+    }
+    return iterator
+  }
+
+  async *#decoded(decode: ChangeDecoder<C>): AsyncGenerator<C, void, undefined> {
+    for await (const { changes, resolvedTs } of ownBatches(this.#batches())) {
+      for (const change of changes) {
+        const position = { key: copyBytes(change.key), commitTs: change.commitTs }
+        const decoded = await decode(change)
+        this.#deliver(position)
+        if (decoded !== undefined) yield decoded
+      }
+      this.#taken(resolvedTs)
+    }
+  }
+
+  async *#events(grouper: TransactionGrouper): AsyncGenerator<WatchEvent<C>, void, undefined> {
+    for await (const batch of ownBatches(this.#batches())) {
+      for (const event of grouper.eventsOf(batch)) {
+        const changes = await this.#decodeAll(event.changes)
+        this.#deliver({ commitTs: event.commitTs })
+        if (event.type === 'ready') this.#taken(batch.resolvedTs)
+        if (changes.length > 0 || event.type === 'ready') yield { ...event, changes }
+      }
+      this.#taken(batch.resolvedTs)
+    }
+  }
+
+  async #decodeAll(changes: readonly Change[]): Promise<readonly C[]> {
+    if (this.#decode === undefined) return changes as readonly C[]
+    const all: C[] = []
+    for (const change of changes) {
+      const pending = this.#decode(change)
+      const decoded = isPromise(pending) ? await pending : pending
+      if (decoded !== undefined) all.push(decoded)
+    }
+    return all
+  }
+
+  /** Records the position of what is about to be delivered. @throws the reason if the watch has ended */
+  #deliver(position: Position | undefined): void {
+    if (this.#reason !== undefined) throw this.#reason
+    this.#last = position
   }
 
   #attach(): void {
@@ -268,16 +418,10 @@ function checked(options: WatchOptions): WatchOptions {
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState cannot be combined with from')
   if (withOldValues !== undefined && typeof withOldValues !== 'boolean')
     throw new InvalidArgumentError('withOldValues must be true or false')
-  const ts: unknown = typeof from === 'object' ? (from as Partial<Change> | null)?.commitTs : from
-  if (from !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
-    throw new InvalidArgumentError(
-      'from must be a timestamp (a 64-bit bigint above 0) or a change from an earlier watch',
-    )
-  }
   return options
 }
 
-const cursorOf = (from: NonNullable<WatchOptions['from']>, keyspace: number): Cursor =>
-  typeof from === 'bigint'
-    ? { ts: toTs(from), key: emptyBytes }
-    : { ts: toTs(from.commitTs), key: engineKeyOf(toTxnKey(keyspace, from.key)) }
+const cursorOf = ({ commitTs, key }: Position, keyspace: number): Cursor => ({
+  ts: toTs(commitTs),
+  key: key === undefined ? emptyBytes : engineKeyOf(toTxnKey(keyspace, key)),
+})
