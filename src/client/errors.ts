@@ -28,6 +28,9 @@ export type KarstErrorCode =
   | 'KeyExists'
   | 'TxnLost'
   | 'TxnEnded'
+  | 'TableChanged'
+  | 'TableDropped'
+  | 'IndexBuild'
 
 /** The base class of the errors that the client throws. */
 export class KarstError extends Error {

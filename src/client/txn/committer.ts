@@ -29,6 +29,11 @@ export interface CommitPlan {
   readonly onePc: boolean
   /** A timestamp above every commit acknowledged before `commit` was called; undefined if one must be fetched from PD. */
   readonly minCommitTs: Ts | undefined
+  /**
+   * Runs after all prewrites, and throws if the transaction must not commit at this timestamp. It forces two phases, because with async
+   * or one-phase commit a prewrite already decides the transaction.
+   */
+  readonly checkAt?: ((commitTs: Ts) => Promise<unknown>) | undefined
 }
 
 export interface CommitParts {
@@ -94,7 +99,7 @@ export class Committer {
       this.#locking.reduce((sum, key) => sum + key.length, 0) <= asyncKeyBytesMax
     // CheckNotExists leaves no lock or record. A resolver would commit an async commit whose check failed, and a repeated one-phase
     // prewrite could fail the check after its first copy has committed.
-    const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length
+    const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length && plan.checkAt === undefined
     this.#isAsync =
       plan.asyncCommit && mayDecideEarly && plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)
     this.#tryOnePc = plan.onePc && mayDecideEarly
@@ -329,6 +334,7 @@ export class Committer {
       let together: readonly Uint8Array[] = [primary]
       try {
         const commitTs = await this.#commitTs(deadline)
+        if (this.#plan.checkAt !== undefined) await this.#plan.checkAt(commitTs)
         const {
           errors: [error],
         } = await this.#calls.ask(

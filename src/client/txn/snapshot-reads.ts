@@ -44,6 +44,7 @@ export interface ReadAccess {
   readonly warnings: Warnings
   /** Undefined except in a pessimistic transaction. */
   readonly plainReads: PlainReads | undefined
+  readonly isPessimistic: boolean
   reads(options: ReadOptions): Promise<SnapshotReads>
   deadline(options: ReadOptions): Deadline
   /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */
@@ -52,6 +53,9 @@ export interface ReadAccess {
   /** Keeps a transaction from counting as idle while a page is fetched. */
   pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>
 }
+
+/** Reads at a transaction's commit timestamp, and throws to roll the transaction back. */
+export type CommitCheck = (reads: SnapshotReads, deadline: Deadline) => Promise<void>
 
 type ReadAt = Requests['KvGet']['at']
 

@@ -96,6 +96,7 @@ export class Snapshot {
       keyspace: snapshot.#context.keyspace,
       warnings: snapshot.#context.warnings,
       plainReads: undefined,
+      isPessimistic: false,
       deadline,
       reads: options => snapshot.#at(deadline(options)),
       ownWrites: () => [],

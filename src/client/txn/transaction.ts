@@ -41,7 +41,7 @@ import { withFirstRow } from './scan-starts.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import type { ReadAccess, Reads } from './snapshot-reads.js'
+import type { CommitCheck, ReadAccess, Reads } from './snapshot-reads.js'
 import { txnNames } from './txn-options.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
 import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
@@ -96,6 +96,7 @@ export class Transaction {
   #locks: PessimisticLocks | undefined
   #kept: LockHolder | undefined
   #choosing: Promise<void> | undefined
+  #commitChecks: CommitCheck[] | undefined
   /** Keys whose lock request is pending or has failed. They are released too, because a delayed copy may still lock them. */
   readonly #requested = new Set<readonly Uint8Array[]>()
   /** Set when a heartbeat finds that the transaction has lost its locks. The next operation throws it. */
@@ -125,6 +126,7 @@ export class Transaction {
       keyspace: txn.#services.keyspace,
       warnings: txn.#services.warnings,
       plainReads: txn.#plainReads,
+      isPessimistic: txn.#isPessimistic,
       reads: options => txn.#read(options, deadline => txn.#at(deadline)),
       deadline: options => txn.#deadline(options),
       pages: pages => txn.#pages(pages),
@@ -136,6 +138,11 @@ export class Transaction {
   /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
   static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T> {
     return txn.#track(call)
+  }
+
+  /** @internal Makes the commit depend on what `check` reads at the commit timestamp. It must not read a key that `txn` writes. */
+  static checkAtCommit(txn: Transaction, check: CommitCheck): void {
+    txn.#commitChecks = [...(txn.#commitChecks ?? []), check]
   }
 
   /** @internal Waits for the calls that were not awaited, as `commit` does. @returns undefined if there is nothing to wait for */
@@ -551,6 +558,7 @@ export class Transaction {
     const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#readTs ?? tsZero)) : undefined
     const ttlMs = this.#ttlMs(this.#kept === undefined ? commitTtlMs : pessimisticTtlMs)
     if (this.#kept === undefined) this.#keep(startTs, primary, ttlMs, committing)
+    const checks = this.#commitChecks
     return await new Committer(this.#services, {
       startTs,
       startedAtMs: this.#startedAtMs,
@@ -560,6 +568,7 @@ export class Transaction {
       asyncCommit,
       onePc,
       minCommitTs,
+      checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#readsAt(ts), deadline)))),
       forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
     }).run(deadline)
   }
