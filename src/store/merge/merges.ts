@@ -380,10 +380,13 @@ export class Merges {
 
 const mergingOf = ({ isRemoved, state }: Peer): Merging | undefined => (isRemoved ? undefined : state?.merge.merging)
 
-/** Whether the whole log is committed and durable on every replica, including learners. */
-function hasAllEverywhere(peer: Peer): boolean {
-  const { lastIndex, committed } = peer.node
-  return committed === lastIndex && peer.region!.peers.every(({ peerId }) => peer.hasEntry(peerId, lastIndex))
+/**
+ * Whether the whole log is committed and durable on every replica, including learners and the leader itself. Its followers can commit
+ * entries that the leader has not synced yet.
+ */
+function hasAllEverywhere({ node, region }: Peer): boolean {
+  const { lastIndex, committed } = node
+  return committed === lastIndex && region!.peers.every(({ peerId }) => node.matchOf(peerId) >= lastIndex)
 }
 
 /**

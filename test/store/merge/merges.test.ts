@@ -341,3 +341,36 @@ t.test(
     t.end()
   },
 )
+
+t.test('a merge waits for the disk of the leader of the source, which may lose entries that its followers have', t => {
+  const { cluster, left, right } = halves(3, 10)
+  const slow = cluster.leader(left.regionId)!
+  const other = cluster.machines.find(machine => machine !== slow)!
+  cluster.mustOperate(
+    {
+      kind: 'transferLeader',
+      regionId: right.regionId,
+      epoch: cluster.region(right.regionId).epoch,
+      peer: cluster.region(right.regionId).peers.find(peer => peer.storeId === other.id)!,
+    },
+    () => cluster.leader(right.regionId) === other,
+  )
+  cluster.world.runFor(500)
+  slow.disk.syncMs = 4_000
+  cluster.mustPut('a', 'a1')
+  cluster.operators.push(mergeOperator(cluster, left, right))
+  cluster.world.until(() => isGone(other, left.regionId), 1_500)
+  cluster.kill(slow)
+  slow.disk.syncMs = 1
+  cluster.start(slow)
+  t.ok(
+    cluster.world.until(() => isWhole(cluster, left), 20_000),
+    'every store has merged the regions',
+  )
+  t.same(
+    cluster.machines.map(machine => cluster.row(machine, 'a')),
+    ['a1', 'a1', 'a1'],
+  )
+  t.same(cluster.fatal, [])
+  t.end()
+})
