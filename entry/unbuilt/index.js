@@ -7,4 +7,5 @@ export const {
   UndeterminedError, UnsupportedError, WriteConflictError, bigInteger, boolean, bytes, clientMetrics, connect, count, double, integer, limits,
   openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
   InvalidValueError, codecs,
+  IndexBuildError, TableChangedError, TableDroppedError, dropTable,
 } = requireEntry('index')

@@ -6,6 +6,7 @@ import type { Connection } from '../../src/server/connection.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import type { ClusterPlan } from '../../src/sim/cluster/plan.js'
 import { form } from '../../src/sim/cluster/run.js'
+import type { StoreHost } from '../../src/sim/cluster/store-host.js'
 import { ClusterWorld } from '../../src/sim/cluster/world.js'
 import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 import { drive } from '../../src/sim/drive.js'
@@ -35,6 +36,8 @@ export interface SimClusterOptions {
   readonly nodes?: number
   /** From `drawKnobs`. Default: the usual values, unless the file calls `useDrawnKnobs`. */
   readonly knobs?: DrawnKnobs
+  /** `simulatedQueries`, for tests that query tables. */
+  readonly queries?: StoreHost['queries']
 }
 
 /** A store and a PD member in each of the zones a, b and c. `near` is the path between a and b, and `far` that from both to c. */
@@ -94,6 +97,7 @@ export class SimCluster {
 
   static async start(options: SimClusterOptions = {}): Promise<SimCluster> {
     const cluster = new SimCluster(options)
+    for (const host of cluster.#world.storeHosts) host.queries = options.queries
     cluster.#world.boot()
     await form(
       cluster.#world,

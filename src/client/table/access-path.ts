@@ -1,11 +1,13 @@
 /** Chooses the index and the key ranges of a query. The ranges only have to cover its rows: the stores still apply every condition. */
 import { limits } from '../../common/flow/limits.js'
+import { InvalidArgumentError } from '../errors.js'
 import { prefixEnd } from './keys.js'
-import type { KeyOrder, KeyRange } from './keys.js'
+import type { KeyOrder, KeyRange, Layout } from './keys.js'
 import type { Column } from './schema.js'
 import type { Statement } from './statement.js'
 import { columnsIn } from './term.js'
 import type { Term } from './term.js'
+import { describe } from './values.js'
 import type { Cell } from './values.js'
 
 export interface AccessPath {
@@ -101,7 +103,7 @@ function pathThrough(statement: Statement, order: KeyOrder, needed: readonly Col
   const { index } = order
   // A row that the transaction has written or locked replaces the snapshot's row, whatever the index says about either.
   const looksUpRows = index !== undefined && (hasOwnRows || !needed.every(column => order.columns.includes(column)))
-  const direction = hasOwnRows ? undefined : directionOf(statement, order, fixed)
+  const direction = directionOf(statement, order, fixed)
   const isUnique = equalities >= (index?.isUnique === true ? index : order).columns.length
   const narrowing = (isUnique ? 1_000 : 0) + 4 * equalities + new Set(bounds.map(({ operator }) => operator[0])).size
   // Looking up every row only to avoid a sort is slower than sorting, unless a limit ends the scan early.
@@ -110,15 +112,19 @@ function pathThrough(statement: Statement, order: KeyOrder, needed: readonly Col
   return { order, ranges, isFullScan: narrowing === 0, looksUpRows, direction, score }
 }
 
+/** The primary key and the complete indexes, or only the one that the program chose. @throws InvalidArgumentError */
+export function usableOrders({ rows, entries }: Layout, chosen: string | undefined): KeyOrder[] {
+  const all = [rows, ...entries.filter(({ index }) => index!.isReady)]
+  const usable = all.filter(({ name }) => chosen === undefined || name === chosen)
+  if (usable.length > 0) return usable
+  const names = all.map(({ name }) => name)
+  throw new InvalidArgumentError(`there is no index ${describe(chosen)}; choose from ${names.join(', ')}`)
+}
+
 /** There are no statistics. The best key has the most leading columns with an equality, then a range, then the wanted order. */
 export function choosePath(statement: Statement, hasOwnRows: boolean): AccessPath {
-  const {
-    layout: { rows, entries },
-    indexName,
-  } = statement
   const needed = [...new Set(termsOf(statement).flatMap(columnsIn))]
-  return [rows, ...entries]
-    .filter(({ name }) => indexName === undefined || name === indexName)
+  return usableOrders(statement.layout, statement.indexName)
     .map(order => pathThrough(statement, order, needed, hasOwnRows))
     .reduce((best, path) => (path.score > best.score ? path : best))
 }

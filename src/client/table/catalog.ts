@@ -1,32 +1,33 @@
-/** The stored definition of each table. It keeps programs that disagree about a table from reading wrong rows or breaking its indexes. */
+/** Checks a definition against the stored one, so that programs that disagree about a table cannot misread it or break its indexes. */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
-import { catalogKey, firstTableId, lastTableIdKey } from './keys.js'
+import { TableDroppedError } from './errors.js'
+import { firstTableId, lastTableIdKey } from './keys.js'
 import { tableLimits } from './schema.js'
 import type { Column, Index, IndexDefinition, Schema, TableDefinition } from './schema.js'
+import { newTable, readTable, writeTable } from './stored-table.js'
+import type { StoredIndex, StoredTable } from './stored-table.js'
 import { bytesOf, describe, isColumnType, isRecord } from './values.js'
 
-/** A table's definition, stored as JSON. A column's or an index's id is its position plus one. */
-interface Stored {
-  readonly id: number
-  readonly columns: readonly (readonly [name: string, spec: string])[]
-  readonly primaryKey: readonly string[]
-  readonly indexes: readonly (readonly [name: string, columns: readonly string[], isUnique: boolean])[]
+export type DeclaredIndex = readonly [name: string, columns: readonly string[], isUnique: boolean]
+export interface Declared extends Pick<StoredTable, 'columns' | 'primaryKey' | 'isAlterable'> {
+  readonly name: string
+  readonly indexes: readonly DeclaredIndex[]
 }
-export type Declared = Omit<Stored, 'id'> & { readonly name: string }
 
 const tableNames = optionNames<TableDefinition>('a table definition', {
   name: true,
   columns: true,
   primaryKey: true,
   indexes: true,
+  alterable: true,
 })
 const indexNames = optionNames<IndexDefinition>('an index definition', { columns: true, unique: true })
 
-function checkName(name: unknown, what: string): string {
+export function checkName(name: unknown, what: string): string {
   if (typeof name === 'string' && name !== '' && name !== '__proto__' && name.length <= tableLimits.nameLengthMax)
     return name
   throw new InvalidArgumentError(
@@ -34,7 +35,7 @@ function checkName(name: unknown, what: string): string {
   )
 }
 
-function checkCount<T>(items: T[], limit: 'columnsMax' | 'indexesMax' | 'keyColumnsMax'): T[] {
+export function checkCount<T>(items: T[], limit: 'columnsMax' | 'indexesMax' | 'keyColumnsMax'): T[] {
   if (items.length > tableLimits[limit]) throw new LimitExceededError(limit, items.length, tableLimits[limit])
   return items
 }
@@ -53,58 +54,79 @@ export function checkDefinition(definition: TableDefinition, warnings?: Warnings
     checkName(column, 'a column')
     if (typeof spec !== 'string' || !isColumnType(spec.replace(/\?$/, ''))) {
       throw new InvalidArgumentError(
-        `column ${column} has type ${describe(spec)}: use integer, bigint, double, text, bytes or boolean`,
+        `column ${column} has type ${describe(spec)}: use integer, bigint, double, text, bytes, boolean, timestamp or json`,
       )
     }
   }
-  const keyOf = (names: unknown, what: string): string[] => {
-    const list: unknown[] = Array.isArray(names) ? [...(names as unknown[])] : []
-    if (
-      list.length === 0 ||
-      new Set(list).size < list.length ||
-      !list.every(one => columns.some(([column]) => column === one))
-    ) {
-      throw new InvalidArgumentError(`${what} of table ${name} must list one or more of its columns, each once`)
-    }
-    return checkCount(list as string[], 'keyColumnsMax')
-  }
-  const primaryKey = keyOf(definition.primaryKey, 'the primary key')
+  const primaryKey = checkKey(definition.primaryKey, `the primary key of table ${name}`, definition.columns)
   const nullable = primaryKey.find(column => definition.columns[column]!.endsWith('?'))
   if (nullable !== undefined)
     throw new InvalidArgumentError(`column ${nullable} is in the primary key, so it cannot be nullable`)
-  const indexes = checkCount(Object.entries(definition.indexes ?? {}), 'indexesMax').map(([index, given]) => {
-    warnings?.checkOptions(indexNames, given)
-    if (checkName(index, 'an index') === 'primary')
-      throw new InvalidArgumentError('the index name primary is reserved for the primary key')
-    return [index, keyOf(isRecord(given) && given.columns, `index ${index}`), Boolean(given.unique)] as const
-  })
-  return { name, columns, primaryKey, indexes: indexes.sort(([left], [right]) => (left < right ? -1 : 1)) }
+  const indexes = checkCount(Object.entries(definition.indexes ?? {}), 'indexesMax')
+    .map(([index, given]) => checkIndex(definition, index, given, warnings))
+    .sort(([left], [right]) => (left < right ? -1 : 1))
+  const { alterable = false } = definition
+  if (typeof alterable !== 'boolean')
+    throw new InvalidArgumentError(`alterable must be true or false, not ${describe(alterable)}`)
+  return { name, columns, primaryKey, indexes, isAlterable: alterable }
+}
+
+function checkKey(names: unknown, what: string, columns: Readonly<Record<string, string>>): string[] {
+  const list: unknown[] = Array.isArray(names) ? [...(names as unknown[])] : []
+  const isColumn = (name: unknown): name is string => typeof name === 'string' && Object.hasOwn(columns, name)
+  if (list.length === 0 || new Set(list).size < list.length || !list.every(isColumn))
+    throw new InvalidArgumentError(`${what} must list one or more of its columns, each once`)
+  const json = list.find(name => columns[name]!.startsWith('json'))
+  if (json !== undefined) throw new InvalidArgumentError(`${what} cannot have the JSON column ${json}`)
+  return checkCount(list, 'keyColumnsMax')
+}
+
+/** @param table  its name, and the type of each column @throws InvalidArgumentError, LimitExceededError */
+export function checkIndex(
+  table: { readonly name: string; readonly columns: Readonly<Record<string, string>> },
+  name: string,
+  given: IndexDefinition,
+  warnings: Warnings | undefined,
+): DeclaredIndex {
+  warnings?.checkOptions(indexNames, given)
+  if (checkName(name, 'an index') === 'primary')
+    throw new InvalidArgumentError('the index name primary is reserved for the primary key')
+  const columns = checkKey(isRecord(given) && given.columns, `index ${name} of table ${table.name}`, table.columns)
+  return [name, columns, Boolean(given.unique)]
 }
 
 /** Creates the table, or checks the definition against the stored one and adds its new nullable columns. */
 export async function register(txn: Transaction, declared: Declared): Promise<Schema> {
-  const { name, ...parts } = declared
-  const key = bytesOf(catalogKey(name))
-  const found = await txn.get(key)
-  let stored: Stored
+  const { name } = declared
+  const found = await readTable(txn, name)
+  let stored: StoredTable
   if (found === undefined) {
     const last = await txn.getForUpdate(bytesOf(lastTableIdKey))
-    stored = { id: last === undefined ? firstTableId : Number(fromUtf8(last)) + 1, ...parts }
-    txn.put(bytesOf(lastTableIdKey), String(stored.id))
+    const id = last === undefined ? firstTableId : Number(fromUtf8(last)) + 1
+    stored = newTable({ ...declared, id }, declared.isAlterable)
+    txn.put(bytesOf(lastTableIdKey), String(id))
   } else {
-    stored = extended(JSON.parse(fromUtf8(found)) as Stored, declared)
+    stored = extended(found, declared)
   }
-  if (found === undefined || fromUtf8(found) !== JSON.stringify(stored)) txn.put(key, JSON.stringify(stored))
-  return schemaOf(stored, declared)
+  if (stored.columns.length !== found?.columns.length) writeTable(txn, name, stored)
+  const all = columnsOf(stored)
+  const columns = declared.columns.map(([column]) => all.find(one => one.name === column)!)
+  return schemaOf(name, stored, columns)
 }
 
-function extended(stored: Stored, declared: Declared): Stored {
+export const indexText = ({ name, columns, isUnique }: StoredIndex): string =>
+  `${isUnique ? 'unique ' : ''}${name} (${columns.join(', ')})`
+
+function extended(stored: StoredTable, declared: Declared): StoredTable {
+  if (stored.isDropped)
+    throw new TableDroppedError(declared.name, 'is being dropped: call dropTable to finish that, and open it again')
   const refuse = (difference: string): never => {
     throw new InvalidArgumentError(
       `table ${declared.name} exists, and ${difference}. Only nullable columns can be added or left out: ` +
         'for any other change, copy the rows to a new table',
     )
   }
+  if (declared.isAlterable && !stored.isAlterable) refuse('it is not alterable')
   const [has, wants] = [new Map(stored.columns), new Map(declared.columns)]
   for (const name of new Set([...has.keys(), ...wants.keys()])) {
     const [was, is] = [has.get(name), wants.get(name)]
@@ -115,11 +137,17 @@ function extended(stored: Stored, declared: Declared): Stored {
   if (JSON.stringify(stored.primaryKey) !== JSON.stringify(declared.primaryKey)) {
     refuse(`its primary key is ${stored.primaryKey.join(', ')}`)
   }
-  if (JSON.stringify(stored.indexes) !== JSON.stringify(declared.indexes)) {
-    const indexes = stored.indexes.map(
-      ([name, columns, isUnique]) => `${isUnique ? 'unique ' : ''}${name} (${columns.join(', ')})`,
+  const ready = stored.indexes.filter(({ isReady }) => isReady)
+  const complete = new Set(ready.map(({ name, columns, isUnique }) => JSON.stringify([name, columns, isUnique])))
+  const missing = declared.indexes.find(index => !complete.has(JSON.stringify(index)))
+  const indexes = ready.length === 0 ? 'it has no indexes' : `its indexes are ${ready.map(indexText).join(', ')}`
+  if (!stored.isAlterable && (missing !== undefined || ready.length !== declared.indexes.length)) refuse(indexes)
+  // Building the index here would let a program of an earlier release bring back one that was dropped.
+  if (missing !== undefined) {
+    throw new InvalidArgumentError(
+      `table ${declared.name} exists without a complete index ${missing[0]} as declared; ${indexes}. ` +
+        'Leave that index out of the definition, and call addIndex if you need it',
     )
-    refuse(indexes.length === 0 ? 'it has no indexes' : `its indexes are ${indexes.join(', ')}`)
   }
   return {
     ...stored,
@@ -127,18 +155,19 @@ function extended(stored: Stored, declared: Declared): Stored {
   }
 }
 
-function schemaOf(stored: Stored, { name: table, columns: declared }: Declared): Schema {
-  const columns = declared.map(
-    ([name, spec]): Column => ({
-      name,
-      id: stored.columns.findIndex(([other]) => other === name) + 1,
-      type: spec.replace('?', '') as Column['type'],
-      isNullable: spec.endsWith('?'),
-    }),
-  )
-  const named = (names: readonly string[]): Column[] => names.map(name => columns.find(column => column.name === name)!)
-  const indexes = stored.indexes.map(
-    ([name, names, isUnique], at): Index => ({ name, id: at + 1, columns: named(names), isUnique }),
-  )
-  return { name: table, id: stored.id, columns, primaryKey: named(stored.primaryKey), indexes }
+export const columnsOf = ({ columns }: StoredTable): Column[] =>
+  columns.map(([name, spec], at) => ({
+    name,
+    id: at + 1,
+    type: spec.replace('?', '') as Column['type'],
+    isNullable: spec.endsWith('?'),
+  }))
+
+/** @param columns  the program's columns. Keys use these very objects, and others only for columns that the program does not declare */
+export function schemaOf(name: string, stored: StoredTable, columns: readonly Column[]): Schema {
+  const byName = new Map([...columnsOf(stored), ...columns].map(column => [column.name, column]))
+  const named = (names: readonly string[]): Column[] => names.map(one => byName.get(one)!)
+  const indexes = stored.indexes.map((index): Index => ({ ...index, columns: named(index.columns) }))
+  const { id, isAlterable } = stored
+  return { name, id, isAlterable, columns, primaryKey: named(stored.primaryKey), indexes }
 }

@@ -1,17 +1,19 @@
 /** Runs a statement: reads the partial results, merges them, and delivers typed rows. */
+import type { ResultChunk } from '../../wire/query-messages.js'
 import { checkOptions, checkSignal } from '../arguments.js'
-import { AbortedError, InvalidArgumentError } from '../errors.js'
+import { AbortedError } from '../errors.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
 import { prefixEnd } from './keys.js'
-import { comparatorOf, GroupMerger, resultTypeOf, Sorter } from './merging.js'
+import { lockedRows } from './locked-rows.js'
+import { comparatorOf, GroupMerger, mergedWith, resultTypeOf, Sorter } from './merging.js'
 import { recordingReads } from './query-reads.js'
 import { rowsOf } from './result-chunks.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
 import type { Aggregation, Statement } from './statement.js'
 import { resultPlan } from './store-plan.js'
-import { describe, toValue } from './values.js'
+import { toValue, whole } from './values.js'
 import type { Cell, Value } from './values.js'
 
 export interface QueryOptions {
@@ -39,13 +41,8 @@ const concurrencyMax = 64
 const bufferRowsMax = 16_000_000
 const pageRows = 4_096
 
-function whole(name: string, value: number, max: number): number {
-  if (Number.isInteger(value) && value >= 1 && value <= max) return value
-  throw new InvalidArgumentError(`${name} must be a whole number from 1 to ${max}, not ${describe(value)}`)
-}
-
 export async function* execute(
-  statement: Statement,
+  given: Statement,
   open: () => ReadAccess,
   options: QueryOptions = {},
 ): AsyncGenerator<Record<string, Value>[], void, undefined> {
@@ -54,7 +51,7 @@ export async function* execute(
   const { timeoutMs, signal, concurrency = 8, bufferRows = 2_000_000, cache = true } = options
   whole('concurrency', concurrency, concurrencyMax)
   whole('bufferRows', bufferRows, bufferRowsMax)
-  const [access, left, { layout }] = [open(), new AbortController(), statement]
+  const [access, left, { layout }] = [open(), new AbortController(), given]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
   const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
   const { keyspace, warnings, plainReads } = access
@@ -71,14 +68,17 @@ export async function* execute(
       concurrency,
       skipsCache: !cache,
     }
+    const current = layout.isAlterable ? await given.versions.at(run.reads, run.deadline()) : layout
+    const statement = { ...given, layout: current }
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
-    const { aggregation } = statement
-    const pages =
-      aggregation === undefined ? plainRows(sources, bufferRows) : aggregatedRows(sources, aggregation, bufferRows)
-    const read =
-      plainReads === undefined || aggregation !== undefined ? pages : recordingReads(pages, sources, plainReads)
-    for await (const page of access.pages(typedPages(statement, read))) {
+    const { aggregation, locking } = statement
+    const search = (from: Sources): AsyncGenerator<Cell[][], void> => plainRows(from, bufferRows)
+    let pages: AsyncIterable<Cell[][]>
+    if (aggregation !== undefined) pages = aggregatedRows(sources, aggregation, bufferRows)
+    else if (locking !== undefined) pages = lockedRows({ sources, locking, each, bufferRows, search })
+    else pages = plainReads === undefined ? search(sources) : recordingReads(search(sources), sources, plainReads)
+    for await (const page of access.pages(typedPages(statement, pages))) {
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page
     }
@@ -93,16 +93,33 @@ async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<
     statement: { fields, orderBy, limit },
     path,
   } = sources
-  const isSorted = orderBy.length > 0 && (path.direction === undefined || path.looksUpRows)
+  const hasOwnRows = sources.own.some(({ value }) => value !== undefined)
+  const isScanOrder = path.direction !== undefined && !path.looksUpRows
+  const isSorted = orderBy.length > 0 && (!isScanOrder || hasOwnRows)
   const types = [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])].map(({ type }) => type)
   const keys = orderBy.map(({ descending }, at) => ({ offset: fields.size + at, descending }))
-  const sorter = isSorted && path.direction === undefined ? new Sorter(keys, limit, bufferRows) : undefined
-  for await (const chunks of sources.pages(resultPlan(statement, path, isSorted))) {
-    const rows = chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types)))
-    if (sorter === undefined) yield isSorted ? rows.sort(comparatorOf(keys)) : rows
-    else sorter.add(rows)
+  async function* decoded(
+    pages: AsyncIterable<readonly ResultChunk[]>,
+    sortsPages = false,
+  ): AsyncGenerator<Cell[][], void> {
+    for await (const chunks of pages) {
+      const rows = chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types)))
+      yield sortsPages ? rows.sort(comparatorOf(keys)) : rows
+    }
   }
-  if (sorter !== undefined) yield sorter.sorted()
+  const sorted = async (pages: AsyncIterable<readonly ResultChunk[]>): Promise<Cell[][]> => {
+    const sorter = new Sorter(keys, limit, bufferRows)
+    for await (const rows of decoded(pages)) sorter.add(rows)
+    return sorter.sorted()
+  }
+  const plan = resultPlan(statement, path, isSorted)
+  if (!isSorted) return yield* decoded(sources.pages(plan))
+  if (path.direction === undefined) return yield await sorted(sources.pages(plan))
+  // The scan delivers the order, so a limit ends it early. Only the transaction's own rows have to be sorted in advance.
+  const own = hasOwnRows
+    ? await sorted(sources.ownPages(resultPlan(statement, { ...path, direction: undefined }, true)))
+    : []
+  yield* mergedWith(decoded(sources.storedPages(plan), path.looksUpRows), own, keys)
 }
 
 async function* aggregatedRows(

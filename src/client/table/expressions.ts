@@ -2,7 +2,17 @@
 import { InvalidArgumentError } from '../errors.js'
 import type { BuiltConditions } from './built-conditions.js'
 import { prefixEnd } from './keys.js'
-import { asDouble, callTerm, checkType, constantTerm, kindName, literal, typedCall, unified } from './term.js'
+import {
+  asDouble,
+  callTerm,
+  checkType,
+  comparable,
+  constantTerm,
+  kindName,
+  literal,
+  typedCall,
+  unified,
+} from './term.js'
 import type { Term } from './term.js'
 import { describe, toCell } from './values.js'
 import type { ColumnType } from './values.js'
@@ -141,10 +151,10 @@ export class Expr<T> {
     return new Aggregate('avg', checkType(this.term, numeric, 'avg'))
   }
   min(): Aggregate<T | null> {
-    return new Aggregate('min', this.term)
+    return new Aggregate('min', comparable(this.term, 'min'))
   }
   max(): Aggregate<T | null> {
-    return new Aggregate('max', this.term)
+    return new Aggregate('max', comparable(this.term, 'max'))
   }
 
   #derived<Result>(term: Term): Expr<Result> {
@@ -153,7 +163,9 @@ export class Expr<T> {
   }
 
   #compare(operator: string, operation: string, others: readonly unknown[]): Condition {
-    return this.#derived(typedCall(operator, 'boolean', operandsOf(this.term, others, operation)))
+    return this.#derived(
+      typedCall(operator, 'boolean', operandsOf(comparable(this.term, operation), others, operation)),
+    )
   }
 }
 

@@ -4,10 +4,13 @@
  *   t <table id> _r <primary key>                           a row
  *   t <table id> _i <index id> <columns> <primary key>      an index entry
  *   t <table id> _u <index id> <columns>                    the claim on a value of a unique index
+ *   t <table id> _p <index id>                              the progress of an index's build
+ *   t <table id> _c <source's table id>                     the progress of a copy
  */
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import { InvalidArgumentError } from '../errors.js'
 import type { Column, Index, Schema } from './schema.js'
-import { bytesOf, latin1Of } from './values.js'
+import { bytesOf, latin1Of, narrowed } from './values.js'
 import type { Cell } from './values.js'
 
 /** The table id of the catalog: above the ids that TiDB assigns. */
@@ -20,6 +23,12 @@ function orderedInteger(value: number | bigint): string {
   word.writeBigInt64BE(BigInt(value))
   word[0]! ^= 0x80
   return word.toString('latin1')
+}
+
+function readOrderedInteger(encoded: string): Cell {
+  word.write(encoded, 'latin1')
+  word[0]! ^= 0x80
+  return narrowed(word.readBigInt64BE())
 }
 
 export function orderedDouble(value: number): string {
@@ -41,6 +50,38 @@ function datum({ type }: Column, cell: Cell): string {
   if (typeof cell === 'string') return `\x01${latin1Of(encodeBytes(bytesOf(cell)))}`
   return type === 'double' ? `\x05${orderedDouble(cell as number)}` : `\x03${orderedInteger(cell)}`
 }
+
+/** @returns the first value in a part of a key, and its encoded length */
+function readDatum(encoded: string): readonly [Cell, number] {
+  const [flag, number] = [encoded[0], encoded.slice(1, 9)]
+  if (flag === '\x00') return [null, 1]
+  if (flag === '\x03' && number.length === 8) return [readOrderedInteger(number), 9]
+  if (flag === '\x05' && number.length === 8) return [readOrderedDouble(number), 9]
+  const found = flag === '\x01' ? decodeBytes(bytesOf(encoded.slice(1))) : undefined
+  if (found === undefined) throw new InvalidArgumentError('the table has a key that is not one of its rows or entries')
+  return [latin1Of(found.plain), 1 + found.taken]
+}
+
+/** Decodes the part of a key that follows its prefix. @throws InvalidArgumentError */
+export function readDatums(encoded: string, columns: readonly Column[]): (column: Column) => Cell {
+  const cells = new Map<number, Cell>()
+  let rest = encoded
+  for (const { id } of columns) {
+    const [cell, length] = readDatum(rest)
+    cells.set(id, cell)
+    rest = rest.slice(length)
+  }
+  return ({ id }) => cells.get(id) ?? null
+}
+
+type IndexKeyKind = 'i' | 'u' | 'p'
+
+export const tablePrefix = (tableId: number): string => `t${orderedInteger(tableId)}`
+export const rowsPrefix = (tableId: number): string => `${tablePrefix(tableId)}_r`
+export const indexPrefix = (tableId: number, kind: IndexKeyKind, indexId: number): string =>
+  `${tablePrefix(tableId)}_${kind}${orderedInteger(indexId)}`
+export const copyKey = (tableId: number, sourceId: number): string =>
+  `${tablePrefix(tableId)}_c${orderedInteger(sourceId)}`
 
 export const lastTableIdKey = `t${orderedInteger(catalogId)}_n`
 export const catalogKey = (name: string): string =>
@@ -71,7 +112,7 @@ export class KeyOrder {
     { id, primaryKey }: Schema,
     readonly index?: Index,
   ) {
-    this.prefix = `t${orderedInteger(id)}${index === undefined ? '_r' : `_i${orderedInteger(index.id)}`}`
+    this.prefix = index === undefined ? rowsPrefix(id) : indexPrefix(id, 'i', index.id)
     this.columns = [...new Set([...(index?.columns ?? []), ...primaryKey])]
     this.isHandle =
       index === undefined && primaryKey.length === 1 && ['integer', 'bigint'].includes(primaryKey[0]!.type)
@@ -92,10 +133,20 @@ export class KeyOrder {
     return key
   }
 
+  /** Decodes a key. @param columns  those that it holds @throws InvalidArgumentError */
+  cellsOf(key: string, columns = this.columns): (column: Column) => Cell {
+    return readDatums(`${this.isHandle ? '\x03' : ''}${key.slice(this.prefix.length)}`, columns)
+  }
+
+  /** The prefix of the index's keys of one kind. */
+  prefixOf(kind: IndexKeyKind): string {
+    return `${this.prefix.slice(0, 10)}${kind}${this.prefix.slice(11)}`
+  }
+
   /** @returns undefined if the index is not unique, or if a value is null */
   claimOf(cellOf: (column: Column) => Cell): string | undefined {
     if (this.index?.isUnique !== true || this.index.columns.some(column => cellOf(column) === null)) return undefined
-    return `${this.prefix.slice(0, 10)}u${this.prefix.slice(11)}${this.index.columns.map(column => datum(column, cellOf(column))).join('')}`
+    return this.prefixOf('u') + this.index.columns.map(column => datum(column, cellOf(column))).join('')
   }
 }
 

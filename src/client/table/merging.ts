@@ -42,6 +42,22 @@ export class Sorter {
   }
 }
 
+/** Merges sorted rows into a sorted stream, and reads that no faster than the consumer. */
+export async function* mergedWith(
+  pages: AsyncIterable<Cell[][]>,
+  rows: readonly Cell[][],
+  keys: readonly SortOffset[],
+): AsyncGenerator<Cell[][], void> {
+  const compare = comparatorOf(keys)
+  let next = 0
+  for await (const page of pages) {
+    const [last, from] = [page.at(-1), next]
+    while (last !== undefined && next < rows.length && compare(rows[next]!, last) <= 0) next++
+    yield next === from ? page : page.concat(rows.slice(from, next)).sort(compare)
+  }
+  yield rows.slice(next)
+}
+
 type Combine = (left: NonNullable<Cell>, right: NonNullable<Cell>) => Cell
 
 const addDoubles: Combine = (left, right) => (left as number) + (right as number)

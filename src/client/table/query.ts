@@ -1,18 +1,23 @@
 /** The query builder. Each method returns a new query, so a query can be extended and run many times. */
+import { checkOptions } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
-import { choosePath } from './access-path.js'
+import type { Transaction } from '../txn/transaction.js'
+import { optionNames } from '../warnings.js'
+import { choosePath, usableOrders } from './access-path.js'
 import type { BuiltConditions } from './built-conditions.js'
 import { execute } from './execution.js'
 import type { QueryOptions } from './execution.js'
 import { Aggregate, count, Expr, termOf } from './expressions.js'
 import type { Condition, Fields } from './expressions.js'
-import type { Layout } from './keys.js'
+import { checkLocking } from './locked-rows.js'
+import type { ForUpdateOptions } from './locked-rows.js'
 import type { Flat } from './schema.js'
 import type { Statement } from './statement.js'
-import { checkType, columnTerm, conjunctsOf } from './term.js'
+import { checkType, columnTerm, comparable, conjunctsOf } from './term.js'
 import type { Term } from './term.js'
 import { describe, isRecord } from './values.js'
+import type { TableVersions } from './versions.js'
 
 export type Direction = 'asc' | 'desc'
 type Computed<Shape> = {
@@ -20,6 +25,8 @@ type Computed<Shape> = {
 } & unknown
 type Picked<Row, Name extends keyof Row> = { [Each in Name]: Row[Each] } & unknown
 type Aggregates = Readonly<Record<string, Aggregate<unknown>>>
+
+const forUpdateNames = optionNames<ForUpdateOptions>('forUpdate', { skipLocked: true, waitMs: true })
 
 /** How a query finds its rows. */
 export interface QueryExplanation {
@@ -75,8 +82,26 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
     return new QueryRows({ ...this.statement, limit: Math.min(rows, this.statement.limit) }, this.access)
   }
 
+  /**
+   * Protects each row as `getForUpdate` does. A pessimistic transaction gets the rows' latest values, and only rows that still satisfy
+   * the conditions. With `skipLocked`, concurrent transactions get different rows, as the workers of a queue need.
+   */
+  forUpdate(options: ForUpdateOptions = {}): QueryRows<Row> {
+    const { txn, aggregation } = this.statement
+    if (txn === undefined) throw new InvalidArgumentError('forUpdate needs a transaction: start with table.query(txn)')
+    if (aggregation !== undefined) throw new InvalidArgumentError('forUpdate locks rows, so it cannot follow aggregate')
+    checkOptions(options)
+    const { warnings, isPessimistic } = this.access()
+    warnings.checkOptions(forUpdateNames, options)
+    checkLocking(options, isPessimistic)
+    const { skipLocked, waitMs } = options
+    return new QueryRows({ ...this.statement, locking: { txn, skipLocked, waitMs } }, this.access)
+  }
+
+  /** It reads nothing. For an alterable table it assumes the indexes that the `Table` has last seen. */
   explain(): QueryExplanation {
-    const { order, looksUpRows, ranges, isFullScan, direction } = choosePath(this.statement, false)
+    const statement = { ...this.statement, layout: this.statement.versions.latest }
+    const { order, looksUpRows, ranges, isFullScan, direction } = choosePath(statement, false)
     return { index: order.name, looksUpRows, ranges: ranges.length, isFullScan, isOrdered: direction !== undefined }
   }
 }
@@ -100,9 +125,15 @@ export interface Groups<Row, Keys> {
 }
 
 export class Query<Row> extends QueryRows<Row> {
-  static of<Row>(layout: Layout, built: BuiltConditions, access: () => ReadAccess): Query<Row> {
+  static of<Row>(
+    versions: TableVersions,
+    built: BuiltConditions,
+    txn: Transaction | undefined,
+    access: () => ReadAccess,
+  ): Query<Row> {
+    const layout = versions.opened
     const fields = new Map(layout.columns.map(column => [column.name, columnTerm(column)]))
-    return new Query({ layout, built, fields, conditions: [], orderBy: [], limit: Infinity }, access)
+    return new Query({ layout, versions, txn, built, fields, conditions: [], orderBy: [], limit: Infinity }, access)
   }
 
   /** Keeps the rows for which the condition is true: `where(row => row.price.gt(5))`. Further calls add to it. */
@@ -132,19 +163,22 @@ export class Query<Row> extends QueryRows<Row> {
   orderBy(key: (keyof Row & string) | ((row: Fields<Row>) => Expr<unknown>), direction: Direction = 'asc'): Query<Row> {
     const term =
       typeof key === 'function' ? termOf(this.#built(key, 'orderBy'), 'orderBy') : this.#named([key]).get(key)!
+    comparable(term, 'orderBy')
     return this.#with({ orderBy: [...this.statement.orderBy, { term, descending: isDescending(direction) }] })
   }
 
   /** Overrides the choice of index. @param name  an index of the table, or `primary` */
   useIndex(name: string): Query<Row> {
-    const names = ['primary', ...this.statement.layout.indexes.map(index => index.name)]
-    if (!names.includes(name))
-      throw new InvalidArgumentError(`there is no index ${describe(name)}; choose from ${names.join(', ')}`)
+    const { layout } = this.statement
+    if (typeof name !== 'string') throw new InvalidArgumentError(`useIndex needs a name, not ${describe(name)}`)
+    // The indexes of an alterable table depend on the snapshot, so each run checks the name.
+    if (!layout.isAlterable) usableOrders(layout, name)
     return this.#with({ indexName: name })
   }
 
   groupBy<Name extends keyof Row & string>(...names: Name[]): Groups<Row, Picked<Row, Name>> {
     const keys = this.#named(names)
+    for (const term of keys.values()) comparable(term, 'groupBy')
     return { aggregate: build => this.#aggregated(keys, build) }
   }
 

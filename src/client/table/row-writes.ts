@@ -1,5 +1,6 @@
 /** Changes rows together with their index entries. A change is checked in full before any of it is buffered. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
+import { limits } from '../../common/flow/limits.js'
 import { LimitExceededError } from '../errors.js'
 import { checkPut } from '../txn/entry-size.js'
 import { KeyExistsError } from '../txn/errors.js'
@@ -7,9 +8,11 @@ import { toTxnKey } from '../txn/keys.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import type { LockOptions, Transaction } from '../txn/transaction.js'
 import { entryOverheadBytes, txnBytesMax } from '../txn/write-buffer.js'
+import { valuesText } from './errors.js'
 import type { KeyOrder, Layout } from './keys.js'
+import { namedValues } from './stored-row.js'
 import type { StoredRow } from './stored-row.js'
-import { bytesOf, describe, toValue } from './values.js'
+import { bytesOf, latin1Of } from './values.js'
 
 /** A row would repeat a primary key, or the values of a unique index. Nothing of the call was written, and the transaction stays open. */
 export class DuplicateRowError extends KeyExistsError {
@@ -45,9 +48,20 @@ interface Claim {
 /** TiDB's value of an index entry. */
 export const present = Uint8Array.of(0x30)
 
+/**
+ * The value of a row's claim in a unique index. In an alterable table it names the row: while an index is built, two rows can have the
+ * same values, and the one without the claim must not release it.
+ */
+export const claimValueOf = ({ isAlterable }: Layout, rowKey: string): Uint8Array =>
+  isAlterable ? bytesOf(rowKey) : present
+
 export class RowWrites {
   readonly #writes: Write[] = []
   readonly #claims = new Map<string, Claim>()
+  /** The claims that rows give up. */
+  readonly #released = new Set<string>()
+  /** The same in indexes that are being built, where a claim may belong to another row. */
+  readonly #doubtful: { readonly claim: string; readonly rowKey: string }[] = []
 
   constructor(readonly layout: Layout) {}
 
@@ -60,19 +74,32 @@ export class RowWrites {
     for (const order of entries) {
       const [was, is] = [before && order.keyOf(before.get), after && order.keyOf(after.get)]
       if (was === is) continue
-      if (was !== undefined) this.#write(was, undefined)
+      // A row from before an index may be too long to have an entry.
+      if (was !== undefined && was.length <= limits.keyBytesMax) this.#remove(was, order, before!, key)
       if (is !== undefined) this.#write(is, present)
-      const [released, claimed] = [before && order.claimOf(before.get), after && order.claimOf(after.get)]
-      if (released !== undefined) this.#write(released, undefined)
-      if (claimed !== undefined) this.#claim(claimed, this.#write(claimed, present), order, after!)
+      const claimed = after && order.claimOf(after.get)
+      if (claimed !== undefined)
+        this.#claim(claimed, this.#write(claimed, claimValueOf(this.layout, key)), order, after!)
     }
     return this
   }
 
+  /** Deletes an entry even if a build has not written it yet, so that this transaction conflicts with the batch that does. */
+  #remove(entry: string, order: KeyOrder, row: StoredRow, rowKey: string): void {
+    this.#write(entry, undefined)
+    const claim = order.claimOf(row.get)
+    if (claim === undefined) return
+    if (order.index!.isReady) this.#released.add(claim)
+    else this.#doubtful.push({ claim, rowKey })
+  }
+
   /** @throws DuplicateRowError, LimitExceededError, and the errors of `Transaction.lock` */
   async apply(txn: Transaction, access: ReadAccess, options: LockOptions | undefined): Promise<void> {
+    const doubtful = this.#doubtful.map(({ claim }) => bytesOf(claim))
+    const releases = [...Array.from(this.#released, bytesOf), ...doubtful].map(key => ({ key, value: undefined }))
+    const all = [...this.#writes, ...releases]
     let bytes = 0
-    for (const { key, value = emptyBytes } of this.#writes) {
+    for (const { key, value = emptyBytes } of all) {
       const wire = toTxnKey(access.keyspace, key)
       checkPut(wire, value.length)
       bytes += wire.length + value.length + entryOverheadBytes
@@ -81,20 +108,22 @@ export class RowWrites {
     // Lock the keys, so that a pessimistic transaction reads the latest unique-index claims, and its commit does not fail on an entry
     // that changed after its start.
     await txn.lock(
-      this.#writes.map(({ key }) => key),
+      all.map(({ key }) => key),
       options,
     )
     const { waitMs: _, ...readOptions } = options ?? {}
-    const taken = (
-      await txn.batchGet(
-        claims.map(({ key }) => key),
-        readOptions,
-      )
-    ).findIndex(value => value !== undefined)
-    if (taken >= 0) throw this.#duplicate(claims[taken]!)
+    const found = await txn.batchGet([...claims.map(({ key }) => key), ...doubtful], readOptions)
+    for (const [at, { claim, rowKey }] of this.#doubtful.entries()) {
+      const owner = found[claims.length + at]
+      if (owner !== undefined && latin1Of(owner) === rowKey) this.#released.add(claim)
+    }
+    const taken = claims.find(({ key }, at) => found[at] !== undefined && !this.#released.has(latin1Of(key)))
+    if (taken !== undefined) throw this.#duplicate(taken)
     for (const { key } of claims) access.plainReads?.onLockedRead(toTxnKey(access.keyspace, key))
     bytes += access.bufferedBytes()
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
+    // One row may claim what another releases, so the releases come first.
+    for (const claim of this.#released) txn.delete(bytesOf(claim))
     for (const { key, value } of this.#writes) {
       if (value === undefined) txn.delete(key)
       else txn.put(key, value)
@@ -113,9 +142,7 @@ export class RowWrites {
   }
 
   #duplicate({ key, order, row }: Claim): DuplicateRowError {
-    const values = (order.index?.columns ?? order.columns).map(
-      one => `${one.name} ${describe(toValue(one.type, row.get(one), one.name))}`,
-    )
-    return new DuplicateRowError(this.layout.name, order.name, values.join(', '), new Uint8Array(key))
+    const values = valuesText(namedValues(order.index?.columns ?? order.columns, row.get))
+    return new DuplicateRowError(this.layout.name, order.name, values, new Uint8Array(key))
   }
 }

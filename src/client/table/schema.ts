@@ -17,6 +17,11 @@ export interface TableDefinition<Columns extends ColumnSpecs = ColumnSpecs, Key 
   /** The columns of the primary key, by which stored rows are ordered. */
   readonly primaryKey: readonly Key[]
   readonly indexes?: Readonly<Record<string, IndexDefinition<keyof Columns & string>>>
+  /**
+   * Create the table so that its indexes can be added and dropped, and it can be dropped itself. Its transactions read its definition
+   * and always commit in two phases, and clients of 0.5.0 cannot open it. Default false.
+   */
+  readonly alterable?: boolean
 }
 
 export type Flat<T> = { -readonly [Name in keyof T]: T[Name] } & unknown
@@ -42,12 +47,16 @@ export interface Index {
   readonly id: number
   readonly columns: readonly Column[]
   readonly isUnique: boolean
+  /** False while the index is built. */
+  readonly isReady: boolean
 }
 
 /** A checked definition, with the ids that the catalog has assigned. */
 export interface Schema {
   readonly name: string
   readonly id: number
+  readonly isAlterable: boolean
+  /** The columns that the program declares. An index may have others. */
   readonly columns: readonly Column[]
   readonly primaryKey: readonly Column[]
   readonly indexes: readonly Index[]
@@ -61,4 +70,9 @@ export const tableLimits = {
   /** The most values and operators in one expression. */
   expressionSizeMax: 20_000,
   expressionDepthMax: 500,
+  /** A batch of `addIndex` and the like has at most this many rows, and ends with the row that takes it to this many bytes. */
+  batchRowsMax: 4_096,
+  batchBytes: 4 << 20,
+  /** The most duplicates that `addIndex` reports, and the most problems that `check` reports. */
+  findingsMax: 100,
 } as const

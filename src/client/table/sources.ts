@@ -68,15 +68,19 @@ export class Sources {
     this.#ownKeys = own.map(({ key }) => ({ start: engineKeyOf(key), end: engineKeyOf(nextKey(key)) }))
   }
 
-  /** If the path has a direction, each page comes before all later ones in that order. Rows that were looked up are unsorted in a page. */
   async *pages(plan: QueryPlan): Pages {
+    yield* this.ownPages(plan)
+    yield* this.storedPages(plan)
+  }
+
+  /** If the path has a direction, each page comes before all later ones in that order. Rows that were looked up are unsorted in a page. */
+  async *storedPages(plan: QueryPlan): Pages {
     const {
       path,
       statement: { limit, aggregation, orderBy },
     } = this
     const stopsEarly =
       limit < Infinity && aggregation === undefined && (orderBy.length === 0 || path.direction !== undefined)
-    yield* this.#ownPages(plan)
     const ranges = path.ranges.map(range => this.#engineRange(range))
     if (path.looksUpRows) yield* this.#lookedUp(plan, ranges, stopsEarly)
     else yield* this.#scanned(this.#divisible(plan), without(ranges, this.#ownKeys), stopsEarly)
@@ -144,7 +148,7 @@ export class Sources {
   }
 
   /** The stores evaluate the plan for own rows too, so that expressions have a single implementation. */
-  async *#ownPages(plan: QueryPlan): Pages {
+  async *ownPages(plan: QueryPlan): Pages {
     const rows = this.own.filter((write): write is Row => write.value !== undefined)
     for (let from = 0, to = 0; from < rows.length; from = to) {
       for (let bytes = 0; to < rows.length && to - from < ownRowsMax && bytes < ownBytesMax; to++) {

@@ -1,7 +1,9 @@
+import type { Transaction } from '../txn/transaction.js'
 import type { BuiltConditions } from './built-conditions.js'
 import type { Aggregate } from './expressions.js'
 import type { Layout } from './keys.js'
 import type { Term } from './term.js'
+import type { TableVersions } from './versions.js'
 
 export interface SortKey {
   readonly term: Term
@@ -15,9 +17,21 @@ export interface Aggregation {
   readonly orderBy: readonly { readonly offset: number; readonly descending: boolean }[]
 }
 
+export interface Locking {
+  readonly txn: Transaction
+  readonly skipLocked: boolean | undefined
+  readonly waitMs: number | undefined
+}
+
 /** A query as data. Its terms refer to the table's columns. */
 export interface Statement {
+  /** A run replaces it with the layout at its snapshot. */
   readonly layout: Layout
+  readonly versions: TableVersions
+  /** The transaction in which the query runs, if any. */
+  readonly txn: Transaction | undefined
+  /** Set if the query locks its rows. */
+  readonly locking?: Locking
   /** Runs the callbacks that extend the statement. */
   readonly built: BuiltConditions
   readonly fields: ReadonlyMap<string, Term>

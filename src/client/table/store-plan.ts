@@ -15,6 +15,8 @@ const valueTypes: Readonly<Record<ColumnType, ValueType>> = {
   integer: 'integer',
   bigint: 'integer',
   boolean: 'integer',
+  timestamp: 'integer',
+  json: 'text',
   double: 'real',
   text: 'text',
   bytes: 'bytes',
@@ -91,7 +93,8 @@ export function resultPlan(statement: Statement, path: AccessPath, isSorted: boo
     return plan.finish(false)
   }
   plan.add('projection', [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])])
-  if (isSorted && limit <= topRowsMax) {
+  const isScanOrdered = path.direction !== undefined && !path.looksUpRows
+  if (isSorted && !isScanOrdered && limit <= topRowsMax) {
     const expressions = orderBy.map(
       ({ term, descending }, at): PlanExpression => ({
         nodes: [{ kind: 'column', type: valueTypes[term.type], number: fields.size + at }],
@@ -99,7 +102,7 @@ export function resultPlan(statement: Statement, path: AccessPath, isSorted: boo
       }),
     )
     plan.add('topN', [], { expressions, limit })
-  } else if (!isSorted && limit < 2 ** 32) {
+  } else if ((!isSorted || isScanOrdered) && limit < 2 ** 32) {
     plan.add('limit', [], { limit })
   }
   return plan.finish(!path.looksUpRows && path.direction === 'desc')

@@ -1,8 +1,8 @@
 import { InvalidArgumentError } from '../errors.js'
 import { orderedDouble, readOrderedDouble } from './keys.js'
 import type { Column } from './schema.js'
-import { isString, latin1Of, narrowed } from './values.js'
-import type { Cell } from './values.js'
+import { isString, latin1Of, narrowed, toValue } from './values.js'
+import type { Cell, Value } from './values.js'
 
 const version = 0x80
 const headerBytes = 6
@@ -66,6 +66,10 @@ export class StoredRow {
     return bytes
   }
 }
+
+/** The program's object for some columns of a row or a key. */
+export const namedValues = (columns: readonly Column[], cellOf: (column: Column) => Cell): Record<string, Value> =>
+  Object.fromEntries(columns.map(column => [column.name, toValue(column.type, cellOf(column), column.name)]))
 
 function compactInteger(value: number | bigint): string {
   word.writeBigInt64LE(BigInt(value))

@@ -9,33 +9,52 @@ import { Transaction } from '../txn/transaction.js'
 import type { LockOptions } from '../txn/transaction.js'
 import { lockFields, transactFields } from '../txn/txn-options.js'
 import type { TransactOptions } from '../txn/txn-options.js'
+import type { Watch } from '../txn/watch.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
+import { addIndex, dropIndex } from './alter.js'
+import { Batches } from './batches.js'
+import type { BatchOptions } from './batches.js'
 import { BuiltConditions } from './built-conditions.js'
-import { checkDefinition, register } from './catalog.js'
+import { checkDefinition, checkIndex, checkName, register } from './catalog.js'
+import { TableChecker } from './check.js'
+import type { TableCheck } from './check.js'
+import { TableCopy } from './copy.js'
+import { valuesText } from './errors.js'
 import { layoutOf } from './keys.js'
 import type { Layout } from './keys.js'
 import { Query } from './query.js'
+import { watchRows } from './row-watch.js'
+import type { TableChange, TableWatchOptions } from './row-watch.js'
 import { RowWrites } from './row-writes.js'
 import type { RowChange } from './row-writes.js'
-import type { Column, ColumnSpecs, NewRow, RowOf, TableDefinition } from './schema.js'
-import { StoredRow } from './stored-row.js'
-import { bytesOf, describe, isRecord, toCell, toValue } from './values.js'
+import type { Column, ColumnSpecs, IndexDefinition, NewRow, RowOf, TableDefinition } from './schema.js'
+import { namedValues, StoredRow } from './stored-row.js'
+import { bytesOf, describe, isRecord, toCell } from './values.js'
 import type { Cell } from './values.js'
+import { TableVersions } from './versions.js'
 
 const names = {
   open: optionNames<TransactOptions>('openTable', transactFields),
   insert: optionNames<LockOptions>('table.insert', lockFields),
+  upsert: optionNames<LockOptions>('table.upsert', lockFields),
   get: optionNames<ReadOptions>('table.get', readFields),
   getForUpdate: optionNames<LockOptions>('table.getForUpdate', lockFields),
   update: optionNames<LockOptions>('table.update', lockFields),
   delete: optionNames<LockOptions>('table.delete', lockFields),
+  indexes: optionNames<ReadOptions>('table.indexes', readFields),
+  watch: optionNames<TableWatchOptions>('table.watch', {
+    from: true,
+    withState: true,
+    withOldValues: true,
+    signal: true,
+  }),
   query: optionNames<object>('table.query', {}),
 } as const
 
 /**
  * Opens a table in the client's keyspace, and creates it if it does not exist. If it exists, the definition may differ from the stored
- * one only in nullable columns.
+ * one only in nullable columns. That of an alterable table may also leave out indexes.
  */
 export async function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(
   client: KarstClient,
@@ -48,13 +67,24 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   return new Table(client, layoutOf(await client.transact(txn => register(txn, declared), known)))
 }
 
+/** An index as the table has it now. */
+export interface IndexInfo {
+  readonly name: string
+  readonly columns: readonly string[]
+  readonly unique: boolean
+  /** False while it is being built, or if its build was interrupted. Writers maintain it, and queries do not use it yet. */
+  readonly isReady: boolean
+}
+
 /** The last write of each transaction. The next one waits for it, so that it checks uniqueness against it. */
 const lastWrites = new WeakMap<Transaction, Promise<unknown>>()
 
 /** Typed rows with indexes, stored among the transactional keys. `openTable` returns one. */
 export class Table<Row, Key extends keyof Row> {
   readonly #client: KarstClient
+  /** The columns and the rows' keys, which never change. Take the indexes from `#versions`. */
   readonly #layout: Layout
+  readonly #versions: TableVersions
   readonly #columns: ReadonlyMap<string, Column>
   readonly #keyspace: number
   readonly #warnings: Warnings
@@ -66,6 +96,7 @@ export class Table<Row, Key extends keyof Row> {
     this.#columns = new Map(layout.columns.map(column => [column.name, column]))
     const { keyspace, warnings } = Snapshot.accessOf(client.snapshot())
     this.#keyspace = keyspace
+    this.#versions = new TableVersions(layout, keyspace)
     this.#warnings = warnings
     this.#built = new BuiltConditions(warnings)
   }
@@ -81,28 +112,68 @@ export class Table<Row, Key extends keyof Row> {
 
   async #insert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
     const access = this.#writable(txn)
-    const writes = new RowWrites(this.#layout)
-    for (const given of (Array.isArray(rows) ? rows : [rows]) as unknown[]) {
-      const values = this.#known(given, 'a row')
-      const after = new StoredRow()
-      for (const column of this.#layout.columns) after.set(column, this.#cellOf(column, values))
-      writes.add({ after })
+    const changes = this.#newRows(rows).map(after => ({ after }))
+    await inTurn(txn, () => this.#apply(txn, access, changes, options))
+  }
+
+  /**
+   * Like `insert`, but a row replaces the one with its primary key. A nullable column that is left out becomes null, and the columns
+   * that this program does not declare are kept.
+   */
+  upsert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
+    return tracked(txn, () => this.#upsert(txn, rows, this.#warnings.knownOptions(names.upsert, options)))
+  }
+
+  async #upsert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
+    const access = this.#writable(txn)
+    const { columns, primaryKey, rows: order } = this.#layout
+    const given = new Map<string, StoredRow>()
+    for (const row of this.#newRows(rows)) {
+      const key = order.keyOf(row.get)
+      if (given.has(key))
+        throw new InvalidArgumentError(`upsert has two rows with ${valuesText(namedValues(primaryKey, row.get))}`)
+      given.set(key, row)
     }
-    await inTurn(txn, () => writes.apply(txn, access, options))
+    const keys = Array.from(given.keys(), bytesOf)
+    await inTurn(txn, async () => {
+      // As in `#change`, this read is not the program's.
+      for (const key of keys) access.plainReads?.onWrite(toTxnKey(this.#keyspace, key))
+      await txn.lock(keys, options)
+      const { waitMs: _, ...readOptions } = options ?? {}
+      const found = await txn.batchGet(keys, readOptions)
+      const changes = Array.from(given.values(), (row, at): RowChange => {
+        const stored = found[at]
+        if (stored === undefined) return { after: row }
+        const after = StoredRow.decode(stored)
+        for (const column of columns) after.set(column, row.get(column))
+        return { before: StoredRow.decode(stored), after }
+      })
+      await this.#apply(txn, access, changes, options)
+    })
+  }
+
+  #newRows(rows: unknown): StoredRow[] {
+    return Array.from((Array.isArray(rows) ? rows : [rows]) as unknown[], given => {
+      const [values, row] = [this.#known(given, 'a row'), new StoredRow()]
+      for (const column of this.#layout.columns) row.set(column, this.#cellOf(column, values))
+      return row
+    })
   }
 
   /** @returns undefined if no row has this primary key */
   async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: ReadOptions): Promise<Row | undefined> {
-    this.#accessOf(source)
-    const stored = await source.get(this.#keyOf(key), this.#warnings.knownOptions(names.get, options))
+    const [access, known] = [this.#accessOf(source), this.#warnings.knownOptions(names.get, options)]
+    const stored = await source.get(this.#keyOf(key), known)
+    if (this.#layout.isAlterable) await tracked(source, () => this.#versions.forReads(access, known))
     return stored && this.#rowOf(StoredRow.decode(stored))
   }
 
   /** Like `get`, and protects the row from other writers as `Transaction.getForUpdate` does. */
   getForUpdate(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<Row | undefined> {
     return tracked(txn, async () => {
-      this.#writable(txn)
-      const stored = await txn.getForUpdate(this.#keyOf(key), this.#warnings.knownOptions(names.getForUpdate, options))
+      const [access, known] = [this.#writable(txn), this.#warnings.knownOptions(names.getForUpdate, options)]
+      const stored = await txn.getForUpdate(this.#keyOf(key), known)
+      if (this.#layout.isAlterable) await this.#versions.forReads(access, known)
       return stored && this.#rowOf(StoredRow.decode(stored))
     })
   }
@@ -161,7 +232,70 @@ export class Table<Row, Key extends keyof Row> {
   query(source?: Transaction | Snapshot, options?: unknown): Query<Row> {
     this.#warnings.checkOptions(names.query, options)
     const access = source === undefined ? undefined : this.#accessOf(source)
-    return Query.of(this.#layout, this.#built, () => access ?? Snapshot.accessOf(this.#client.snapshot()))
+    const txn = source instanceof Transaction ? source : undefined
+    return Query.of(this.#versions, this.#built, txn, () => access ?? Snapshot.accessOf(this.#client.snapshot()))
+  }
+
+  /** Streams the changes of the rows, as `client.watch` does for keys. It ends with TableDroppedError when the table is dropped. */
+  watch(options: TableWatchOptions = {}): Watch<TableChange<Row, Key>> {
+    return watchRows(this.#client, this.#versions, this.#warnings.knownOptions(names.watch, options))
+  }
+
+  /**
+   * Builds an index of an alterable table while other transactions write, and resolves when queries can use it. If the table has this
+   * index already, it finishes an interrupted build or does nothing.
+   * @throws IndexBuildError if a unique index meets duplicates, which the error names
+   */
+  async addIndex(name: string, index: IndexDefinition<keyof Row & string>, options?: BatchOptions): Promise<void> {
+    const columns = Object.fromEntries(this.#layout.columns.map(column => [column.name, column.type]))
+    const wanted = checkIndex({ name: this.name, columns }, name, index, this.#warnings)
+    const batches = new Batches(this.#client, 'table.addIndex', options)
+    await addIndex(batches, this.#versions, wanted)
+    await this.indexes(batches.each)
+  }
+
+  /**
+   * Drops an index of an alterable table, complete or not, and deletes its entries. Repeat an interrupted call to delete the rest.
+   * @returns false if the table has no such index
+   */
+  async dropIndex(name: string, options?: BatchOptions): Promise<boolean> {
+    if (checkName(name, 'an index') === 'primary') throw new InvalidArgumentError('the primary key cannot be dropped')
+    const batches = new Batches(this.#client, 'table.dropIndex', options)
+    const existed = await dropIndex(batches, this.#layout, name)
+    await this.indexes(batches.each)
+    return existed
+  }
+
+  /** Reads which indexes the table has now. `explain` uses them from then on. */
+  async indexes(options?: ReadOptions): Promise<IndexInfo[]> {
+    const known = this.#warnings.knownOptions(names.indexes, options)
+    const { indexes } = await this.#versions.forReads(Snapshot.accessOf(this.#client.snapshot()), known)
+    return indexes.map(({ name, columns, isUnique, isReady }) => ({
+      name,
+      columns: columns.map(column => column.name),
+      unique: isUnique,
+      isReady,
+    }))
+  }
+
+  /** Compares the rows with the complete indexes, in both directions. It changes nothing, and writers may continue. */
+  async check(options?: BatchOptions): Promise<TableCheck> {
+    return await new TableChecker(new Batches(this.#client, 'table.check', options), this.#versions).run()
+  }
+
+  /**
+   * Copies all rows of another table into this one, which must be alterable and empty, and then compares the two. Nobody may write either
+   * table meanwhile. Repeating the call resumes an interrupted copy, and does nothing after a finished one.
+   * @returns the number of rows
+   */
+  async copyFrom<Other, OtherKey extends keyof Other>(
+    source: Table<Other, OtherKey>,
+    options?: BatchOptions,
+  ): Promise<number> {
+    if (!(source instanceof Table)) throw new InvalidArgumentError(`copyFrom needs a Table, not ${describe(source)}`)
+    source.#accessOf(this.#client.snapshot())
+    const batches = new Batches(this.#client, 'table.copyFrom', options)
+    return await new TableCopy(batches, source.#versions, this.#versions).run()
   }
 
   #change(
@@ -176,9 +310,21 @@ export class Table<Row, Key extends keyof Row> {
       access.plainReads?.onWrite(toTxnKey(this.#keyspace, rowKey))
       const stored = await txn.getForUpdate(rowKey, options)
       const change = stored && changeOf(stored)
-      if (change !== undefined) await new RowWrites(this.#layout).add(change).apply(txn, access, options)
+      if (change !== undefined) await this.#apply(txn, access, [change], options)
+      else await this.#versions.forReads(access, options)
       return change
     })
+  }
+
+  async #apply(
+    txn: Transaction,
+    access: ReadAccess,
+    changes: readonly RowChange[],
+    options: LockOptions | undefined,
+  ): Promise<void> {
+    const writes = new RowWrites(await this.#versions.forWrites(txn, options))
+    for (const change of changes) writes.add(change)
+    await writes.apply(txn, access, options)
   }
 
   #accessOf(source: unknown): ReadAccess {
@@ -219,9 +365,7 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   #rowOf(row: StoredRow): Row {
-    return Object.fromEntries(
-      this.#layout.columns.map(column => [column.name, toValue(column.type, row.get(column), column.name)]),
-    ) as Row
+    return namedValues(this.#layout.columns, row.get) as Row
   }
 }
 

@@ -71,6 +71,14 @@ export function checkType(term: Term, types: readonly ColumnType[], operation: s
   throw new InvalidArgumentError(`${operation} needs an expression of type ${types.join(' or ')}, not ${term.type}`)
 }
 
+/** Equal JSON values can have different texts, so the stores cannot compare them. @throws InvalidArgumentError */
+export function comparable(term: Term, operation: string): Term {
+  if (term.type !== 'json') return term
+  throw new InvalidArgumentError(
+    `${operation} cannot compare JSON values: keep what you compare in a column of its own`,
+  )
+}
+
 export const conjunctsOf = (term: Term): Term[] =>
   term.kind === 'call' && term.operator === 'LogicalAnd' ? term.args.flatMap(conjunctsOf) : [term]
 

@@ -121,6 +121,9 @@ export class WatchFeeds {
   }
 }
 
+/** Rejects if a watch cannot start at this timestamp. */
+type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>
+
 interface Range {
   readonly start: Uint8Array
   readonly end: Uint8Array
@@ -150,6 +153,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   /** The iterator of a watch that delivers single changes without decoding them. */
   #changes: ChangeIterator | undefined
   #decode: ChangeDecoder<C> | undefined
+  #checkStart: StartCheck | undefined
   #isUsed = false
   #isClosed = false
 
@@ -193,9 +197,10 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   }
 
   /** @internal Makes a watch that has not been iterated deliver what `decode` returns for each change. */
-  static decoding<T>(watch: Watch, decode: ChangeDecoder<T>): Watch<T> {
+  static decoding<T>(watch: Watch, decode: ChangeDecoder<T>, checkStart?: StartCheck): Watch<T> {
     const decoding = watch as Watch<unknown> as Watch<T>
     decoding.#decode = decode
+    decoding.#checkStart = checkStart
     return decoding
   }
 
@@ -361,6 +366,8 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   async *#batches(): Batches {
     try {
       const begin = await this.#begin
+      if (this.#checkStart !== undefined)
+        await this.#checkStart(typeof begin === 'bigint' ? begin : begin.ts, this.#requests.signal)
       const cursor = typeof begin === 'bigint' ? yield* this.#fromNow(begin) : begin
       this.#hold(cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
       const feed = this.#feeds.open(this.#range, cursor, this.#withOldValues)

@@ -10,7 +10,8 @@ import type { StoreIdentity } from '../../server/store/identity.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
 import { surveyHandler } from '../../server/store/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
-import type { RaftLinks } from '../../transport/api.js'
+import type { RaftLinks, RpcHandler } from '../../transport/api.js'
+import type { RangeReads } from '../../txn/api.js'
 import { ownFeatures } from '../../wire/features.js'
 import type { RaftEnvelope, StoreMeta } from '../../wire/messages.js'
 import { describeMessage } from '../describe-message.js'
@@ -36,6 +37,8 @@ export class StoreHost {
   leaseMs = 0
   /** Set before the first boot in runs that have a log backup. */
   logBackup: ((env: SimEnv) => LogBackupHost) | undefined
+  /** Set before the first boot in runs that query tables: `simulatedQueries`. */
+  queries: ((reads: () => RangeReads | undefined) => RpcHandler<'Query'>) | undefined
 
   /**
    * @param zone  the machine's zone label
@@ -145,7 +148,8 @@ export class StoreHost {
         timestampMs: adapter?.timestampMs ?? env.clock.wallMs(),
       }
     })
-    await assembly.listen(this.address, { handlers: { SurveyStore } })
+    const Query = this.queries?.(() => assembly.txns)
+    await assembly.listen(this.address, { handlers: { SurveyStore, ...(Query && { Query }) } })
     await assembly.join()
     const { storeId, clusterId } = assembly.identity!
     const store = { handlers: assembly.handlers, storeId: () => storeId, clusterId: () => clusterId }

@@ -1,5 +1,6 @@
 import type { KarstClient } from '../../client/client.js'
 import { InvalidArgumentError, LimitExceededError } from '../../client/errors.js'
+import { simulatedQueries } from '../cluster/queries.js'
 import { checkTiling } from '../cluster/region-audit.js'
 import { describeState, form } from '../cluster/run.js'
 import { Warnings } from '../../client/warnings.js'
@@ -105,6 +106,7 @@ export class ProgramRun<S> {
   async #acts(): Promise<void> {
     const world = this.#world
     const { setup, actors, check } = this.scenario
+    for (const host of world.storeHosts) host.queries = simulatedQueries
     world.boot()
     await form(world, this.#runUntil, () => this.#isOver)
     let state = undefined as S

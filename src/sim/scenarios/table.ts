@@ -1,4 +1,5 @@
 import type { BuiltInScenario } from './api.js'
+import { indexes } from './indexes.js'
 
 /** Hides the type of a scenario's state. */
 export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> => scenario as BuiltInScenario<unknown>
@@ -6,4 +7,5 @@ export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> =
 /** The scenarios of `karst sim scenario`, by name. */
 export const scenarios: Readonly<Record<string, BuiltInScenario<unknown>>> = {
   // One row for each scenario.
+  indexes: row(indexes),
 }

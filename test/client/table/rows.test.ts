@@ -3,7 +3,9 @@ import t from 'tap'
 import { count, DuplicateRowError, openTable, startCluster } from '../../../src/index.js'
 import type { Condition } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
+import { byCode, byShelf, createParts, interrupting, partOf } from './alter-kit.js'
 import { itemOf, itemsDefinition, range } from './kit.js'
+import { ObservedQueries } from './observed-queries.js'
 
 useSteadyClock()
 
@@ -255,4 +257,116 @@ void t.test('what the compiler rejects also fails at run time', async t => {
   )
   t.same([await items.update(txn, { id: 900 }, {}), await items.delete(txn, { id: 900 })], [undefined, false])
   await txn.rollback()
+})
+
+void t.test('timestamps sort and compare, and JSON comes back as it was written', async t => {
+  const columns = { at: 'timestamp', data: 'json', extra: 'json?', until: 'timestamp?' } as const
+  const definition = { name: 'typed', columns, primaryKey: ['at'] } as const
+  const table = await openTable(client, { ...definition, indexes: { byUntil: { columns: ['until'] } } })
+  const values = [{ a: [1, null, { 'ü\ud800': '😀\0' }], b: {} }, '7', 7, false, []]
+  const rows = [-8.64e15, -1, 0, 1_700_000_000_123, 8.64e15].map((ms, at) => ({
+    at: new Date(ms),
+    data: values[at]!,
+    extra: null,
+    until: at === 2 ? null : new Date(-ms),
+  }))
+  await client.transact(txn => table.insert(txn, rows))
+  t.ok(isDeepStrictEqual(await table.query().orderBy('at').toArray(), rows))
+  t.ok(isDeepStrictEqual(await table.get(client.snapshot(), { at: new Date(-1) }), rows[1]))
+  const later = table.query().where(row => row.until.gt(new Date(0)).and(row.extra.isNull()))
+  t.same(
+    [later.explain().index, await later.orderBy('until').select('data').toArray()],
+    ['byUntil', [{ data: '7' }, { data: values[0] }]],
+  )
+  t.strictSame(
+    await table
+      .query()
+      .aggregate(row => ({ last: row.at.max(), all: row.data.count() }))
+      .first(),
+    { last: rows[4]!.at, all: 5 },
+  )
+
+  const circular: unknown[] = []
+  circular.push(circular)
+  const txn = client.begin()
+  for (const data of [
+    null,
+    undefined,
+    NaN,
+    1n,
+    new Date(),
+    { at: new Date() },
+    [undefined],
+    { map: new Map() },
+    { f: () => 1 },
+    circular,
+  ])
+    await t.rejects(table.insert(txn, { at: new Date(5), data: data as never }), invalid(/data must be JSON data/))
+  for (const at of [5, '2020-01-01', new Date(NaN)])
+    await t.rejects(table.insert(txn, { at: at as never, data: 1 }), invalid(/at must be a valid Date/))
+  await txn.rollback()
+  const query = table.query()
+  const comparisons = [
+    () => query.where(row => row.data.eq(7)),
+    () => query.orderBy('data'),
+    () => query.groupBy('data'),
+    () => query.aggregate(row => ({ least: row.data.min() })),
+  ]
+  for (const build of comparisons) t.throws(build, invalid(/cannot compare JSON values/))
+  await t.rejects(
+    openTable(client, { ...definition, primaryKey: ['data'] }),
+    invalid(/cannot have the JSON column data/),
+  )
+})
+
+void t.test(
+  'after writes in its transaction, a query with a limit still reads only the start of its range',
+  async t => {
+    const observed = new ObservedQueries(cluster)
+    t.teardown(() => {
+      observed.client.close()
+    })
+    const table = await openTable(observed.client, {
+      name: 'limited',
+      columns: { id: 'integer', rank: 'integer', note: 'text?' },
+      primaryKey: ['id'],
+      indexes: { byRank: { columns: ['rank'] } },
+    })
+    const model = new Map(range(0, 400).map(at => [2 * at, { id: 2 * at, rank: -2 * at, note: null }]))
+    await observed.client.transact(txn => table.insert(txn, [...model.values()]))
+    const txn = observed.client.begin()
+    for (const id of [-1, 3, 4, 401, 797, 900])
+      await table.upsert(txn, model.set(id, { id, rank: -id, note: null }).get(id)!)
+    for (const id of [0, 798]) t.equal(await table.delete(txn, { id }), model.delete(id))
+    observed.scanRowsMax = 10
+    for (const column of ['id', 'rank'] as const) {
+      for (const direction of ['asc', 'desc'] as const) {
+        const sorted = [...model.values()].sort(
+          (left, right) => (left[column] - right[column]) * (direction === 'asc' ? 1 : -1),
+        )
+        const query = table.query(txn).orderBy(column, direction)
+        observed.requests = 0
+        t.same(await query.limit(5).toArray(), sorted.slice(0, 5))
+        t.ok(observed.requests <= 6, `${observed.requests} requests, where the range takes 40`)
+        if (column === 'id') t.same(await query.toArray(), sorted)
+      }
+    }
+    await txn.rollback()
+  },
+)
+
+void t.test('wide rows end a batch early, and a value that is too long for a key fails the build', async t => {
+  const parts = await createParts(client, 'wide', 2)
+  for (const id of range(2, 5))
+    await client.transact(txn => parts.insert(txn, { ...partOf(id), code: 'x'.repeat(2 << 20) }))
+  const done: number[] = []
+  await parts.addIndex('byShelf', byShelf, { onProgress: progress => done.push(progress.done) })
+  t.same(done, [4, 5])
+  await t.rejects(parts.addIndex('byCode', byCode, interrupting()), { code: 'Aborted' })
+  t.equal(await client.transact(txn => parts.delete(txn, { id: 2 })), true)
+  await t.rejects(parts.addIndex('byCode', byCode), {
+    code: 'IndexBuild',
+    message: /row with id 3 would have \d+ bytes.*8192/,
+  })
+  t.match(await parts.indexes(), { length: 1 })
 })

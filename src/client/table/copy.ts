@@ -1,0 +1,147 @@
+/**
+ * Copies the rows of one table into an empty one, which is how a table becomes alterable.
+ *
+ * Nothing can keep a client of 0.5.0 from writing the source, so the copy is compared with the source before it counts as done. Its state
+ * is stored in the target. A repeated call therefore resumes, and one after the end does nothing, however the target has changed since.
+ */
+import { equalBytes, fromUtf8 } from '../../common/encoding/bytes.js'
+import { InvalidArgumentError } from '../errors.js'
+import { Snapshot } from '../txn/snapshot.js'
+import { Transaction } from '../txn/transaction.js'
+import type { Batches } from './batches.js'
+import { columnsOf } from './catalog.js'
+import { valuesText } from './errors.js'
+import { copyKey } from './keys.js'
+import type { Layout } from './keys.js'
+import { RowWrites } from './row-writes.js'
+import type { Column } from './schema.js'
+import { namedValues, StoredRow } from './stored-row.js'
+import { readTable } from './stored-table.js'
+import { bytesOf } from './values.js'
+import type { Source, TableVersions } from './versions.js'
+
+/** The state of a copy, stored as JSON. */
+interface Progress {
+  /** The key of the source's next row. Absent once all rows are copied. */
+  readonly next?: string | undefined
+  readonly rows: number
+  readonly isChecked: boolean
+}
+
+export class TableCopy {
+  readonly #key: Uint8Array
+  /** Each stored column of the source, with the target's column of that name. */
+  #pairs: readonly (readonly [from: Column, to: Column])[] = []
+
+  constructor(
+    readonly batches: Batches,
+    readonly from: TableVersions,
+    readonly to: TableVersions,
+  ) {
+    this.#key = bytesOf(copyKey(to.opened.id, from.opened.id))
+  }
+
+  /** @returns the number of rows that were copied, by this call and by earlier ones */
+  async run(): Promise<number> {
+    const { batches, from, to } = this
+    const known = await batches.transact(async txn => {
+      await to.forReads(Transaction.accessOf(txn))
+      const progress = await this.#progress(txn)
+      if (progress?.isChecked === true) return progress
+      await from.forReads(Transaction.accessOf(txn))
+      this.#pairs = pairsOf(from.opened, columnsOf((await readTable(txn, from.opened.name))!), to.opened)
+      return progress
+    })
+    if (known?.isChecked === true) return known.rows
+    let progress: Progress
+    do {
+      progress = await batches.transact(txn => this.#advance(txn))
+      await batches.report('copying', progress.rows)
+    } while (progress.next !== undefined)
+    await this.#compare()
+    await batches.transact(async txn => {
+      await to.forWrites(txn)
+      txn.put(this.#key, JSON.stringify({ ...progress, isChecked: true }))
+    })
+    return progress.rows
+  }
+
+  async #progress(source: Source): Promise<Progress | undefined> {
+    const stored = await source.get(this.#key, this.batches.each)
+    return stored && (JSON.parse(fromUtf8(stored)) as Progress)
+  }
+
+  async #advance(txn: Transaction): Promise<Progress> {
+    const access = Transaction.accessOf(txn)
+    const [source, target] = [await this.from.forReads(access), await this.to.forWrites(txn)]
+    const before = await this.#progress(txn)
+    if (before !== undefined && before.next === undefined) return before
+    if (before === undefined && (await this.batches.read(txn, target.rows.prefix)).rows.length > 0)
+      throw new InvalidArgumentError(`copyFrom needs an empty table, and ${target.name} has rows`)
+    const { rows, next } = await this.batches.read(txn, source.rows.prefix, before?.next)
+    const writes = new RowWrites(target)
+    for (const { value } of rows) writes.add({ after: this.#converted(value) })
+    await writes.apply(txn, access, undefined)
+    const after = { next, rows: (before?.rows ?? 0) + rows.length, isChecked: false }
+    txn.put(this.#key, JSON.stringify(after))
+    return after
+  }
+
+  #converted(value: Uint8Array): StoredRow {
+    const [given, row] = [StoredRow.decode(value), new StoredRow()]
+    for (const [from, to] of this.#pairs) row.set(to, given.get(from))
+    return row
+  }
+
+  /** Walks both tables in step. They have the same primary key, so their row keys differ only in the prefix. */
+  async #compare(): Promise<void> {
+    const { batches } = this
+    const [source, target] = [this.from.opened, this.to.opened]
+    const suffixOf = (key: string): string => key.slice(source.rows.prefix.length)
+    for (let [from, done] = ['', 0]; ; ) {
+      const snapshot = batches.client.snapshot()
+      // Another process has finished, and may have begun to use the target.
+      if ((await this.#progress(snapshot))?.isChecked === true) return
+      for (const versions of [this.from, this.to]) await versions.forReads(Snapshot.accessOf(snapshot), batches.each)
+      const left = await batches.read(snapshot, source.rows.prefix, source.rows.prefix + from)
+      const right = await batches.read(snapshot, target.rows.prefix, target.rows.prefix + from)
+      const count = Math.min(...[left, right].map(({ rows, next }) => (next === undefined ? Infinity : rows.length)))
+      for (let at = 0; at < count; at++) {
+        const [one, other] = [left.rows[at], right.rows[at]]
+        const [first] = [one, other].flatMap(row => (row === undefined ? [] : [suffixOf(row.key)])).sort()
+        if (first === undefined) return await batches.report('checking', done + at)
+        if (one === undefined || other === undefined || !equalBytes(this.#converted(one.value).encode(), other.value))
+          throw this.#difference(first)
+        from = `${first}\0`
+      }
+      await batches.report('checking', (done += count))
+    }
+  }
+
+  #difference(keySuffix: string): Error {
+    const { name, primaryKey, rows } = this.to.opened
+    const row = valuesText(namedValues(primaryKey, rows.cellsOf(rows.prefix + keySuffix)))
+    return new InvalidArgumentError(
+      `the row with ${row} changed while table ${this.from.opened.name} was copied to ${name}: ` +
+        `stop the writers of both tables, drop ${name}, and copy again`,
+    )
+  }
+}
+
+/** @param stored  all columns of the source, including those that its program does not declare */
+function pairsOf(source: Layout, stored: readonly Column[], target: Layout): (readonly [Column, Column])[] {
+  const refuse = (reason: string): never => {
+    throw new InvalidArgumentError(`table ${source.name} cannot be copied to ${target.name}: ${reason}`)
+  }
+  const keyOf = ({ primaryKey }: Layout): string => JSON.stringify(primaryKey.map(({ name }) => name))
+  if (source.id === target.id) refuse('they are the same table')
+  if (!target.isAlterable) refuse('create the target with alterable: true')
+  if (keyOf(source) !== keyOf(target)) refuse(`the target needs the primary key ${keyOf(source)}`)
+  const added = target.columns.find(({ name, isNullable }) => !isNullable && !stored.some(one => one.name === name))
+  if (added !== undefined) refuse(`the source has no column ${added.name}, so that must be nullable`)
+  return stored.map(from => [
+    from,
+    target.columns.find(to => to.name === from.name && to.type === from.type && (to.isNullable || !from.isNullable)) ??
+      refuse(`the target needs the column ${from.name} of type ${from.type}${from.isNullable ? '?' : ''}`),
+  ])
+}

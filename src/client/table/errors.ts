@@ -1,0 +1,54 @@
+/** The errors of tables that can change. */
+import { KarstError } from '../errors.js'
+import { RetryableTxnError } from '../txn/errors.js'
+import { describe } from './values.js'
+import type { Value } from './values.js'
+
+/** The values of some columns of a row, by name. */
+export type NamedValues = Readonly<Record<string, Value>>
+
+export const valuesText = (values: NamedValues): string =>
+  Object.entries(values)
+    .map(([name, value]) => `${name} ${describe(value)}`)
+    .join(', ')
+
+/** The table was created, or an index was added or dropped, while this transaction was running. Nothing was written. */
+export class TableChangedError extends RetryableTxnError {
+  override readonly name = 'TableChangedError'
+  constructor(readonly table: string) {
+    super('TableChanged', `the definition of table ${table} changed after this transaction began: run it again`)
+  }
+}
+
+/** The table was dropped. A `Table` never refers to a later table of the same name. */
+export class TableDroppedError extends KarstError {
+  override readonly name = 'TableDroppedError'
+  constructor(
+    readonly table: string,
+    text = 'was dropped: call openTable to use a new table of that name',
+  ) {
+    super('TableDropped', `table ${table} ${text}`)
+  }
+}
+
+/** Two rows that a unique index cannot hold together. */
+export interface Duplicate {
+  /** Their values in the index's columns. */
+  readonly values: NamedValues
+  /** Their primary keys. */
+  readonly keys: readonly [NamedValues, NamedValues]
+}
+
+/** `addIndex` has failed for good, and the table does not have the index. */
+export class IndexBuildError extends KarstError {
+  override readonly name = 'IndexBuildError'
+  /** @param duplicates  the first ones that the build found, if they are the reason */
+  constructor(
+    readonly table: string,
+    readonly index: string,
+    reason: string,
+    readonly duplicates: readonly Duplicate[] = [],
+  ) {
+    super('IndexBuild', `index ${index} was not added to table ${table}: ${reason}`)
+  }
+}

@@ -1,0 +1,118 @@
+/**
+ * A query that locks its rows, as SQL's FOR UPDATE does.
+ *
+ * The stores cannot lock while they scan. So the client finds candidates in the snapshot and locks them one by one. A lock returns the
+ * row's latest version, which may no longer match, so a store then evaluates the query on that version. It is not known in advance how
+ * many candidates a limit needs: the search starts small, and is repeated on the same snapshot with four times as many.
+ */
+import type { Row } from '../../common/encoding/rows.js'
+import { InvalidArgumentError, LimitExceededError } from '../errors.js'
+import type { ReadOptions } from '../raw-client.js'
+import { LockTimeoutError } from '../txn/errors.js'
+import { choosePath } from './access-path.js'
+import { checkedChunk, Sources, wireKeyOf } from './sources.js'
+import { rowsOf } from './result-chunks.js'
+import type { Locking, Statement } from './statement.js'
+import { resultPlan } from './store-plan.js'
+import { columnTerm } from './term.js'
+import { bytesOf } from './values.js'
+import type { Cell } from './values.js'
+
+export interface ForUpdateOptions {
+  /** Leave out the rows that other transactions have locked, instead of waiting. It needs a pessimistic transaction. */
+  readonly skipLocked?: boolean
+  /** How long to wait for each row's lock, as in `getForUpdate`. */
+  readonly waitMs?: number
+}
+
+/** Candidates beyond the limit in the first search. */
+const spareRows = 16
+/** Locked rows are evaluated and delivered in groups of up to this size. */
+const groupRowsMax = 64
+const groupBytesMax = 1 << 20
+
+export interface LockingRun {
+  readonly sources: Sources
+  readonly locking: Locking
+  /** The options of each request. */
+  readonly each: ReadOptions
+  readonly bufferRows: number
+  /** Runs a query without locks. */
+  readonly search: (sources: Sources) => AsyncIterable<Cell[][]>
+}
+
+export async function* lockedRows(given: LockingRun): AsyncGenerator<Cell[][], void> {
+  const { statement, run } = given.sources
+  let wanted = statement.limit
+  let [group, bytes] = [[] as Row[], 0]
+  for await (const key of candidates(given)) {
+    const value = await lock(given, key)
+    if (value === undefined) continue
+    group.push({ key: wireKeyOf(run.keyspace, key), value })
+    bytes += value.length
+    if (group.length < Math.min(wanted, groupRowsMax) && bytes < groupBytesMax) continue
+    const rows = await evaluated(given.sources, group)
+    yield rows
+    if ((wanted -= rows.length) === 0) return
+    group = []
+    bytes = 0
+  }
+  if (group.length > 0) yield await evaluated(given.sources, group)
+}
+
+/** The keys of the rows that match in the snapshot, in the query's order, each once. */
+async function* candidates({ sources, search, bufferRows }: LockingRun): AsyncGenerator<string, void> {
+  const { statement, run, own } = sources
+  const { primaryKey, rows: order } = statement.layout
+  const fields = new Map(primaryKey.map(column => [column.name, columnTerm(column)]))
+  const seen = new Set<string>()
+  for (let limit = statement.limit + spareRows; ; limit *= 4) {
+    const keys: Statement = { ...statement, fields, limit }
+    let found = 0
+    for await (const rows of search(new Sources(run, keys, choosePath(keys, own.length > 0), own))) {
+      for (const row of rows.slice(0, limit - found)) {
+        const key = order.keyOf(column => row[primaryKey.indexOf(column)]!)
+        if (seen.has(key)) continue
+        if (limit < Infinity && seen.add(key).size > bufferRows)
+          throw new LimitExceededError('bufferRows', seen.size, bufferRows)
+        yield key
+      }
+      if ((found += rows.length) >= limit) break
+    }
+    if (found < limit) return
+  }
+}
+
+/** @returns the row, or undefined if it is skipped or has been deleted */
+async function lock({ locking, each }: LockingRun, key: string): Promise<Uint8Array | undefined> {
+  const { txn, skipLocked } = locking
+  const waitMs = skipLocked === true ? 0 : locking.waitMs
+  try {
+    return await txn.getForUpdate(bytesOf(key), { ...each, ...(waitMs !== undefined && { waitMs }) })
+  } catch (error) {
+    if (skipLocked === true && error instanceof LockTimeoutError) return undefined
+    throw error
+  }
+}
+
+/** The results for those rows that satisfy the conditions, in the given order. */
+async function evaluated({ run, statement }: Sources, rows: readonly Row[]): Promise<Cell[][]> {
+  const plain: Statement = { ...statement, orderBy: [], limit: Infinity, indexName: 'primary' }
+  const path = choosePath(plain, true)
+  const types = [...plain.fields.values()].map(({ type }) => type)
+  const result: Cell[][] = []
+  for await (const chunks of new Sources(run, plain, path, rows).ownPages(resultPlan(plain, path, false)))
+    result.push(...chunks.flatMap(chunk => rowsOf(checkedChunk(chunk, types))))
+  return result
+}
+
+/** @throws InvalidArgumentError */
+export function checkLocking({ skipLocked, waitMs }: ForUpdateOptions, isPessimistic: boolean): void {
+  if (skipLocked !== undefined && typeof skipLocked !== 'boolean')
+    throw new InvalidArgumentError('skipLocked must be true or false')
+  if (skipLocked !== true) return
+  if (waitMs !== undefined)
+    throw new InvalidArgumentError('skipLocked never waits, so it cannot be combined with waitMs')
+  if (!isPessimistic)
+    throw new InvalidArgumentError('skipLocked needs a transaction that takes locks: begin it with pessimistic: true')
+}

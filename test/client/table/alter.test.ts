@@ -1,0 +1,356 @@
+/** Tables that change while they are used. Random interleavings and crashes are in test/sim/scenario-indexes.test.ts. */
+import { dropTable, IndexBuildError, openTable } from '../../../src/client/table/index.js'
+import type { TableProgress } from '../../../src/client/table/index.js'
+import { wireKeyOf } from '../../../src/client/table/sources.js'
+import { bytesOf } from '../../../src/client/table/values.js'
+import { engineKeyOf } from '../../../src/rawkv/codec.js'
+import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
+import { TxnWorld } from '../txn-kit.js'
+import {
+  byCode,
+  byShelf,
+  createParts,
+  failureOf,
+  idsBy,
+  interrupting,
+  invalid,
+  keysUnder,
+  partOf,
+  partsDefinition,
+  prefixOf,
+} from './alter-kit.js'
+import { range } from './kit.js'
+
+const world = await TxnWorld.start({ queries: simulatedQueries })
+const { test, pause } = world.cluster
+const [client, other] = [world.client(), world.client()]
+const [changed, dropped, aborted] = [{ code: 'TableChanged' }, { code: 'TableDropped' }, { code: 'Aborted' }]
+
+test('a writer of any kind that began before an index was added cannot commit without it', async t => {
+  const parts = await createParts(client, 'writers', 4)
+  const kinds = [
+    {},
+    { onePc: false },
+    { onePc: false, asyncCommit: false },
+    { pessimistic: true },
+    { causal: true },
+    { isolation: 'committed' },
+  ] as const
+  const writers = kinds.map(options => client.begin(options))
+  for (const [at, txn] of writers.entries()) await parts.insert(txn, partOf(10 + at))
+  const reader = client.begin()
+  await reader.get('anything')
+  await (await openTable(other, { ...partsDefinition, name: 'writers' })).addIndex('byShelf', byShelf)
+  await parts.delete(reader, { id: 0 })
+  for (const txn of [...writers, reader]) await t.rejects(txn.commit(), changed)
+  await client.transact(txn => parts.insert(txn, partOf(4)))
+  t.same(await idsBy(parts.query(), 'byShelf'), range(0, 5))
+  // @ts-expect-error a large transaction
+  await t.rejects(parts.insert(client.beginLarge(), partOf(5)), invalid(/must be a Transaction/))
+})
+
+test('a commit that stalls at any of its requests is either refused or found by the build', async t => {
+  for (const [at, stalled] of ['KvPrewrite', 'KvGet', 'KvCommit'].entries()) {
+    const name = `stalled-${stalled}`
+    const parts = await createParts(client, name, 2)
+    let isStalled = false
+    const slow = world.client(request => (isStalled && request === stalled ? 'broken' : 'served'))
+    const txn = slow.begin()
+    await (await openTable(slow, { ...partsDefinition, name })).insert(txn, partOf(10 + at))
+    isStalled = true
+    const commit = failureOf(txn.commit())
+    await pause(100)
+    await parts.addIndex('byShelf', byShelf)
+    isStalled = false
+    const error = await commit
+    const ids = await idsBy(parts.query(), 'primary')
+    t.same(await idsBy(parts.query(), 'byShelf'), ids, stalled)
+    t.equal(ids.length, error === undefined ? 3 : 2)
+    if (error !== undefined) t.match(error, changed)
+    slow.close()
+  }
+})
+
+test('writers do not conflict with each other, and transact repeats one that a change refuses', async t => {
+  const parts = await createParts(client, 'parallel', 0)
+  const writers = range(0, 8).map(at => client.begin({ pessimistic: at % 2 === 0 }))
+  for (const [id, txn] of writers.entries()) await parts.insert(txn, partOf(id), { waitMs: 0 })
+  for (const txn of writers) await txn.commit()
+  const attempts = await client.transact(async txn => {
+    await parts.insert(txn, partOf(8))
+    if (txn.attempt === 1) await parts.addIndex('byCode', byCode)
+    return txn.attempt
+  })
+  t.same([attempts, await idsBy(parts.query(), 'byCode')], [2, range(0, 9)])
+})
+
+test('a program that does not declare a column maintains the index on it', async t => {
+  const old = await createParts(client, 'columns', 3)
+  const columns = { ...partsDefinition.columns, seenAt: 'timestamp?' } as const
+  const parts = await openTable(other, { ...partsDefinition, name: 'columns', columns })
+  await other.transact(txn => parts.update(txn, { id: 1 }, { seenAt: new Date(5) }))
+  await parts.addIndex('bySeen', { columns: ['shelf', 'seenAt'], unique: true })
+  await client.transact(async txn => {
+    await old.update(txn, { id: 1 }, { shelf: 9 })
+    await old.insert(txn, partOf(3))
+  })
+  t.same(await parts.check(), { isConsistent: true, rows: 4, indexes: ['bySeen'], problems: [] })
+  const query = old.query().where(row => row.shelf.eq(9))
+  t.same([query.explain().index, await query.toArray()], ['bySeen', [{ ...partOf(1), shelf: 9 }]])
+})
+
+test('a query uses the indexes that were complete at its snapshot', async t => {
+  const parts = await createParts(client, 'snapshots', 6)
+  const now = async (): Promise<ReturnType<typeof parts.query>> => parts.query(client.snapshot(await client.pd.tso(1)))
+  const before = await now()
+  await t.rejects(parts.addIndex('byShelf', byShelf, interrupting()), aborted)
+  const during = await now()
+  await parts.addIndex('byShelf', byShelf)
+  const complete = await now()
+  t.same([await parts.dropIndex('byShelf'), await parts.dropIndex('byShelf')], [true, false])
+  for (const query of [before, during, complete, await now()]) {
+    t.equal(await query.where(row => row.shelf.eq(2)).count(), 2)
+    if (query === complete) t.same(await idsBy(query, 'byShelf'), range(0, 6))
+    else await t.rejects(idsBy(query, 'byShelf'), invalid(/there is no index "byShelf"/))
+  }
+})
+
+test('an interrupted build or drop is resumed, also by two processes at once', async t => {
+  const parts = await createParts(client, 'resumed', 10)
+  const second = await openTable(other, { ...partsDefinition, name: 'resumed' })
+  await t.rejects(parts.addIndex('byCode', byCode, interrupting()), aborted)
+  t.same(await second.indexes(), [{ name: 'byCode', columns: ['code'], unique: true, isReady: false }])
+  await t.rejects(
+    openTable(other, { ...partsDefinition, name: 'resumed', indexes: { byCode } }),
+    invalid(/call addIndex/),
+  )
+  await t.rejects(second.addIndex('byCode', byShelf), invalid(/already has the index unique byCode \(code\)/))
+  const reports: TableProgress[] = []
+  const options = { batchRows: 2, onProgress: (progress: TableProgress) => reports.push(progress) }
+  await Promise.all([parts, second].map(table => table.addIndex('byCode', byCode, options)))
+  t.same(
+    [reports[0], reports.at(-1)],
+    [4, 10].map(done => ({ phase: 'building', done })),
+  )
+  await openTable(other, { ...partsDefinition, name: 'resumed', indexes: { byCode } })
+  t.match(await parts.check(), { isConsistent: true, indexes: ['byCode'] })
+
+  const prefix = await prefixOf(client, 'resumed')
+  const [firstEntry] = await keysUnder(client, `${prefix}_i`)
+  const late = client.begin()
+  await parts.insert(late, partOf(20))
+  await t.rejects(parts.dropIndex('byCode', interrupting()), aborted)
+  await t.rejects(late.commit(), changed)
+  t.same(await Promise.all([parts, second].map(table => table.dropIndex('byCode'))), [false, false])
+  t.equal((await keysUnder(client, prefix)).length, 10)
+  await parts.addIndex('byCode', byCode)
+  t.not((await keysUnder(client, `${prefix}_i`))[0], firstEntry, 'the id is not used again')
+})
+
+test('a build ends with an error if its index is dropped, and does not finish a later one of that name', async t => {
+  const parts = await createParts(client, 'overtaken', 6)
+  const onProgress = async (): Promise<void> => {
+    await parts.dropIndex('index')
+    await t.rejects(parts.addIndex('index', byCode, interrupting()), aborted)
+  }
+  await t.rejects(parts.addIndex('index', byShelf, { batchRows: 10, onProgress }), {
+    code: 'IndexBuild',
+    message: /another call/,
+  })
+  t.match(await parts.indexes(), [{ columns: ['code'], isReady: false }])
+})
+
+test('a unique index over duplicates fails, names them, and leaves nothing', async t => {
+  const parts = await createParts(client, 'duplicates', 8)
+  await client.transact(txn =>
+    parts.upsert(txn, [
+      { ...partOf(1), code: 'c0' },
+      { ...partOf(7), code: 'c2' },
+      { id: 4, shelf: 0 },
+      { id: 5, shelf: 0 },
+    ]),
+  )
+  const error = await failureOf(parts.addIndex('byCode', byCode, { batchRows: 3 }))
+  t.type(error, IndexBuildError)
+  t.match(error, { message: /the rows with id 0 and with id 1 both have code "c0"; the rows with id 2 and with id 7/ })
+  t.same((error as IndexBuildError).duplicates, [
+    { values: { code: 'c0' }, keys: [{ id: 0 }, { id: 1 }] },
+    { values: { code: 'c2' }, keys: [{ id: 2 }, { id: 7 }] },
+  ])
+  t.same([await parts.indexes(), (await keysUnder(client, await prefixOf(client, 'duplicates'))).length], [[], 8])
+})
+
+test('a duplicate that is removed during the build does not take the claim of the other row along', async t => {
+  const parts = await createParts(client, 'claims', 6)
+  await client.transact(txn => parts.update(txn, { id: 5 }, { code: 'c0' }))
+  await t.rejects(parts.addIndex('byCode', byCode, interrupting()), aborted)
+  await client.transact(txn => parts.delete(txn, { id: 5 }))
+  await client.transact(txn => parts.update(txn, { id: 1 }, { code: 'new' }))
+  await parts.addIndex('byCode', byCode)
+  await t.rejects(
+    client.transact(txn => parts.insert(txn, { ...partOf(9), code: 'c0' })),
+    { code: 'KeyExists' },
+  )
+  await client.transact(txn => parts.insert(txn, { ...partOf(9), code: 'c1' }))
+  t.same((await parts.check()).problems, [])
+})
+
+test('a duplicate of a row that the build has not reached fails the build', async t => {
+  const parts = await createParts(client, 'ahead', 6)
+  await t.rejects(parts.addIndex('byCode', byCode, interrupting()), aborted)
+  await client.transact(txn => parts.update(txn, { id: 0 }, { code: 'c4' }))
+  t.match(await failureOf(parts.addIndex('byCode', byCode)), { duplicates: [{ keys: [{ id: 0 }, { id: 4 }] }] })
+})
+
+test('a batch does not write the entry of a row that has changed since it was read', async t => {
+  const parts = await createParts(client, 'raced', 4)
+  await t.rejects(parts.addIndex('byShelf', byShelf, interrupting()), aborted)
+  let isStalled = true
+  const slow = world.client(request => (isStalled && request === 'KvPrewrite' ? 'broken' : 'served'))
+  const build = (await openTable(slow, { ...partsDefinition, name: 'raced' })).addIndex('byShelf', byShelf)
+  await pause(100)
+  await client.transact(txn => Promise.all([parts.delete(txn, { id: 2 }), parts.update(txn, { id: 3 }, { shelf: 7 })]))
+  isStalled = false
+  await build
+  t.match(await parts.check(), { isConsistent: true, rows: 3, indexes: ['byShelf'] })
+  slow.close()
+})
+
+test('a dropped table refuses every use, also after its name is used again', async t => {
+  const early = client.snapshot(await client.pd.tso(1))
+  const parts = await createParts(client, 'dropped', 5)
+  await parts.addIndex('byCode', byCode)
+  const prefix = await prefixOf(client, 'dropped')
+  await world.split(engineKeyOf(wireKeyOf(0, `${prefix}_r`)))
+  const [before, writer] = [client.snapshot(await client.pd.tso(1)), client.begin()]
+  await parts.insert(writer, partOf(9))
+  const watched = failureOf(parts.watch()[Symbol.asyncIterator]().next())
+  await pause(10)
+  await t.rejects(dropTable(other, 'dropped', interrupting()), aborted)
+  await t.rejects(openTable(client, { ...partsDefinition, name: 'dropped' }), { ...dropped, message: /call dropTable/ })
+  t.match(await watched, dropped)
+  t.same(await Promise.all([dropTable(client, 'dropped'), dropTable(other, 'dropped')]), [true, true])
+  t.same([await dropTable(client, 'dropped'), await keysUnder(client, prefix)], [false, []])
+  const again = await createParts(client, 'dropped', 1)
+  await t.rejects(writer.commit(), dropped)
+  const uses: (() => Promise<unknown>)[] = [
+    () => parts.get(client.snapshot(), { id: 0 }),
+    () => parts.query().count(),
+    () => client.transact(txn => parts.insert(txn, partOf(9))),
+    () => client.transact(txn => parts.update(txn, { id: 0 }, {})),
+    () => client.transact(txn => parts.getForUpdate(txn, { id: 0 })),
+    () => parts.addIndex('byShelf', byShelf),
+    () => parts.dropIndex('byCode'),
+    () => parts.check(),
+    () => parts.watch({ withState: true })[Symbol.asyncIterator]().next(),
+  ]
+  for (const use of uses) await t.rejects(use(), dropped)
+  t.same(await idsBy(parts.query(before), 'byCode'), range(0, 5))
+  t.same(
+    await Promise.all([parts.query(early), again.query(before), again.query()].map(query => query.count())),
+    [0, 0, 1],
+  )
+})
+
+test('a transaction from before a table was created is repeated', async t => {
+  const attempts = await client.transact(async txn => {
+    await txn.get('anything')
+    await (await openTable(client, { ...partsDefinition, name: 'young' })).insert(txn, partOf(1))
+    return txn.attempt
+  })
+  t.equal(attempts, 2)
+})
+
+test('a table that is not alterable refuses changes, and converts by a copy', async t => {
+  const fixed = await createParts(client, 'fixed', 5, false)
+  for (const change of [
+    () => fixed.addIndex('byShelf', byShelf),
+    () => fixed.dropIndex('x'),
+    () => dropTable(client, 'fixed'),
+  ])
+    t.match(await failureOf(change()), invalid(/not created with alterable: true/))
+  await t.rejects(openTable(client, { ...partsDefinition, name: 'fixed' }), invalid(/it is not alterable/))
+  const narrow = await openTable(client, {
+    ...partsDefinition,
+    name: 'narrow',
+    columns: { id: 'integer', shelf: 'integer' },
+  })
+  const partial = await openTable(client, {
+    name: 'fixed',
+    columns: { id: 'integer', shelf: 'integer' },
+    primaryKey: ['id'],
+  })
+  await t.rejects(narrow.copyFrom(partial), invalid(/needs the column code of type text\?/))
+  await t.rejects((await createParts(client, 'filled', 1)).copyFrom(fixed), invalid(/needs an empty table/))
+
+  const columns = { more: 'json?', code: 'text?', shelf: 'integer', id: 'integer' } as const
+  const copy = await openTable(client, { ...partsDefinition, name: 'copy', columns, indexes: { byCode } })
+  await t.rejects(copy.copyFrom(partial, interrupting()), aborted)
+  t.same(await Promise.all([copy.copyFrom(partial, { batchRows: 2 }), copy.copyFrom(fixed)]), [5, 5])
+  t.same(
+    await copy.query().orderBy('code').toArray(),
+    range(0, 5).map(id => ({ ...partOf(id), more: null })),
+  )
+  await client.transact(txn => copy.delete(txn, { id: 0 }))
+  t.same([await copy.copyFrom(fixed), (await copy.check()).rows], [5, 4], 'a finished copy is not repeated')
+})
+
+test('a copy fails if its source has changed', async t => {
+  for (const kind of ['update', 'delete', 'insert']) {
+    const source = await createParts(client, `source-${kind}`, 5, false)
+    const target = await createParts(client, `target-${kind}`, 0)
+    await t.rejects(target.copyFrom(source, interrupting()), aborted)
+    await client.transact(async txn => {
+      if (kind === 'delete') await source.delete(txn, { id: 1 })
+      else await source.upsert(txn, { id: kind === 'update' ? 1 : -1, shelf: 9 })
+    })
+    await t.rejects(target.copyFrom(source, { batchRows: 2 }), invalid(/the row with id -?1 changed while/), kind)
+  }
+})
+
+test('check finds each kind of damage', async t => {
+  for (const alterable of [false, true]) {
+    const name = `damaged-${alterable}`
+    const parts = await openTable(client, { ...partsDefinition, name, alterable, indexes: { byCode } })
+    await client.transact(txn => parts.insert(txn, [...range(0, 4).map(partOf), { id: 4, shelf: 0 }]))
+    t.match(await parts.check({ batchRows: 2 }), { isConsistent: true, rows: 5 })
+    const prefix = await prefixOf(client, name)
+    const [rows, entries, claims] = await Promise.all(
+      ['r', 'i', 'u'].map(kind => keysUnder(client, `${prefix}_${kind}`)),
+    )
+    await client.transact(txn => {
+      for (const key of [entries![1]!, claims![1]!, rows![2]!]) txn.delete(bytesOf(key))
+      txn.put(bytesOf(`${entries![4]!.slice(0, -1)}\x09`), '0')
+    })
+    const { isConsistent, problems } = await parts.check({ batchRows: 2 })
+    t.equal(isConsistent, false)
+    t.same(
+      problems.map(({ kind, values }) => [kind, values]),
+      [
+        ['missingEntry', { code: 'c0', id: 0 }],
+        ['missingClaim', { code: 'c1', id: 1 }],
+        ['staleEntry', { code: 'c2', id: 2 }],
+        ['staleEntry', { code: 'c3', id: 9 }],
+        ['staleClaim', { code: 'c0' }],
+        ['duplicate', { code: 'c3' }],
+      ],
+    )
+  }
+})
+
+test('bad arguments are refused before anything changes', async t => {
+  const parts = await createParts(client, 'arguments', 0)
+  // @ts-expect-error an unknown column
+  await t.rejects(parts.addIndex('index', { columns: ['colour'] }), invalid(/must list one or more of its columns/))
+  await t.rejects(parts.addIndex('primary', byShelf), invalid(/reserved/))
+  await t.rejects(
+    parts.addIndex('index', byShelf, { batchRows: 0 }),
+    invalid(/batchRows must be a whole number from 1 to 4096/),
+  )
+  // @ts-expect-error not a function
+  await t.rejects(parts.addIndex('index', byShelf, { onProgress: 1 }), invalid(/onProgress must be a function/))
+  await t.rejects(parts.dropIndex('primary'), invalid(/cannot be dropped/))
+  await t.rejects(dropTable(client, ''), invalid(/needs a name/))
+  await t.rejects(parts.copyFrom(parts), invalid(/the same table/))
+  t.same(await parts.indexes(), [])
+})

@@ -1,0 +1,161 @@
+/** Upserts, locking queries and watches of rows, in virtual time. */
+import { openTable } from '../../../src/client/table/index.js'
+import type { Transaction } from '../../../src/client/txn/transaction.js'
+import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
+import { TxnWorld } from '../txn-kit.js'
+import { byCode, byShelf, createParts, invalid, partOf, partsDefinition } from './alter-kit.js'
+import { range } from './kit.js'
+
+const world = await TxnWorld.start({ queries: simulatedQueries })
+const { test, pause } = world.cluster
+const client = world.client()
+const begin = (): Transaction => client.begin({ pessimistic: true })
+const idsOf = (rows: readonly { id: number }[]): number[] => rows.map(({ id }) => id)
+
+test('upsert inserts or replaces, and its rows may exchange unique values', async t => {
+  for (const alterable of [false, true]) {
+    const definition = { ...partsDefinition, name: `upsert-${alterable}`, alterable, indexes: { byCode, byShelf } }
+    const parts = await openTable(client, definition)
+    const wider = await openTable(client, { ...definition, columns: { ...definition.columns, note: 'text?' } })
+    await client.transact(txn => wider.upsert(txn, [{ ...partOf(0), note: 'kept' }, partOf(1), partOf(2)]))
+    await client.transact(
+      async txn => {
+        await t.rejects(parts.upsert(txn, [partOf(7), { ...partOf(0), code: 'c2' }]), { code: 'KeyExists' })
+        await t.rejects(parts.upsert(txn, [partOf(7), partOf(7)]), invalid(/two rows with id 7/))
+        await parts.upsert(txn, [
+          { ...partOf(0), code: 'c1' },
+          { ...partOf(1), code: 'c0' },
+          { id: 2, shelf: 5 },
+          partOf(3),
+        ])
+      },
+      { pessimistic: alterable },
+    )
+    const rows = await wider.query().orderBy('id').toArray()
+    t.same(
+      rows.map(({ code, note }) => [code, note]),
+      [
+        ['c1', 'kept'],
+        ['c0', null],
+        [null, null],
+        ['c3', null],
+      ],
+    )
+    await Promise.all(range(0, 3).map(shelf => client.transact(txn => parts.upsert(txn, { id: 9, shelf }))))
+    t.match(await parts.check(), { isConsistent: true, rows: 5 })
+  }
+})
+
+test('skipLocked gives concurrent transactions different rows, beyond the first search', async t => {
+  const parts = await createParts(client, 'skipped', 30)
+  await parts.addIndex('byShelf', byShelf)
+  const take = async (txn: Transaction, rows: number): Promise<number[]> =>
+    idsOf(await parts.query(txn).orderBy('shelf').orderBy('id').limit(rows).forUpdate({ skipLocked: true }).toArray())
+  const order = idsOf(await parts.query().orderBy('shelf').orderBy('id').toArray())
+  const [first, second, third, fourth] = [begin(), begin(), begin(), begin()]
+  const startMs = world.cluster.nowMs
+  t.same(await take(first, 20), order.slice(0, 20))
+  t.same(await take(second, 2), order.slice(20, 22))
+  t.same(await take(third, 100), order.slice(22))
+  t.same(await take(fourth, 1), [])
+  t.ok(world.cluster.nowMs - startMs < 2_000, 'nobody has waited for a lock')
+  await parts.delete(second, { id: order[20]! })
+  t.same(await take(second, 1), [order[21]], 'a transaction does not skip its own locks')
+  await first.rollback()
+  t.same(await take(fourth, 1), [order[0]])
+  await Promise.all([second, third, fourth].map(txn => txn.commit()))
+})
+
+test('a locking query returns the latest version of a row, and only if that still matches', async t => {
+  const parts = await createParts(client, 'latest', 12)
+  const [txn, holder] = [begin(), begin()]
+  const query = parts
+    .query(txn)
+    .where(row => row.shelf.eq(0))
+    .orderBy('id')
+  t.same(idsOf(await query.toArray()), [0, 3, 6, 9])
+  await parts.update(holder, { id: 0 }, { shelf: 1 })
+  await parts.delete(holder, { id: 3 })
+  await parts.update(holder, { id: 6 }, { code: 'new' })
+  await t.rejects(query.forUpdate({ waitMs: 50 }).first(), { code: 'LockTimeout' })
+  const waiting = query.select('code').forUpdate().first()
+  await pause(100)
+  await holder.commit()
+  t.same(await waiting, { code: 'new' })
+  const rival = begin()
+  t.equal((await parts.getForUpdate(rival, { id: 9 }, { waitMs: 0 }))?.id, 9, 'no row beyond the limit is locked')
+  await Promise.all([txn.commit(), rival.commit()])
+})
+
+test('in an optimistic transaction, a locking query fails the commit if a row has changed', async t => {
+  const parts = await createParts(client, 'optimistic', 3)
+  const txn = client.begin()
+  t.same(idsOf(await parts.query(txn).orderBy('id', 'desc').forUpdate().toArray()), [2, 1, 0])
+  t.throws(() => parts.query(txn).forUpdate({ skipLocked: true }), invalid(/pessimistic: true/))
+  t.throws(() => parts.query().forUpdate(), invalid(/needs a transaction/))
+  t.throws(
+    () =>
+      parts
+        .query(txn)
+        .groupBy('id')
+        .aggregate(() => ({}))
+        .forUpdate(),
+    invalid(/cannot follow aggregate/),
+  )
+  t.throws(() => parts.query(begin()).forUpdate({ skipLocked: true, waitMs: 5 }), invalid(/never waits/))
+  txn.put('total', '3')
+  await client.transact(other => parts.delete(other, { id: 1 }))
+  await t.rejects(txn.commit(), { code: 'WriteConflict' })
+})
+
+test('a watch delivers typed rows, and nothing of indexes or other tables', async t => {
+  const columns = { room: 'text', at: 'timestamp', level: 'double', data: 'json?' } as const
+  const events = await openTable(client, {
+    name: 'events',
+    columns,
+    primaryKey: ['room', 'at', 'level'],
+    alterable: true,
+  })
+  const key = { room: 'küche\0 and more', at: new Date(-5), level: -1.5 }
+  const [first, second] = [
+    { ...key, data: { a: [1] } },
+    { ...key, level: 2, data: null },
+  ]
+  await client.transact(txn => events.insert(txn, first))
+  const watch = events.watch({ withState: true, withOldValues: true })
+  const transactions = watch.transactions()
+  const next = async (): Promise<unknown> => {
+    const step = await transactions.next()
+    return step.done === true
+      ? undefined
+      : [step.value.type, ...step.value.changes.map(({ commitTs: _, ...change }) => change)]
+  }
+  t.strictSame([await next(), await next()], [['state', { key, row: first, oldRow: undefined }], ['ready']])
+  await events.addIndex('byAt', { columns: ['at'] })
+  await createParts(client, 'neighbour', 1)
+  await client.transact(txn => Promise.all([events.delete(txn, key), events.insert(txn, second)]))
+  t.strictSame(await next(), [
+    'commit',
+    { key, row: undefined, oldRow: first },
+    { key: { ...key, level: 2 }, row: second, oldRow: undefined },
+  ])
+  const from = JSON.parse(JSON.stringify(watch.position)) as string
+  watch.close()
+  await client.transact(txn => events.update(txn, second, { data: 'text' }))
+  for await (const { row } of events.watch({ from })) {
+    t.strictSame(row, { ...second, data: 'text' })
+    break
+  }
+  // @ts-expect-error a change is not a position
+  t.throws(() => events.watch({ from: { key, commitTs: 1n } }), invalid(/from must be a watch's position/))
+})
+
+test('a watch of a table that is not alterable decodes an integer key', async t => {
+  const parts = await createParts(client, 'handles', 0, false)
+  const changes = parts.watch({ from: await client.pd.tso(1) })
+  await client.transact(txn => parts.insert(txn, partOf(-3)))
+  for await (const { key, row } of changes) {
+    t.same([key, row?.code], [{ id: -3 }, 'c-3'])
+    break
+  }
+})
