@@ -329,6 +329,97 @@ await t.test('a restore, from before its GC pause until that is ended by hand', 
   })
 })
 
+const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
+const metaKey = (name: string, type: string): string => `m${text(encodeBytes(latin(name)))}${'\0'.repeat(7)}${type}`
+const field = (hash: string, name: string): string => metaKey(hash, 'h') + text(encodeBytes(latin(name)))
+const int = (value: number): string => `\x80${'\0'.repeat(6)}${String.fromCharCode(value)}`
+
+for (const [name, br] of Object.entries({ V1: v1, V2: v2 })) {
+  await t.test(`${name}: a restore is not continued over an index that an earlier run has rebuilt`, async t => {
+    await setRatio(-1)
+    const [plain, partitioned, partition, untouched, reindexed, system] = [101, 102, 103, 104, 105, 106]
+    let schemaVersion = 0
+    /** Writes a schema key as BR does. Without a value, it deletes the key. @returns the error */
+    const put = async (key: string, value?: unknown): Promise<string> => {
+      const json = value === undefined ? undefined : JSON.stringify(value)
+      return await br.rawPut('write', [keyAt(key, await pd.tso(1)), record(json === undefined ? 'D' : 'P', 7, json)])
+    }
+    const change = async (key: string, value?: unknown): Promise<void> => {
+      t.same([await put(key, value), await put(metaKey('SchemaVersionKey', 's'), ++schemaVersion)], ['', ''])
+    }
+    const job = (id: number, type: number, table: number, schema = 'shop'): Promise<void> =>
+      change(field('DDLJobHistory', int(id)), {
+        id,
+        type,
+        schema_id: 100,
+        table_id: table,
+        schema_name: schema,
+        table_name: `t${table}`,
+      })
+    const tableKey = (id: number, schemaId = 100): string => field(`DB:${schemaId}`, `Table:${id}`)
+    const definition = (id: number, indexIds: readonly number[], partitionId?: number): object => ({
+      id,
+      index_info: indexIds.map(indexId => ({ id: indexId })),
+      partition: partitionId === undefined ? null : { definitions: [{ id: partitionId }] },
+    })
+    const apply = async (table: number, rest: string, type = 'P', cf = 'write'): Promise<unknown> => {
+      const value = record(type, 49, type === 'P' ? 'v' : undefined)
+      const key = `t${int(table)}${rest}`
+      return (await br.apply(key, [await partOf(cf, [[keyAt(key, 50), value]])], { rewriteRules: [{}] })).error
+    }
+    const entryOf = (indexId: number): string => `_i${int(indexId)}entry`
+    const checkpointKey = field('DB:110', 'Table:111')
+
+    // The first run restores the definitions, and BR then drops and adds two indexes.
+    await change(field('DBs', 'DB:110'), { id: 110, db_name: { L: '__tidb_br_temporary_log_restore_checkpoint' } })
+    await change(checkpointKey, { id: 111, name: { L: 'cpt_metadata' } })
+    await change(tableKey(plain), definition(plain, [1, 3]))
+    await change(tableKey(partitioned), definition(partitioned, [2], partition))
+    for (const id of [untouched, reindexed, system]) await change(tableKey(id), definition(id, [1]))
+    for (const [at, [type, table]] of [
+      [8, plain],
+      [7, plain],
+      [33, partitioned],
+      [32, partitioned],
+      [8, reindexed],
+    ].entries())
+      await job(112 + at, type!, table!)
+    await job(117, 33, system, 'mysql')
+    await job(118, 32, system, 'mysql')
+    t.equal(await apply(plain, entryOf(2)), undefined, 'the run is resumed after the rebuild')
+    t.equal(await put(tableKey(plain), definition(plain, [1, 3])), '')
+
+    await change(checkpointKey)
+    const refusal = /cannot be continued: an earlier run rebuilt an index of shop\.t10[12] .* into an empty cluster/
+    await t.rejects(apply(plain, `${entryOf(2)} later`), refusal, 'a later run without checkpoints')
+    await change(field('DB:110', 'Table:120'), { id: 120, name: { L: 'cpt_metadata' } })
+    await t.rejects(apply(plain, entryOf(2), 'D'), /FAILED_PRECONDITION: this restore cannot be continued/)
+    await t.rejects(apply(partition, entryOf(1)), refusal, 'an index in a partition')
+    await t.rejects(apply(partitioned, entryOf(1)), refusal, 'a global index')
+    t.same(Object.keys(await br.rows(`t${int(plain)}`)), [`t${int(plain)}${entryOf(2)}`])
+    t.match(await put(tableKey(plain), definition(plain, [1, 2])), refusal, 'an altered table')
+    t.match(await put(tableKey(plain, 99), definition(plain, [1, 2])), refusal, 'a table in another database')
+    const putLong = (id: number, value: object): Promise<string> =>
+      br.rawPut('default', [keyAt(tableKey(id), 8), latin(JSON.stringify(value))])
+    t.match(await br.rawPut('write', [keyAt(tableKey(plain), await pd.tso(1)), record('P', 8)]), refusal)
+    t.match(await putLong(untouched, definition(untouched, [1], plain)), refusal, 'a table that becomes a partition')
+
+    t.equal(await apply(plain, `_r${int(2)}`), undefined, 'a row')
+    t.equal(await apply(plain, entryOf(1)), undefined, 'another index')
+    t.equal(await apply(plain, entryOf(2), 'L'), undefined, 'a lock record')
+    t.equal(await apply(plain, entryOf(2), 'P', 'default'), undefined, 'a value from before the interval')
+    t.equal(await putLong(partitioned, definition(partitioned, [1], partition)), '', 'a definition from before it')
+    t.equal(await put(field('DB:100', `TID:${plain}`), 30_000), '', "the table's row ids")
+    for (const id of [untouched, reindexed, system]) {
+      t.equal(await apply(id, entryOf(2)), undefined, `table ${id} has no rebuilt index`)
+      t.equal(await put(tableKey(id), definition(id, [1, 2])), '')
+    }
+    await change(tableKey(plain))
+    t.equal(await apply(plain, entryOf(2)), undefined, 'a table that the log drops')
+    t.match(await put(tableKey(plain), definition(plain, [1, 2])), refusal, 'and then recovers')
+  })
+}
+
 await t.test("one of TiDB's hosts may change gc.ratio-threshold, and nothing else", async t => {
   const gcPause = { set: () => Promise.resolve() } as unknown as BrGcPause
   const restore = { gcPause, isTidbHost: () => Promise.resolve(true) }

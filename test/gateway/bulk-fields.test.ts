@@ -7,6 +7,7 @@ import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import protobuf from 'protobufjs/light.js'
+import { Readable } from 'node:stream'
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
@@ -131,7 +132,13 @@ const server = storeServices({
   clusterId: () => 5n,
   destroyRange: () => Promise.resolve(undefined),
   external,
-  imports: { staging: () => staging, external, isInMemory: false, reservedPrefix: () => none },
+  imports: {
+    staging: () => staging,
+    external,
+    txnPages: () => Readable.from([]),
+    isInMemory: false,
+    reservedPrefix: () => none,
+  },
   exports: {
     peers: () => [follower, { ...follower, leaderId: 8 }],
     sha256: () => Promise.resolve(none),

@@ -18,6 +18,7 @@ import type { Caller } from '../grpc/call.js'
 import { reasonOf, refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { replayedEntry, selectedEntry } from './log-entries.js'
+import type { RebuiltIndexes, RebuiltTables } from './rebuilt-indexes.js'
 import { ReplayBatch } from './replay-batch.js'
 import { exhausted } from './staging.js'
 
@@ -36,6 +37,14 @@ interface Part {
   readonly rule: pb.RewriteRule | undefined
 }
 
+/** What the parts of one request share. */
+interface Run {
+  readonly keys: ReadingKeys
+  readonly storage: ExternalStorage
+  readonly batch: ReplayBatch
+  readonly rebuilt: RebuiltTables
+}
+
 export class Applies {
   readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = []
   #running = 0
@@ -45,6 +54,7 @@ export class Applies {
     readonly env: Env,
     readonly calls: StoreCalls,
     readonly external: ExternalStorages,
+    readonly rebuilt: RebuiltIndexes,
   ) {}
 
   /** @throws Refused with a region error; CallError */
@@ -57,9 +67,10 @@ export class Applies {
       const storage = await openBackend(this.external, caller.call!, request.storageBackend)
       try {
         await batch.check()
+        const run = { keys, storage, batch, rebuilt: await this.rebuilt.tables() }
         const bytes = parts.reduce((most, { meta }) => Math.max(most, memoryFor(meta)), 0)
         await this.#inTurn(bytes, async () => {
-          for (const part of parts) await this.#apply(part, keys, storage, batch)
+          for (const part of parts) await this.#apply(part, run)
           await batch.finish()
         })
       } finally {
@@ -114,7 +125,7 @@ export class Applies {
     })
   }
 
-  async #apply({ meta, rule }: Part, keys: ReadingKeys, storage: ExternalStorage, batch: ReplayBatch): Promise<void> {
+  async #apply({ meta, rule }: Part, { keys, storage, batch, rebuilt }: Run): Promise<void> {
     const { signal } = batch.caller.call!
     const checkCancelled = (): void => {
       if (signal.aborted) throw new CallError(Status.CANCELLED, 'the call was cancelled')
@@ -126,6 +137,7 @@ export class Applies {
       for (const entry of entriesOf(await this.#open(stored, meta, keys))) {
         const selected = selectedEntry(meta, rule, entry)
         const row = selected && replayedEntry(this.calls.v1Keys, meta, selected)
+        if (selected !== undefined && row !== undefined) rebuilt.checkData(selected, row)
         const wait = (row && batch.add(row)) ?? (++count % entriesAtOnce === 0 ? this.calls.pause(0) : undefined)
         if (wait === undefined) continue
         await wait

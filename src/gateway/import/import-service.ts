@@ -20,6 +20,7 @@ import { Downloads } from './downloads.js'
 import { duplicates } from './duplicates.js'
 import { filesOf, withFileNames } from './file-ids.js'
 import type { IngestedFile } from './file-ids.js'
+import { RebuiltIndexes } from './rebuilt-indexes.js'
 import { StagedStream } from './staged-stream.js'
 import { stagingFailure, stagingOf } from './staging.js'
 import type { ImportPorts } from './staging.js'
@@ -31,7 +32,7 @@ const busyMsMax = 60_000
 export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls, ports: ImportPorts): void {
   const service = new ImportService(env, calls, ports)
   const downloads = new Downloads(env, calls, ports)
-  const applies = new Applies(env, calls, ports.external)
+  const applies = new Applies(env, calls, ports.external, new RebuiltIndexes(ports.txnPages, calls.v1Keys))
   // karst has no import mode, and compacts by itself.
   const nothing = (): Promise<object> => Promise.resolve({})
   const onEventLoop =

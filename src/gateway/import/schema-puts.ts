@@ -20,9 +20,13 @@ import { refuse, Refused } from '../kv/region-errors.js'
 import { inText, withRefusals } from '../kv/store-calls.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { clientKeyOf, isWholeRecord, replayedEntry } from './log-entries.js'
+import { RebuiltIndexes } from './rebuilt-indexes.js'
+import type { RebuiltTables } from './rebuilt-indexes.js'
 import { ReplayBatch } from './replay-batch.js'
+import type { ImportPorts } from './staging.js'
 
 type BatchPut = UnaryCalls<TikvService>['RawBatchPut']
+export type SchemaPutPorts = Pick<ImportPorts, 'external' | 'txnPages'>
 
 const schemaKeyMark = 0x6d
 
@@ -38,8 +42,14 @@ const isFromBr = ({ cf, context, pairs, ttl, ttls }: RawBatchPutRequest): boolea
   pairs.every(isSchemaKey)
 
 /** @param ordinary  serves raw rows */
-export function withSchemaPuts(ordinary: BatchPut, env: Env, calls: StoreCalls, external: ExternalStorages): BatchPut {
+export function withSchemaPuts(
+  ordinary: BatchPut,
+  env: Env,
+  calls: StoreCalls,
+  { external, txnPages }: SchemaPutPorts,
+): BatchPut {
   const { v1Keys } = calls
+  const rebuilt = new RebuiltIndexes(txnPages, v1Keys)
   /** @returns undefined if the request is an ordinary one after all */
   const replay = withRefusals(inText, async (request: RawBatchPutRequest, caller: Caller) => {
     const { cf, context } = request
@@ -49,7 +59,7 @@ export function withSchemaPuts(ordinary: BatchPut, env: Env, calls: StoreCalls, 
       return cf === 'default'
         ? undefined
         : refuse(`only a point-in-time restore may write to column family "write": ${obstacle}`)
-    for (const row of rowsOf(calls, request)) await batch.add(row)
+    for (const row of rowsOf(calls, request, await rebuilt.tables())) await batch.add(row)
     await batch.finish()
     return {}
   })
@@ -79,14 +89,16 @@ async function obstacleOf(external: ExternalStorages, batch: ReplayBatch): Promi
 }
 
 /** Validates all records before any is written. @throws Refused */
-function rowsOf({ v1Keys }: StoreCalls, { cf, pairs }: RawBatchPutRequest): Row[] {
+function rowsOf({ v1Keys }: StoreCalls, { cf, pairs }: RawBatchPutRequest, rebuilt: RebuiltTables): Row[] {
   return pairs.flatMap(pair => {
     const invalid = (problem: string): never =>
       refuse(`cannot restore the schema key ${toHex(pair.key.subarray(0, 64))}: ${problem}`)
     if (pair.value.length === 0) invalid('its value is empty')
     if (cf === 'write' && !isWholeRecord(pair.value)) invalid('its value is not a commit record')
     try {
-      return replayedEntry(v1Keys, { cf, isDelete: false }, pair) ?? []
+      const row = replayedEntry(v1Keys, { cf, isDelete: false }, pair)
+      if (row !== undefined) rebuilt.checkSchema(pair, row)
+      return row ?? []
     } catch (error) {
       if (!(error instanceof LogFormatError)) throw error
       return invalid(error.message)

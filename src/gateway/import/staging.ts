@@ -6,6 +6,7 @@ import type { Result } from '../../common/result.js'
 import type { WriteBatches, WrittenRows } from '../../common/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../common/files/tikv-file.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
+import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import { CallError, Status } from '../grpc/call.js'
 import { reasonOf, Refused } from '../kv/region-errors.js'
 
@@ -35,6 +36,8 @@ export interface ImportPorts {
   /** Returns the store's staging area for files to ingest; undefined while the store is starting. */
   readonly staging: () => Staging | undefined
   readonly external: ExternalStorages
+  /** Scans the rows of the whole cluster, for TiDB's schema. */
+  readonly txnPages: TxnPages
   /** The store has no native threads to convert rows. */
   readonly isInMemory: boolean
   /** On a port with the V2 view: the prefix of the V1 view, if clients may not write there. Otherwise empty. */

@@ -9,7 +9,7 @@ import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
 import type { MethodTable } from '../grpc/method-table.js'
 import { withSchemaPuts } from '../import/schema-puts.js'
-import type { ImportPorts } from '../import/staging.js'
+import type { SchemaPutPorts } from '../import/schema-puts.js'
 import { withLargeBatches } from './large-batches.js'
 import { commandOf } from '../methods.js'
 import { lockWaitCommands } from './lock-waits.js'
@@ -37,7 +37,7 @@ export interface TikvServiceOptions extends StoreCallsOptions {
   readonly slowScore?: () => number
   readonly coprocessor?: Coprocessor
   /** If absent, the port does not serve BR's raw puts of schema keys. */
-  readonly imports?: Pick<ImportPorts, 'external'>
+  readonly imports?: SchemaPutPorts
 }
 
 /**
@@ -56,7 +56,7 @@ export function addTikvService(
   const running = new RunningRequests(requestBytesMax)
   const checked = checkedCommands(mapped, calls)
   const { env, imports } = options
-  const schemaPuts = imports && { RawBatchPut: withSchemaPuts(checked.RawBatchPut, env, calls, imports.external) }
+  const schemaPuts = imports && { RawBatchPut: withSchemaPuts(checked.RawBatchPut, env, calls, imports) }
   const commands = bounded({ ...checked, ...schemaPuts }, running)
   const BatchCommands = batchCommands(options.env, commands, new FastPath(options, calls, running))
   methods.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands })

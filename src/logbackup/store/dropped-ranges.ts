@@ -2,33 +2,23 @@
  * Reads which ranges TiDB has dropped. The log of `br log` cannot record a range destruction, and needs none for those:
  * it has the schema change that dropped them. TiDB lists them in two system tables, from which its GC destroys them.
  */
-import {
-  compareBytes,
-  concatBytes,
-  equalBytes,
-  fromHex,
-  fromUtf8,
-  textKey,
-  toHex,
-  utf8,
-} from '../../common/encoding/bytes.js'
-import { isObject, parseJson } from '../../common/encoding/json.js'
-import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
-import type { Row } from '../../common/encoding/rows.js'
+import { compareBytes, concatBytes, equalBytes, fromHex, textKey, toHex, utf8 } from '../../common/encoding/bytes.js'
+import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Env } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
-import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { tsZero, writeU64 } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 import type { KeySpan } from '../../wire/log-backup-messages.js'
+import { TidbMeta } from './tidb-meta.js'
+import type { TxnPages } from './tidb-meta.js'
 
 export interface DroppedRangesPorts {
   readonly env: Env
   readonly pd: Pick<PdClient, 'getGcStatus'>
   /** Where TiDB's keys are. */
   readonly codec: () => KeyCodec
-  /** Scans the cluster's transactional rows. */
-  readonly pages: (range: EngineRange, ts: Ts) => AsyncIterable<{ readonly rows: readonly Row[] }>
+  readonly pages: TxnPages
 }
 
 /** TiDB's GC moves a row to the second table, and destroys its range once more a day later. */
@@ -41,10 +31,6 @@ const rangesMax = 1_000_000
 const keyPattern = '(7480[\\da-f]{14}(?:5f69[\\da-f]{16})?)'
 /** The columns `start_key` and `end_key`. They are adjacent in row format 2, and four bytes apart in format 1. */
 const boundsPattern = new RegExp(`${keyPattern}(?:[^]{4})??${keyPattern}`)
-
-const hashType = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0x68)
-/** The prefix of the fields of one of TiDB's schema hashes. */
-const hashPrefix = (name: string): Uint8Array => concatBytes(utf8('m'), encodeBytes(utf8(name)), hashType)
 
 function recordPrefix(tableId: number): Uint8Array {
   const id = new Uint8Array(8)
@@ -97,33 +83,13 @@ export class DroppedRanges {
 
   async #listAt(ts: Ts): Promise<Map<string, string>> {
     const starts = new Map<string, string>()
-    for (const schemaId of await this.#idsIn('DBs', 'db_name', ['mysql'], ts)) {
-      for (const tableId of await this.#idsIn(`DB:${schemaId}`, 'name', tableNames, ts)) {
-        for await (const value of this.#values(recordPrefix(tableId), ts)) {
-          const [, start, end] = boundsPattern.exec(textKey(value)) ?? []
-          if (start !== undefined && starts.size < rangesMax) starts.set(end!, start)
-        }
+    const meta = new TidbMeta(this.#ports.pages, this.#ports.codec(), ts)
+    for (const tableId of await meta.tableIds('mysql', tableNames)) {
+      for await (const value of meta.values(recordPrefix(tableId))) {
+        const [, start, end] = boundsPattern.exec(textKey(value)) ?? []
+        if (start !== undefined && starts.size < rangesMax) starts.set(end!, start)
       }
     }
     return starts
-  }
-
-  /** The ids of the schemas or tables with the given names. */
-  async #idsIn(hash: string, nameField: string, names: readonly string[], ts: Ts): Promise<number[]> {
-    const ids: number[] = []
-    for await (const value of this.#values(hashPrefix(hash), ts)) {
-      const parsed = parseJson(fromUtf8(value))
-      if (!parsed.ok || !isObject(parsed.value)) continue
-      const { id, [nameField]: name } = parsed.value
-      if (Number.isSafeInteger(id) && isObject(name) && names.includes(name['L'] as string)) ids.push(id as number)
-    }
-    return ids
-  }
-
-  /** @param prefix  its last byte is below 0xff */
-  async *#values(prefix: Uint8Array, ts: Ts): AsyncGenerator<Uint8Array, void> {
-    const { codec, pages } = this.#ports
-    const end = prefix.with(-1, prefix.at(-1)! + 1)
-    for await (const { rows } of pages(codec().engineRange(prefix, end), ts)) for (const { value } of rows) yield value
   }
 }

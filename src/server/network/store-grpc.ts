@@ -12,6 +12,7 @@ import { addressOn, v1KeysOf, recordedView, viewOf } from '../../gateway/keys/ke
 import type { KeyView, Port } from '../../gateway/keys/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../../gateway/store-labels.js'
+import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import { dialProblem } from '../../transport/tls/tls-errors.js'
 import type { StoreMeta } from '../../wire/messages.js'
@@ -49,6 +50,7 @@ export interface StoreGrpcHost {
   readonly feed: FeedSource
   /** The store's staging area for files to ingest; undefined until the store has started. */
   readonly staging: () => Staging | undefined
+  readonly txnPages: TxnPages
   readonly logBackup: NonNullable<StoreGrpcOptions['logBackup']>
   /** The store's id; 0 until it has joined its cluster. */
   readonly storeId: () => StoreId | 0
@@ -174,12 +176,12 @@ export class StoreGrpc {
             .filter(({ state }) => state !== 'tombstone')
             .map(store => addressOn(port, store))
         const reservedPrefix = (): Uint8Array => (hidden && isHiding() ? hidden.raw(emptyBytes) : emptyBytes)
-        const { external, staging, folder } = this.#host
+        const { external, staging, txnPages, folder } = this.#host
         const { addDiagnostics } = await import('../diagnostics/service.js')
         return addDiagnostics(
           storeServices({
             coprocessor: this.#host.coprocessor,
-            imports: { external, staging, reservedPrefix, isInMemory: folder === undefined },
+            imports: { external, staging, txnPages, reservedPrefix, isInMemory: folder === undefined },
             exports: this.#host.exports,
             logBackup: this.#host.logBackup,
             external,

@@ -16,6 +16,7 @@ import { guardDestructions } from '../../logbackup/store/destruction-guard.js'
 import { DroppedRanges } from '../../logbackup/store/dropped-ranges.js'
 import { LogBackup } from '../../logbackup/store/log-backup.js'
 import { tidbCodecOf } from '../../logbackup/store/task-keys.js'
+import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import { versionedRows } from '../../mvcc/gc.js'
 import type { PdClient } from '../../pd/api.js'
 import { rawExpiring } from '../../rawkv/codec.js'
@@ -23,7 +24,7 @@ import { rawEvaluator } from '../../rawkv/evaluator.js'
 import type { StoreApi, StoreConfig, StoreDependencies } from '../../store/api.js'
 import { flushFirstRegion } from '../../store/recovery/recovery.js'
 import { createStore } from '../../store/store.js'
-import type { HandlersOf, RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
+import type { HandlersOf, RaftLinks, RpcChannel, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import { Incarnations } from '../../transport/auth/incarnations.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { PeerPaths } from '../../transport/peers/peer-paths.js'
@@ -123,6 +124,7 @@ export class StoreAssembly {
   readonly #v1: V1Transactions
   #links: ReturnType<typeof createRaftLinks> | undefined
   #checks: RegionChecks | undefined
+  #link: (() => ClusterLink) | undefined
   #pdSlowScore = 0
   identity: StoreIdentity | undefined
   /** This process's incarnation, set once PD has accepted it. */
@@ -206,6 +208,9 @@ export class StoreAssembly {
     return this.txns?.changes
   }
 
+  /** Scans the cluster's rows as a client. Use it only once the store serves requests. */
+  readonly txnPages: TxnPages = (range, ts) => this.#link!().txnPages(range, ts)
+
   /** Joins the cluster and starts serving. @throws StartupError */
   async join(): Promise<void> {
     const { env, secret, keeper, raftLog, leaderLocks, advanceMs, onJoined, onServing } = this.#place
@@ -248,6 +253,7 @@ export class StoreAssembly {
     store.start()
     this.store = store
     const serviceEnv = containedEnv(env)
+    this.#link = this.#lazyLink(serviceEnv, pd)
     this.txns = openTxns({
       store,
       env: serviceEnv,
@@ -309,6 +315,14 @@ export class StoreAssembly {
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
   }
 
+  #lazyLink(env: Env, pd: PdClient): () => ClusterLink {
+    const hello = (): Hello => ({ ...this.hello(), role: 'client', nodeId: 0 })
+    const open = (address: string): RpcChannel => openChannel({ env, address, hello })
+    let link: ClusterLink | undefined
+    this.#closers.add(() => link?.close())
+    return () => (link ??= new ClusterLink({ env, pd, timeoutMs: 10_000, openChannel: open }))
+  }
+
   /** @returns the handlers that it replaces */
   #openLogBackup(
     env: Env,
@@ -321,26 +335,8 @@ export class StoreAssembly {
     const { storeId, clusterId } = this.identity!
     const log = new LogBackup({ env, host, storeId, clusterId, incarnation: this.incarnation!, store, changes, pd })
     this.logBackup = log
-    const hello = (): Hello => ({ ...this.hello(), role: 'client', nodeId: 0 })
-    let link: ClusterLink | undefined
-    const dropped = new DroppedRanges({
-      env,
-      pd,
-      codec: () => tidbCodecOf(host.isV1()),
-      pages: (range, ts) => {
-        link ??= new ClusterLink({
-          env,
-          pd,
-          timeoutMs: 10_000,
-          openChannel: address => openChannel({ env, address, hello }),
-        })
-        return link.txnPages(range, ts)
-      },
-    })
-    this.#closers.add(() => {
-      log.close()
-      link?.close()
-    })
+    const dropped = new DroppedRanges({ env, pd, codec: () => tidbCodecOf(host.isV1()), pages: this.txnPages })
+    this.#closers.add(() => log.close())
     const guard = { env, store, pd, log, dropped, destructions, isV1: host.isV1 }
     return { KvDeleteRange: this.#knowing(env, 'logBackup', guardDestructions(guard, handlers.KvDeleteRange)) }
   }

@@ -430,6 +430,7 @@ export class StoreNode implements StorePageSource {
         external,
         feed: { changes: () => assembly.changes, consumers },
         staging: () => this.store?.ingests,
+        txnPages: assembly.txnPages,
         logBackup: () => assembly.logBackup,
         diagnosed: {
           folder,

@@ -1,4 +1,7 @@
-/** `br restore point` is resumed after a failure, and then continued to a later point, with the commands of docs/br.md. */
+/**
+ * `br restore point` is resumed after a failure, and then continued to a later point, with the commands of docs/br.md. A third run is
+ * refused, because it would change an index that BR has rebuilt.
+ */
 import assert from 'node:assert/strict'
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,6 +15,7 @@ import type { Contents } from './stage.js'
 
 const page = 'br.md'
 const [logging, secondRuns] = logSections
+const [firstTime, secondTime] = ['2027-01-05 14:03:07+0100', '2027-01-05 15:00:00+0100']
 const largeId = (1n << 63n) + 12_345n
 
 interface Log {
@@ -20,6 +24,8 @@ interface Log {
   /** The page's two times. */
   readonly times: Record<string, string>
   readonly points: readonly Contents[]
+  /** Later timestamps: after a change of the rebuilt index's entries, and then of its table's definition. */
+  readonly refused: { readonly entries: string; readonly definition: string }
 }
 
 /** Each step ends in a flush. The table `later` exists only in the log, so its id in the target is known only from BR's record. */
@@ -34,18 +40,23 @@ async function writeLog(source: Testbed, shell: PageShell): Promise<Log> {
   }
   try {
     await sql.query(`create database shop; use shop;
-      create table people (id int primary key, n int, key (n)); insert into people values (1, 1), (2, 2)`)
+      create table people (id int primary key, n int, key (n)); insert into people values (1, 1), (2, 2);
+      create table stock (id int primary key, n int, sold int); insert into stock values (1, 1, 0), (2, 2, 0)`)
     await shell.block(page, logging, 0)
     await step(
       'create table later (id int primary key, n int, key (n)); insert into later values (1, 1), (2, 2), (3, 3)',
     )
-    const first = await step('delete from later where id = 1; update people set n = n + 10')
+    const first = await step(`delete from later where id = 1; update people set n = n + 10;
+      alter table stock add index by_n (n); insert into stock values (3, 3, 0)`)
     const second = await step(`update later set n = 7 where id = 2; delete from people where id = 1;
-      create table last (id int primary key); insert into last values (1)`)
+      create table last (id int primary key); insert into last values (1); update stock set sold = 1`)
+    const [entries] = await step('update stock set n = n + 10')
+    const [definition] = await step('alter table stock add column note text')
     await ledger.expectWhole()
     await shell.run('br log stop --task-name shop --pd 10.0.0.1:2379')
-    const times = { '2027-01-05 14:03:07+0100': first[0], '2027-01-05 15:00:00+0100': second[0] }
-    return { bucket: join(source.folder, 'shell/bucket'), times, points: [first[1], second[1]] }
+    const times = { [firstTime]: first[0], [secondTime]: second[0] }
+    const points = [first[1], second[1]]
+    return { bucket: join(source.folder, 'shell/bucket'), times, points, refused: { entries, definition } }
   } finally {
     sql.destroy()
     await ledger.close()
@@ -102,6 +113,12 @@ async function restoreTwice(shell: PageShell, log: Log, tableId: bigint, hasLarg
     assert.deepEqual(await contentsOf(sql), log.points[1])
     assert.ok(!(await isPaused()))
     console.log(`# resumed and continued, with a ${hasLargeId ? 'large' : 'new'} cluster id`)
+
+    const change = hasLargeId ? 'definition' : 'entries'
+    const later = { ...names, [firstTime]: log.times[secondTime]!, [secondTime]: log.refused[change] }
+    const refusal = new RegExp(`rebuilt an index of shop.stock under a new id, and the log changes [\\w' ]+ ${change}`)
+    await assert.rejects(shell.block(page, secondRuns, 0, later), refusal)
+    console.log(`# refused to continue over the ${change} of a rebuilt index`)
     sql.destroy()
   })
 }
