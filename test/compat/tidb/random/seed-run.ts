@@ -41,7 +41,11 @@ export class SeedRun {
   readonly #site: Site
   readonly #counts: Counts
   readonly #opened: Sql[] = []
-  readonly #marks = new Map<number, Readonly<Record<'karst' | 'reference', string>>>()
+  /** karst's timestamp at each mark. */
+  readonly #marks = new Map<number, string>()
+  /** unistore's rows for the reads at a mark. It runs them at the mark, because its snapshot reads can miss a row that has grown since. */
+  readonly #rowsAtMarks = new Map<Read, string[]>()
+  #steps: readonly Step[] = []
   #karst!: Sessions & { readonly cached: Sql }
   #reference!: Sessions
   #store: StoreSteps | undefined
@@ -64,6 +68,7 @@ export class SeedRun {
       reader: await open(tidb),
     })
     this.#firstTable = tables[0]!
+    this.#steps = steps
     try {
       this.#karst = { ...(await sessions(plain)), cached: await open(cached) }
       this.#reference = await sessions(reference)
@@ -105,15 +110,8 @@ export class SeedRun {
           await this.#onKarst(step.session, step.text),
           await this.#onReference(step.session, step.text),
         )
-      case 'mark': {
-        const now = async ({ writer }: Sessions): Promise<string> => {
-          await writer.query('begin')
-          const ts = await scalar(writer, 'select @@tidb_current_ts')
-          await writer.query('rollback')
-          return ts!
-        }
-        return void this.#marks.set(step.mark, { karst: await now(this.#karst), reference: await now(this.#reference) })
-      }
+      case 'mark':
+        return await this.#mark(step.mark)
       case 'split':
         this.#counts.splits++
         return void (await this.#onKarst('writer', step.text))
@@ -125,20 +123,31 @@ export class SeedRun {
         return await this.#store!.rollback()
       case 'gc':
         this.#counts['GC rounds']++
-        return await (await this.#storeSteps()).collect(BigInt(this.#marks.get(step.mark)!.karst))
+        return await (await this.#storeSteps()).collect(BigInt(this.#marks.get(step.mark)!))
     }
   }
 
-  async #read({ query, view, variables, isCopied }: Read): Promise<void> {
-    const [mark, session] = [
-      typeof view === 'number' ? this.#marks.get(view) : undefined,
-      view === 'holder' ? view : 'reader',
-    ] as const
-    const snapshot = (ts = ''): string => `tidb_snapshot = '${ts}'`
-    if (session === 'reader') await this.#onReference(session, `set ${snapshot(mark?.reference)}`)
-    const wanted = await this.#onReference(session, query.reference, query.isOrdered)
+  async #mark(mark: number): Promise<void> {
+    const { writer } = this.#karst
+    await writer.query('begin')
+    this.#marks.set(mark, (await scalar(writer, 'select @@tidb_current_ts'))!)
+    await writer.query('rollback')
+    for (const step of this.#steps) {
+      if (step.kind === 'read' && step.view === mark) this.#rowsAtMarks.set(step, await this.#wanted(step))
+    }
+  }
+
+  #wanted({ query, view }: Read): Promise<string[]> {
+    return this.#onReference(view === 'holder' ? view : 'reader', query.reference, query.isOrdered)
+  }
+
+  async #read(read: Read): Promise<void> {
+    const { query, view, variables, isCopied } = read
+    const session = view === 'holder' ? view : 'reader'
+    const snapshot = typeof view === 'number' ? this.#marks.get(view)! : ''
+    const wanted = this.#rowsAtMarks.get(read) ?? (await this.#wanted(read))
     const compare = async (on: typeof session | 'cached', set: string, times: number): Promise<void> => {
-      await this.#onKarst(on, on === 'holder' ? set : `${set}, ${snapshot(mark?.karst)}`)
+      await this.#onKarst(on, on === 'holder' ? set : `${set}, tidb_snapshot = '${snapshot}'`)
       for (let count = 0; count < times; count++) {
         assertSame(await this.#onKarst(on, query.text, query.isOrdered), wanted)
         this.#counts.queries++
