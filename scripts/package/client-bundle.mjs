@@ -7,8 +7,11 @@ import { SetupError } from '../install/setup-error.mjs'
 
 /** Pure JavaScript. Bundled because it takes over 4 MB on disk when installed with its own dependencies. */
 const allowedPackages = ['prom-client']
-/** prom-client is CommonJS and requires Node's built-in modules. */
-const banner = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
+/**
+ * prom-client is CommonJS and requires Node's built-in modules, for which any path will do. `import.meta.url` will not: it is undefined
+ * once a user's bundler has turned this file into CommonJS.
+ */
+const banner = "import { createRequire as karstCreateRequire } from 'node:module'; const require = karstCreateRequire(process.execPath);"
 
 /** @returns {Promise<{ code: string, packageFolders: string[] }>} the folders of the bundled packages are relative to the package root */
 export async function bundleClient() {

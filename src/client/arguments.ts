@@ -8,6 +8,7 @@ import { keyspaceBounds, wireKey, wireKeyOfText, wirePrefixBytes, writeWirePrefi
 import { boundBytesMax, ttlSecondsMax } from '../rawkv/limits.js'
 import { InvalidArgumentError, LimitExceededError } from './errors.js'
 import { familyOfRange } from './value-keys.js'
+import type { Plain } from './value-keys.js'
 
 /** A key or a value. A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array
@@ -19,6 +20,11 @@ export type TxnKey = Uint8Array & { readonly [owner]: 'txn' }
 /** A string, bytes, or a typed key from `rawKeys`. */
 export type RawKeyInput = string | (Uint8Array & { readonly [owner]?: 'raw' })
 export type TxnKeyInput = string | (Uint8Array & { readonly [owner]?: 'txn' })
+/**
+ * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`. The overload that a
+ * method had before typed values comes last, because `bind` and `Parameters` see only that one.
+ */
+export type UntypedKey = Plain<string | (Uint8Array & { readonly [owner]?: undefined })>
 
 /** The range [start, end), or all keys with a prefix. A missing or empty bound leaves that side unbounded. */
 export type KeyRangeInput<K extends Bytes = Bytes> =

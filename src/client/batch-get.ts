@@ -3,6 +3,7 @@ import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import { Batch, requestBytesMax, requestKeysMax } from './batch.js'
 import { outcomeError } from './raw-scan.js'
+import { withTimeLeft } from './region-call.js'
 import type { CallSettings } from './region-call.js'
 import type { Router } from './router.js'
 
@@ -14,7 +15,7 @@ export async function getBatch(router: Router, keys: PackedKeys, settings: CallS
   const values = await getTogether(router, keys, settings)
   if (values.length === keys.length) return values
   const timeoutMs = Math.max(1, Math.ceil(settings.timeoutMs - (router.nowMs - startedAtMs)))
-  return values.concat(await getApart(router, keys.unpack().slice(values.length), { ...settings, timeoutMs }))
+  return values.concat(await getApart(router, keys.unpack().slice(values.length), withTimeLeft(settings, timeoutMs)))
 }
 
 /**

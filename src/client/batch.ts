@@ -3,7 +3,15 @@ import { compareBytes } from '../common/encoding/bytes.js'
 import type { LimitName } from '../common/flow/limits.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import type { RequestContext, RpcName, Requests, Responses } from '../wire/messages.js'
-import { KarstError, LimitExceededError, PartialWriteError, TimeoutError, UndeterminedError } from './errors.js'
+import {
+  givenMsOf,
+  KarstError,
+  LimitExceededError,
+  PartialWriteError,
+  TimeoutError,
+  UndeterminedError,
+} from './errors.js'
+import { withTimeLeft } from './region-call.js'
 import type { CallSettings, Outcome } from './region-call.js'
 import type { Route } from './region-cache.js'
 import type { Router } from './router.js'
@@ -218,8 +226,8 @@ export class Batch<N extends RpcName> {
 
   #left(): CallSettings {
     const timeoutMs = Math.ceil(this.#deadlineMs - this.#router.nowMs)
-    if (timeoutMs <= 0) throw new TimeoutError(this.#settings.timeoutMs, 'regions of a batch kept moving')
-    return timeoutMs === this.#settings.timeoutMs ? this.#settings : { ...this.#settings, timeoutMs }
+    if (timeoutMs <= 0) throw new TimeoutError(givenMsOf(this.#settings), 'regions of a batch kept moving')
+    return timeoutMs === this.#settings.timeoutMs ? this.#settings : withTimeLeft(this.#settings, timeoutMs)
   }
 
   #fail(part: Part, error: unknown, done: () => void): void {

@@ -5,7 +5,8 @@ import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import { checkOptions, toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
-import type { KeyRangeInput, ReadFrom } from './arguments.js'
+import type { KeyRangeInput, ReadFrom, TxnKey, TxnKeyInput } from './arguments.js'
+import { inCaller } from './caller-stack.js'
 import type { OpenTunnel } from './detour.js'
 import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.js'
 import type { DestroyOptions, EngineRange } from './destroy-range.js'
@@ -17,14 +18,17 @@ import type { ReadOptions } from './raw-client.js'
 import { openRouter } from './router.js'
 import type { Router } from './router.js'
 import type { StorePool } from './store-pool.js'
+import type { Tracing } from './tracing.js'
+import type { CommitTsOption, Committed } from './txn/get-options.js'
 import type { LargeTransaction, LargeTxnOptions } from './txn/large-transaction.js'
-import type { TxnTicket } from './txn/errors.js'
+import type { TxnTicket, TxnTicketJson } from './txn/errors.js'
 import type { Snapshot, SnapshotOptions } from './txn/snapshot.js'
 import type { Transaction, TxnOptions } from './txn/transaction.js'
 import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/watch.js'
 import { TxnClient } from './txn/txn-client.js'
 import type { TransactOptions, TxnFate } from './txn/txn-client.js'
 import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
+import type { Plain, ValueKey } from './value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
 import type { FieldsOf, WarningSink } from './warnings.js'
 
@@ -69,6 +73,8 @@ export interface ClientParts {
   readonly onWarning?: WarningSink | undefined
   /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
   readonly hasV1Ttl?: () => Promise<boolean>
+  /** Where requests and transactions are published. Default: nowhere. */
+  readonly tracing?: Tracing | undefined
 }
 
 export const defaultTimeoutMs = 10_000
@@ -89,9 +95,10 @@ export class KarstClient {
   readonly #gate: Gate | undefined
   readonly #onClose: (() => void) | undefined
   #isClosed = false
+  #closing: Promise<void> | undefined
 
   constructor(parts: ClientParts, options: ClientOptions = {}) {
-    const { env, pd, openChannel, openTunnel, prefersStoreTimestamps } = parts
+    const { env, pd, openChannel, openTunnel, prefersStoreTimestamps, tracing } = parts
     const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom } = options
     const labels = toLabels(options.labels ?? {})
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
@@ -106,7 +113,7 @@ export class KarstClient {
     this.pd = pdUntil(pd, isClosed, warnings)
     this.#onClose = parts.onClose
     const aborts = parts.aborts ?? new AbortWatch()
-    const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels })
+    const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels, tracing })
     const defaults = { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels, warnings }
     const { hasV1Ttl } = parts
     if (keyspace === v1Keyspace && options.allowV1Keys !== true && hasV1Ttl !== undefined) {
@@ -144,8 +151,23 @@ export class KarstClient {
    * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself. The commit waits for calls
    * that `body` did not await, and fails if one of them fails.
    */
-  transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T> {
+  transact<T>(
+    body: (txn: Transaction) => Promise<T> | T,
+    options: TransactOptions & CommitTsOption,
+  ): Promise<Committed<T>>
+  transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T>
+  transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<unknown> {
     return this.#txn.transact(body, options)
+  }
+
+  /**
+   * Adds to a counter in a transaction of its own, and returns the new value. See `Transaction.add`. After CommitUndeterminedError,
+   * `fateOf` tells whether the amount was added.
+   */
+  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: ReadOptions): Promise<number>
+  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: ReadOptions): Promise<bigint>
+  add(key: TxnKeyInput, amount: unknown, options?: ReadOptions): Promise<unknown> {
+    return this.#txn.add(key, amount, options)
   }
 
   /**
@@ -159,19 +181,19 @@ export class KarstClient {
   /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
   watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In>
   watch(options: WatchOptions): Watch
-  watch(options: WatchOptions): Watch<unknown> {
+  watch(options: object): unknown {
     return this.#txn.watch(options)
   }
 
   /**
-   * Returns the outcome of a transaction whose `commit` rejected with CommitUndeterminedError. Pass the error, or its `startTs` and
-   * `primary`. A transaction that is still undecided is rolled back, so the result is final.
+   * Returns the outcome of a transaction whose `commit` rejected with CommitUndeterminedError. Pass the error, its parsed JSON, or
+   * its `startTs` and `primary`. A transaction that is still undecided is rolled back, so the result is final.
    *
    * Call it within `gc.life-time`. After that, GC may have deleted the commit record, and the call rejects with TooOldError if it finds
    * none.
    */
-  fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate> {
-    return this.#txn.fateOf(txn, options)
+  fateOf(txn: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate> {
+    return inCaller(this.#txn.fateOf(txn, options))
   }
 
   /**
@@ -187,7 +209,9 @@ export class KarstClient {
     if (unknown !== undefined)
       throw new InvalidArgumentError(`destroyKeys has no option ${unknown}: use only or timeoutMs`)
     const { only, timeoutMs = this.#timeoutMs } = options
-    await destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs: toTimeoutMs(timeoutMs) })
+    await inCaller(
+      destroyKeys(this.#router, this.pd, this.#keyspace, range, { only, timeoutMs: toTimeoutMs(timeoutMs) }),
+    )
   }
 
   /**
@@ -199,7 +223,7 @@ export class KarstClient {
    */
   destroyRange(range: EngineRange, timeoutMs = this.#timeoutMs): Promise<void> {
     this.#warnings.checkOptions(rangeNames, range)
-    return destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs))
+    return inCaller(destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs)))
   }
 
   /** The client's statistics of retries and routing, by Prometheus series name. `clientMetrics` formats them as a metrics page. */
@@ -233,9 +257,20 @@ export class KarstClient {
     const cleanup = this.#txn.close()
     if (cleanup === undefined) this.#leave()
     else
-      void cleanup.then(() => {
+      this.#closing = cleanup.then(() => {
         this.#leave()
       })
+  }
+
+  /** For `using`: calls `close`. */
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  /** For `await using`: calls `close`, and waits for the commits and rollbacks that it lets finish. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close()
+    await this.#closing
   }
 
   #leave(): void {

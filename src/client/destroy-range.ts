@@ -148,7 +148,7 @@ async function destroyPart(
       'KvDeleteRange',
       { key: at, isBefore: false },
       context => ({ context, start: at, end }),
-      { kind: 'idempotentWrite', timeoutMs: leftMs, signal: undefined },
+      { kind: 'idempotentWrite', timeoutMs: leftMs, givenMs: progress.timeoutMs, signal: undefined },
     )
     if (outcome.kind !== 'done') return outcomeError(outcome)
     progress.regions++

@@ -1,4 +1,6 @@
 import { fromUtf8, toHex } from '../common/encoding/bytes.js'
+import { errorJson } from '../common/error-json.js'
+import { typedKeyText } from './tuple-encoding.js'
 
 /**
  * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
@@ -43,6 +45,11 @@ export class KarstError extends Error {
   ) {
     super(message, options)
   }
+
+  /** For `JSON.stringify`: the name, message, stack, cause and fields. A bigint becomes a string, and bytes become `{ hex }`. */
+  toJSON(): Record<string, unknown> {
+    return errorJson(this)
+  }
 }
 
 /** A write was sent, but its outcome is unknown. The client does not retry it unless `retryUndetermined` is set. */
@@ -65,6 +72,13 @@ export class TimeoutError extends KarstError {
   }
 }
 
+/** A time limit. `givenMs` is the limit that the caller set, if `timeoutMs` is only a part of it or is cut short by it. */
+export interface TimeLimit {
+  readonly timeoutMs: number
+  readonly givenMs?: number | undefined
+}
+export const givenMsOf = ({ givenMs, timeoutMs }: TimeLimit): number => givenMs ?? timeoutMs
+
 /** The caller's signal was aborted. A write that fails with this error was not applied. */
 export class AbortedError extends KarstError {
   override readonly name = 'AbortedError'
@@ -74,9 +88,13 @@ export class AbortedError extends KarstError {
 }
 
 const shownBytesMax = 64
+const shownCharsMax = 160
 
-/** Formats a key for a message, truncated if it is long. */
+/** Formats a key for a message, truncated if it is long. A typed key is shown by its parts. */
 export function keyText(key: Uint8Array): string {
+  const typed = typedKeyText(key)
+  if (typed !== undefined)
+    return typed.length > shownCharsMax ? `${typed.slice(0, shownCharsMax)}… (${key.length} bytes)` : typed
   const start = key.subarray(0, shownBytesMax)
   const text = start.every(byte => byte >= 0x20 && byte < 0x7f) ? `"${fromUtf8(start)}"` : `x'${toHex(start)}'`
   return key.length > shownBytesMax ? `${text}… (${key.length} bytes)` : text
@@ -92,7 +110,12 @@ export class LimitExceededError extends KarstError {
     readonly max: number,
     key?: Uint8Array,
   ) {
-    const where = key === undefined ? '' : `, at the key that begins with ${keyText(key.subarray(0, shownBytesMax))}`
+    const where =
+      key === undefined
+        ? ''
+        : typedKeyText(key) === undefined
+          ? `, at the key that begins with ${keyText(key.subarray(0, shownBytesMax))}`
+          : `, at the key ${keyText(key)}`
     super('LimitExceeded', `${limit}: ${actual}, at most ${max}${where}`)
   }
 }

@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { AbortWatch } from '../transport/outgoing/abort-watch.js'
+import { withTimeLeft } from './region-call.js'
 import type { CallSettings } from './region-call.js'
 import { Waits } from './txn/waits.js'
 
@@ -33,9 +34,9 @@ export class Gate {
   /** Like `open`, within the limits of a request. @returns its settings, with the time that is left */
   async pass(settings: CallSettings): Promise<CallSettings> {
     const { clock } = this.#env
-    const { timeoutMs, signal } = settings
+    const { timeoutMs, givenMs, signal } = settings
     const atMs = clock.monotonicMs() + timeoutMs
-    await this.#waits.within(this.open(), { atMs, timeoutMs, signal }, 'the keyspace is still being checked')
-    return { ...settings, timeoutMs: Math.max(1, Math.ceil(atMs - clock.monotonicMs())) }
+    await this.#waits.within(this.open(), { atMs, timeoutMs, givenMs, signal }, 'the keyspace is still being checked')
+    return withTimeLeft(settings, Math.max(1, Math.ceil(atMs - clock.monotonicMs())))
   }
 }

@@ -1,6 +1,17 @@
 import { fromUtf8 } from '../common/encoding/bytes.js'
 import { toBytes } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
+import {
+  codes,
+  pushDouble,
+  pushInteger,
+  pushTerminated,
+  readBoolean,
+  readDouble,
+  readInteger,
+  readTerminated,
+} from './tuple-encoding.js'
+import type { KeyCursor } from './tuple-encoding.js'
 
 /**
  * The type of one element of a typed key. Keys sort by their elements, from left to right. The encoding is that of FoundationDB's tuple
@@ -13,67 +24,6 @@ export interface KeyElement<T> {
   encode(value: T, into: number[]): void
   /** @returns undefined if the bytes at the cursor are not an element of this type */
   decode(from: KeyCursor): T | undefined
-}
-
-export interface KeyCursor {
-  readonly bytes: Uint8Array
-  at: number
-}
-
-const codes = { bytes: 0x01, text: 0x02, zero: 0x14, double: 0x21, false: 0x26, true: 0x27 }
-const integerBytesMax = 8
-const escaped = 0xff
-
-/** A zero byte ends the element, so that `a` sorts before `ab` whatever follows. Zeros inside it are escaped with 0xff. */
-function pushTerminated(code: number, bytes: Uint8Array, into: number[]): void {
-  into.push(code)
-  for (const byte of bytes) {
-    into.push(byte)
-    if (byte === 0) into.push(escaped)
-  }
-  into.push(0)
-}
-
-function readTerminated(code: number, from: KeyCursor): Uint8Array | undefined {
-  const { bytes } = from
-  if (bytes[from.at] !== code) return undefined
-  const plain: number[] = []
-  for (let at = from.at + 1; at < bytes.length; at++) {
-    const byte = bytes[at]!
-    if (byte === 0) {
-      if (bytes[at + 1] !== escaped) {
-        from.at = at + 1
-        return Uint8Array.from(plain)
-      }
-      at++
-    }
-    plain.push(byte)
-  }
-  return undefined
-}
-
-const scratch = new DataView(new ArrayBuffer(8))
-
-/** The type code holds the length, so shorter magnitudes are nearer to zero. Negative numbers are inverted to reverse their order. */
-function pushInteger(value: bigint, into: number[]): void {
-  scratch.setBigUint64(0, value < 0n ? -value : value)
-  let from = 0
-  while (from < integerBytesMax && scratch.getUint8(from) === 0) from++
-  const count = integerBytesMax - from
-  into.push(value < 0n ? codes.zero - count : codes.zero + count)
-  for (let at = from; at < integerBytesMax; at++)
-    into.push(value < 0n ? scratch.getUint8(at) ^ 0xff : scratch.getUint8(at))
-}
-
-function readInteger(from: KeyCursor): bigint | undefined {
-  const size = (from.bytes[from.at] ?? 0) - codes.zero
-  const count = Math.abs(size)
-  if (count > integerBytesMax || from.at + 1 + count > from.bytes.length) return undefined
-  let magnitude = 0n
-  for (let at = 1; at <= count; at++)
-    magnitude = (magnitude << 8n) | BigInt(from.bytes[from.at + at]! ^ (size < 0 ? 0xff : 0))
-  from.at += 1 + count
-  return size < 0 ? -magnitude : magnitude
 }
 
 function refuse(noun: string, value: unknown): never {
@@ -130,20 +80,9 @@ export const double: KeyElement<number> = {
   noun: 'a number',
   encode: (value, into) => {
     if (typeof value !== 'number' || Number.isNaN(value)) refuse(double.noun, value)
-    // Normalize -0, which would otherwise be a different key from 0.
-    scratch.setFloat64(0, value === 0 ? 0 : value)
-    into.push(codes.double)
-    const isNegative = value < 0
-    for (let at = 0; at < 8; at++) into.push(scratch.getUint8(at) ^ (isNegative ? 0xff : at === 0 ? 0x80 : 0))
+    pushDouble(value, into)
   },
-  decode: from => {
-    if (from.bytes[from.at] !== codes.double || from.at + 9 > from.bytes.length) return undefined
-    const isNegative = from.bytes[from.at + 1]! < 0x80
-    for (let at = 0; at < 8; at++)
-      scratch.setUint8(at, from.bytes[from.at + 1 + at]! ^ (isNegative ? 0xff : at === 0 ? 0x80 : 0))
-    from.at += 9
-    return scratch.getFloat64(0)
-  },
+  decode: readDouble,
 }
 
 /** `false` sorts before `true`. */
@@ -152,10 +91,5 @@ export const boolean: KeyElement<boolean> = {
   encode: (value, into) => {
     into.push(typeof value === 'boolean' ? (value ? codes.true : codes.false) : refuse(boolean.noun, value))
   },
-  decode: from => {
-    const code = from.bytes[from.at]
-    if (code !== codes.true && code !== codes.false) return undefined
-    from.at++
-    return code === codes.true
-  },
+  decode: readBoolean,
 }

@@ -57,6 +57,14 @@ const warnAgainMs = 30_000
 /** `http://host:port/` → `host:port` */
 export const addressOf = (url: string): string => url.replace(/^[a-z]+:\/\//, '').replace(/\/.*$/, '')
 
+/** @returns undefined if a PD member has responded */
+function failureOf(response: CallResult<'GetMembers'>): string | undefined {
+  if (!response.answered) return response.failure.reason
+  return !response.result.ok && response.result.error.kind === 'Unimplemented'
+    ? "it is a karst store or a peer port of PD: use PD's client port, 2379 by default"
+    : undefined
+}
+
 /** A client's view of PD: the members' addresses, and the current leader. */
 export class PdLeader {
   readonly #env: Env
@@ -80,6 +88,8 @@ export class PdLeader {
   #answering = new Set<string>()
   /** Set when a member rejected this node's cluster secret or TLS failed, until a member responds. */
   #authFailure: string | undefined
+  /** Why each address that is not a responding member failed in the last search. */
+  readonly #failures = new Map<string, string>()
   #hasSearched = false
   #requestsOpen = 0
   #responseCount = 0
@@ -114,9 +124,12 @@ export class PdLeader {
 
   get whyNone(): string {
     if (this.#authFailure !== undefined) return this.#authFailure
-    return this.#answering.size === 0
-      ? 'no PD member answers'
-      : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
+    if (this.#answering.size > 0) return `${[...this.#answering].join(', ')} answers, but no member of PD leads`
+    const causes = this.#addresses.flatMap(address => {
+      const failure = this.#failures.get(address)
+      return failure === undefined ? [] : [`${address}: ${failure}`]
+    })
+    return `no PD member answers${causes.length === 0 ? '' : ` (${causes.join('; ')})`}`
   }
 
   #channel(address: string): RpcChannel {
@@ -277,7 +290,13 @@ export class PdLeader {
       let grace: Timer | undefined
       for (const address of candidates) {
         this.#requestMembers(address, (named, response) => {
-          if (response.answered) answering.add(address)
+          const failure = failureOf(response)
+          // While the channel waits to dial again, requests time out. That must not hide what answered before.
+          const isVague = !response.answered && response.failure.kind === 'Timeout' && this.#failures.has(address)
+          if (failure === undefined) {
+            answering.add(address)
+            this.#failures.delete(address)
+          } else if (!isVague) this.#failures.set(address, failure)
           if (response.answered) this.#authFailure = undefined
           else if (/cluster secret|TLS/.test(response.failure.reason))
             this.#authFailure = `${address}: ${response.failure.reason}`
@@ -341,6 +360,7 @@ export class PdLeader {
     for (const [address, channel] of this.#channels) {
       if (this.#addresses.includes(address)) continue
       this.#channels.delete(address)
+      this.#failures.delete(address)
       this.#detours.get(address)?.close()
       this.#detours.delete(address)
       channel.close()

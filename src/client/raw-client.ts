@@ -15,15 +15,20 @@ import {
   toWireKeys,
   toWireRange,
 } from './arguments.js'
-import type { Bytes, KeyRangeInput, RawKeyInput } from './arguments.js'
+import type { Bytes, KeyRangeInput, RawKey, RawKeyInput, UntypedKey } from './arguments.js'
 import { getBatch } from './batch-get.js'
 import { Batch } from './batch.js'
+import { inCaller, rejection, withCallerStack } from './caller-stack.js'
 import { InvalidArgumentError, PartialWriteError, TimeoutError } from './errors.js'
 import { explaining, wantsExplanation } from './explain.js'
 import type { Explained, ExplainOption } from './explain.js'
 import { RawScan, outcomeError, ownValue, upper } from './raw-scan.js'
+import { withTimeLeft } from './region-call.js'
 import type { Build, CallKind, CallSettings, Outcome } from './region-call.js'
 import type { Router } from './router.js'
+import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './typed-values.js'
+import { familyOf, familyOfRange } from './value-keys.js'
+import type { Input, Plain, ValueKey, ValueRange, ValueRow, ValuesOf } from './value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
 import type { FieldsOf } from './warnings.js'
 
@@ -59,15 +64,23 @@ export interface ScanOptions extends ReadOptions {
   readonly pageRows?: number
 }
 
-export interface Swap {
+export interface Swap<V = Uint8Array> {
   readonly swapped: boolean
   /** The value before the operation, whether or not it was swapped. undefined if the key did not exist. */
-  readonly previous: Uint8Array | undefined
+  readonly previous: V | undefined
 }
 
 export type PutPair =
-  | readonly [key: RawKeyInput, value: Bytes]
-  | { readonly key: RawKeyInput; readonly value: Bytes; readonly ttlSeconds?: number }
+  | readonly [key: Plain<RawKeyInput>, value: Bytes]
+  | { readonly key: Plain<RawKeyInput>; readonly value: Bytes; readonly ttlSeconds?: number }
+
+/** A pair whose key has a codec. */
+export type ValuePair<In> =
+  | readonly [key: ValueKey<RawKey, unknown, In>, value: Input<In>]
+  | { readonly key: ValueKey<RawKey, unknown, In>; readonly value: Input<In>; readonly ttlSeconds?: number }
+
+type ValueScan<V, In, Value = V> = RawScan<ValueRow<ValueKey<RawKey, V, In>, Value>>
+type WithValues = ScanOptions & { readonly keysOnly?: false }
 
 export const readFields: FieldsOf<ReadOptions> = { timeoutMs: true, signal: true }
 const writeFields: FieldsOf<WriteOptions> = { ...readFields, retryUndetermined: true }
@@ -105,6 +118,7 @@ const putSlab = new ByteSlab()
  *
  * Methods reject only with KarstError:
  * - InvalidArgument, LimitExceeded: nothing was sent.
+ * - InvalidValue: a codec rejected a value, and nothing was written.
  * - Timeout, Aborted, PdUnavailable, Closed: nothing was written.
  * - PartialWrite: a batch or range was written in some regions only.
  * - Undetermined: the write may have been applied.
@@ -131,11 +145,23 @@ export class RawClient {
   }
 
   /** @returns undefined if the key does not exist or has expired */
-  get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get<V>(key: ValueKey<RawKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
+  get<V>(key: ValueKey<RawKey, V, never>, options?: ReadOptions): Promise<V | undefined>
+  get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<RawKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.get, options)
-    return new Promise((resolve, reject) => {
+    const decode = decoderOf(key)
+    if (decode === undefined) return this.#get(key, options)
+    return inCaller(
+      this.#get(key, options).then(found =>
+        found === undefined || ArrayBuffer.isView(found) ? decode(found) : decodeField(found, decode),
+      ),
+    )
+  }
+
+  #get(key: RawKeyInput, options?: ReadOptions): Promise<Explained<Uint8Array | undefined> | Uint8Array | undefined> {
+    return new Promise(resolve => {
       const wire = toWireKey(this.#keyspace, key)
       const isExplained = wantsExplanation(options)
       this.#request(
@@ -144,7 +170,7 @@ export class RawClient {
         context => ({ context: isExplained ? explaining(context) : context, key: wire }),
         this.#settings('read', options),
         outcome => {
-          if (outcome.kind !== 'done') return reject(outcomeError(outcome))
+          if (outcome.kind !== 'done') return resolve(rejection(outcomeError(outcome)))
           const value = ownValue(outcome.value.value)
           resolve(isExplained ? { value, waterfall: outcome.value.waterfall } : value)
         },
@@ -152,11 +178,31 @@ export class RawClient {
     })
   }
 
-  put(key: RawKeyInput, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>
-  put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<void>
-  put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<unknown> {
+  put<In>(
+    key: ValueKey<RawKey, unknown, In>,
+    value: Input<In>,
+    options: PutOptions & ExplainOption,
+  ): Promise<Explained<undefined>>
+  put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options?: PutOptions): Promise<void>
+  put(key: Plain<RawKeyInput>, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>
+  put(key: Plain<RawKeyInput>, value: Bytes, options?: PutOptions): Promise<void>
+  put(key: RawKeyInput, value: unknown, options?: PutOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.put, options)
-    return new Promise((resolve, reject) => {
+    return familyOf(key) === undefined
+      ? this.#put(key, value as Bytes, options)
+      : inCaller(this.#putValue(key, value, options))
+  }
+
+  async #putValue(key: RawKeyInput, value: unknown, options: PutOptions | undefined): Promise<unknown> {
+    checkOptions(options)
+    const [ownKey, ownOptions] = [toBytes(key, 'a key'), { ...options }]
+    const { bytes, checking } = encodeValue(key, value)!
+    if (checking !== undefined) await checking
+    return await this.#put(ownKey, bytes, ownOptions)
+  }
+
+  #put(key: RawKeyInput, value: Bytes, options: PutOptions | undefined): Promise<unknown> {
+    return new Promise(resolve => {
       const wire = toWireKey(this.#keyspace, key)
       const bytes = toBytes(value, 'a value', putSlab)
       checkOptions(options)
@@ -168,7 +214,7 @@ export class RawClient {
         context => ({ context: isExplained ? explaining(context) : context, key: wire, value: bytes, ttlSeconds }),
         this.#settings(writeKind(options), options),
         outcome => {
-          if (outcome.kind !== 'done') return reject(outcomeError(outcome))
+          if (outcome.kind !== 'done') return resolve(rejection(outcomeError(outcome)))
           resolve(isExplained ? { value: undefined, waterfall: outcome.value.waterfall } : undefined)
         },
       )
@@ -177,14 +223,14 @@ export class RawClient {
 
   delete(key: RawKeyInput, options?: WriteOptions): Promise<void> {
     this.#warnings.checkOptions(names.delete, options)
-    return new Promise((resolve, reject) => {
+    return new Promise(resolve => {
       const wire = toWireKey(this.#keyspace, key)
       this.#request(
         'RawDelete',
         wire,
         context => ({ context, key: wire }),
         this.#settings(writeKind(options), options),
-        outcome => (outcome.kind === 'done' ? resolve() : reject(outcomeError(outcome))),
+        outcome => (outcome.kind === 'done' ? resolve() : resolve(rejection(outcomeError(outcome)))),
       )
     })
   }
@@ -192,14 +238,15 @@ export class RawClient {
   /** @returns the seconds left, 0 if the key does not expire, or undefined if it does not exist */
   getTtl(key: RawKeyInput, options?: ReadOptions): Promise<number | undefined> {
     this.#warnings.checkOptions(names.getTtl, options)
-    return new Promise((resolve, reject) => {
+    return new Promise(resolve => {
       const wire = toWireKey(this.#keyspace, key)
       this.#request(
         'RawGetTtl',
         wire,
         context => ({ context, key: wire }),
         this.#settings('read', options),
-        outcome => (outcome.kind === 'done' ? resolve(outcome.value.ttlSeconds) : reject(outcomeError(outcome))),
+        outcome =>
+          outcome.kind === 'done' ? resolve(outcome.value.ttlSeconds) : resolve(rejection(outcomeError(outcome))),
       )
     })
   }
@@ -208,50 +255,82 @@ export class RawClient {
    * Writes `value` if the key's value equals `expected`. With `expected` undefined, writes it if the key does not exist. Never retried
    * after an unknown outcome.
    */
-  compareAndSwap(key: RawKeyInput, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap> {
+  compareAndSwap<V, In>(
+    key: ValueKey<RawKey, V, In>,
+    expected: Input<In> | undefined,
+    value: Input<In>,
+    options?: CasOptions,
+  ): Promise<Swap<V>>
+  compareAndSwap(
+    key: Plain<RawKeyInput>,
+    expected: Bytes | undefined,
+    value: Bytes,
+    options?: CasOptions,
+  ): Promise<Swap>
+  compareAndSwap(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
     this.#warnings.checkOptions(names.compareAndSwap, options)
-    return this.#cas(key, expected, value, options)
+    return this.#swap(key, expected, value, options)
   }
 
   /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
-  putIfAbsent(key: RawKeyInput, value: Bytes, options?: CasOptions): Promise<Swap> {
+  putIfAbsent<V, In>(key: ValueKey<RawKey, V, In>, value: Input<In>, options?: CasOptions): Promise<Swap<V>>
+  putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>
+  putIfAbsent(key: RawKeyInput, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
     this.#warnings.checkOptions(names.putIfAbsent, options)
-    return this.#cas(key, undefined, value, options)
+    return this.#swap(key, undefined, value, options)
   }
 
   /** Deletes the key if its value equals `expected`. */
-  compareAndDelete(key: RawKeyInput, expected: Bytes, options?: ReadOptions): Promise<Swap> {
+  compareAndDelete<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In>, options?: ReadOptions): Promise<Swap<V>>
+  compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>
+  compareAndDelete(key: RawKeyInput, expected: unknown, options?: ReadOptions): Promise<Swap<unknown>> {
     this.#warnings.checkOptions(names.compareAndDelete, options)
-    return this.#cas(key, expected, undefined, options)
+    return this.#swap(key, expected, noValue, options)
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const Keys extends readonly RawKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet(keys: readonly Plain<RawKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.batchGet, options)
     checkList(keys, 'keys')
-    return await getBatch(this.#router, toWireKeys(this.#keyspace, keys), this.#settings('read', options))
+    const decode = batchDecoderOf(keys)
+    try {
+      const values = await getBatch(this.#router, toWireKeys(this.#keyspace, keys), this.#settings('read', options))
+      return decode === undefined ? values : await decode(values)
+    } catch (error) {
+      throw withCallerStack(error)
+    }
   }
 
   /**
    * Writes many pairs. Only each single request is atomic: up to 1024 keys or 512 KiB in one region. If a key appears twice, the last
    * value wins.
    */
-  async batchPut(pairs: readonly PutPair[], options?: PutOptions): Promise<void> {
+  batchPut<In>(pairs: readonly (PutPair | ValuePair<In>)[], options?: PutOptions): Promise<void>
+  batchPut(pairs: readonly PutPair[], options?: PutOptions): Promise<void>
+  async batchPut(pairs: readonly unknown[], options?: PutOptions): Promise<void> {
     this.#warnings.checkOptions(names.batchPut, options)
     checkList(pairs, 'pairs')
     checkOptions(options)
-    const rows = lastOfEach(pairs.map(pair => this.#pair(pair, options?.ttlSeconds)))
-    await new Batch(
-      this.#router,
-      {
-        name: 'RawBatchPut',
-        keys: rows.map(row => row.key),
-        valueBytes: index => rows[index]!.value.length,
-        request: (context, part) => ({ context, pairs: part.map(index => rows[index]!) }),
-        take: part => part.length,
-      },
-      this.#settings(writeKind(options), options),
-    ).run()
+    const checks: Promise<unknown>[] = []
+    const rows = lastOfEach(pairs.map(pair => this.#pair(pair as PutPair, options?.ttlSeconds, checks)))
+    const settings = this.#settings(writeKind(options), options)
+    if (checks.length > 0) await inCaller(Promise.all(checks))
+    await inCaller(
+      new Batch(
+        this.#router,
+        {
+          name: 'RawBatchPut',
+          keys: rows.map(row => row.key),
+          valueBytes: index => rows[index]!.value.length,
+          request: (context, part) => ({ context, pairs: part.map(index => rows[index]!) }),
+          take: part => part.length,
+        },
+        settings,
+      ).run(),
+    )
   }
 
   /** Deletes many keys. Like `batchPut`, it is not atomic across requests. */
@@ -259,26 +338,36 @@ export class RawClient {
     this.#warnings.checkOptions(names.batchDelete, options)
     checkList(keys, 'keys')
     const wireKeys = keys.map(key => toWireKey(this.#keyspace, key))
-    await new Batch(
-      this.#router,
-      {
-        name: 'RawBatchDelete',
-        keys: wireKeys,
-        valueBytes: () => 0,
-        request: (context, part) => ({ context, keys: part.map(index => wireKeys[index]!) }),
-        take: part => part.length,
-      },
-      this.#settings(writeKind(options), options),
-    ).run()
+    await inCaller(
+      new Batch(
+        this.#router,
+        {
+          name: 'RawBatchDelete',
+          keys: wireKeys,
+          valueBytes: () => 0,
+          request: (context, part) => ({ context, keys: part.map(index => wireKeys[index]!) }),
+          take: part => part.length,
+        },
+        this.#settings(writeKind(options), options),
+      ).run(),
+    )
   }
 
   /** Scans in ascending key order: `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. */
-  scan(range: KeyRangeInput<RawKeyInput> = {}, options: ScanOptions = {}): RawScan {
+  scan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan
+  scan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues): ValueScan<V, In>
+  scan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan<V, In, V | undefined>
+  scan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan
+  scan(range: object = {}, options: ScanOptions = {}): RawScan<unknown> {
     return this.#scan(range, options, false)
   }
 
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<RawKeyInput> = {}, options: ScanOptions = {}): RawScan {
+  reverseScan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan
+  reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues): ValueScan<V, In>
+  reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan<V, In, V | undefined>
+  reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan
+  reverseScan(range: object = {}, options: ScanOptions = {}): RawScan<unknown> {
     return this.#scan(range, options, true)
   }
 
@@ -302,7 +391,7 @@ export class RawClient {
           cause: new TimeoutError(whole.timeoutMs, 'regions remain to be deleted'),
         })
       }
-      const settings = regions === 0 ? whole : { ...whole, timeoutMs }
+      const settings = regions === 0 ? whole : withTimeLeft(whole, timeoutMs)
       const outcome = await this.#router.call(
         'RawDeleteRange',
         { key: engineKeyOf(from), isBefore: false },
@@ -314,13 +403,42 @@ export class RawClient {
         continue
       }
       const error = outcomeError(outcome)
-      if (regions === 0 || error.isUndetermined) throw error
+      if (regions === 0 || error.isUndetermined) throw withCallerStack(error)
       throw new PartialWriteError(regions, 1, 'regions', { cause: error })
     }
   }
 
+  /** @param value  `noValue` to delete */
+  #swap(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
+    if (familyOf(key) !== undefined) return inCaller(this.#swapValue(key, expected, value, options))
+    return this.#cas(key, expected as Bytes | undefined, value === noValue ? undefined : (value as Bytes), options)
+  }
+
+  /**
+   * The store compares bytes, and the bytes of a value may differ from those that the codec would write for it, for example in the order
+   * of JSON's fields. A swap that fails only for that reason is sent again with the stored bytes.
+   */
+  async #swapValue(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
+    const { timeoutMs } = this.#settings('write', options)
+    const deadlineMs = this.#router.nowMs + timeoutMs
+    const [family, decode, ownKey, own] = [familyOf(key)!, decoderOf(key)!, toBytes(key, 'a key'), { ...options }]
+    const wanted = expected === undefined ? undefined : toBytes(family.encode(ownKey, expected), 'an encoded value')
+    const after = encodeValue(key, value)
+    if (after?.checking !== undefined) await after.checking
+    // Decoded first, because a failure of the codec must mean that nothing was written.
+    let previous = await decode(wanted)
+    for (let before = wanted, leftMs = timeoutMs; leftMs > 0; leftMs = deadlineMs - this.#router.nowMs) {
+      const swap = await this.#cas(ownKey, before, after?.bytes, { ...own, timeoutMs: leftMs })
+      if (swap.swapped) return { swapped: true, previous }
+      previous = await decode((before = swap.previous))
+      if (wanted === undefined || before === undefined || !encodesAs(family, previous, wanted))
+        return { swapped: false, previous }
+    }
+    throw new TimeoutError(timeoutMs, 'the value kept changing')
+  }
+
   #cas(key: RawKeyInput, expected: Bytes | undefined, value: Bytes | undefined, options?: CasOptions): Promise<Swap> {
-    return new Promise((resolve, reject) => {
+    return new Promise(resolve => {
       const wire = toWireKey(this.#keyspace, key)
       const before = expected === undefined ? undefined : toBytes(expected, 'an expected value')
       const after = value === undefined ? undefined : toBytes(value, 'a value')
@@ -337,7 +455,7 @@ export class RawClient {
         outcome =>
           outcome.kind === 'done'
             ? resolve({ swapped: outcome.value.swapped, previous: ownValue(outcome.value.previous) })
-            : reject(outcomeError(outcome)),
+            : resolve(rejection(outcomeError(outcome))),
       )
     })
   }
@@ -352,6 +470,7 @@ export class RawClient {
         keysOnly: options.keysOnly ?? false,
         isReverse,
         pageRows: options.pageRows ?? defaultPageRows,
+        family: familyOfRange(range),
       }),
       this.#settings('read', options),
       this.#warnings,
@@ -368,7 +487,8 @@ export class RawClient {
     this.#router.request(name, { key: engineKeyOf(key), isBefore: false }, build, settings, done)
   }
 
-  #pair(pair: PutPair, ttlSeconds: number | undefined): RawPair {
+  /** @param checks  receives the validation of the value, if that is asynchronous */
+  #pair(pair: PutPair, ttlSeconds: number | undefined, checks: Promise<unknown>[]): RawPair {
     if (typeof pair !== 'object' || (pair as object | null) === null) {
       throw new InvalidArgumentError('a pair must be [key, value] or { key, value }')
     }
@@ -380,7 +500,9 @@ export class RawClient {
       ttlSeconds: own,
     } = isTuple(pair) ? { key: pair[0], value: pair[1], ttlSeconds: undefined } : pair
     const wire = toWireKey(this.#keyspace, key)
-    const bytes = toBytes(value, 'a value')
+    const encoded = encodeValue(key, value)
+    if (encoded?.checking !== undefined) checks.push(encoded.checking)
+    const bytes = encoded?.bytes ?? toBytes(value, 'a value')
     return { key: wire, value: bytes, ttlSeconds: this.#checked(wire, bytes, own ?? ttlSeconds) }
   }
 
@@ -401,7 +523,7 @@ export class RawClient {
   }
 }
 
-const isTuple = (pair: PutPair): pair is readonly [Bytes, Bytes] => Array.isArray(pair)
+const isTuple = (pair: PutPair): pair is Extract<PutPair, readonly unknown[]> => Array.isArray(pair)
 
 const writeKind = (options: WriteOptions | undefined): CallKind =>
   options?.retryUndetermined ? 'idempotentWrite' : 'write'

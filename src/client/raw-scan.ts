@@ -6,12 +6,16 @@ import { ceilWireKey, engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
 import { boundBytesMax } from '../rawkv/limits.js'
 import type { Responses } from '../wire/messages.js'
 import { nextKey } from './arguments.js'
+import { withCallerStack } from './caller-stack.js'
 import { InvalidArgumentError } from './errors.js'
 import type { KarstError } from './errors.js'
+import { withTimeLeft } from './region-call.js'
 import type { CallSettings } from './region-call.js'
 import type { Route } from './region-cache.js'
 import type { Place } from './route-finder.js'
 import type { Router } from './router.js'
+import { decodeRows } from './typed-values.js'
+import type { ValueFamily } from './value-keys.js'
 import { optionNames } from './warnings.js'
 import type { Warnings } from './warnings.js'
 
@@ -23,6 +27,7 @@ export interface ScanShape {
   readonly keysOnly: boolean
   readonly isReverse: boolean
   readonly pageRows: number
+  readonly family: ValueFamily | undefined
 }
 
 /** Unlike those of a query, these methods take no options. */
@@ -36,7 +41,7 @@ export const scanResultNames = optionNames<object>('toArray or pages of a scan',
  * Keys and values are views into their page. Keeping one keeps the whole page (or 128 KiB) alive, so copy what you keep from a large
  * scan with `Uint8Array.from(value)`.
  */
-export class RawScan implements AsyncIterable<Row> {
+export class RawScan<R = Row> implements AsyncIterable<R> {
   readonly #router: Router
   readonly #shape: ScanShape
   readonly #settings: CallSettings
@@ -57,19 +62,19 @@ export class RawScan implements AsyncIterable<Row> {
   }
 
   /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-  toArray(): Promise<Row[]>
-  toArray(options?: unknown): Promise<Row[]> {
+  toArray(): Promise<R[]>
+  toArray(options?: unknown): Promise<unknown[]> {
     this.#warnings.checkOptions(scanResultNames, options)
     return allRows(new Pages(this.#router, this.#shape, this.#settings))
   }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<Row> {
+  [Symbol.asyncIterator](): AsyncIterableIterator<R> {
     return new RowIterator(this.pages())
   }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-  pages(): AsyncGenerator<Row[], void, undefined>
-  async *pages(options?: unknown): AsyncGenerator<Row[], void, undefined> {
+  pages(): AsyncGenerator<R[], void, undefined>
+  async *pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
     this.#warnings.checkOptions(scanResultNames, options)
     yield* new Pages(this.#router, this.#shape, this.#settings)
   }
@@ -102,12 +107,18 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
 
   /** Fetches the next non-empty page. Calls must not overlap. */
   async next(): Promise<IteratorResult<Row[], undefined>> {
-    while (this.#left > 0 && compareBytes(this.#start, this.#end) < 0) {
-      const rows = this.#shape.isReverse
-        ? await this.#down()
-        : await this.#page({ key: engineKeyOf(this.#start), isBefore: false }, () => this.#start)
-      // A page can be empty at the end of a region.
-      if (rows.length > 0) return { done: false, value: rows }
+    const { family, keysOnly } = this.#shape
+    try {
+      while (this.#left > 0 && compareBytes(this.#start, this.#end) < 0) {
+        const rows = this.#shape.isReverse
+          ? await this.#down()
+          : await this.#page({ key: engineKeyOf(this.#start), isBefore: false }, () => this.#start)
+        // A page can be empty at the end of a region.
+        if (rows.length > 0)
+          return { done: false, value: family === undefined ? rows : await decodeRows(family, rows, keysOnly) }
+      }
+    } catch (error) {
+      throw withCallerStack(error)
     }
     return { done: true, value: undefined }
   }
@@ -122,7 +133,7 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
       const deadlineMs = this.#router.nowMs + this.#settings.timeoutMs
       const { region } = await this.#router.locate({ key, isBefore: true }, this.#settings)
       if (compareBytes(engineKeyOf(lower(this.#start, this.#end, region.startKey)), key) < 0) {
-        const settings = { ...this.#settings, timeoutMs: Math.max(1, Math.ceil(deadlineMs - this.#router.nowMs)) }
+        const settings = withTimeLeft(this.#settings, Math.max(1, Math.ceil(deadlineMs - this.#router.nowMs)))
         return await this.#page(
           { key, isBefore: true },
           route => lower(this.#start, this.#end, route.region.startKey),
@@ -171,8 +182,8 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
   }
 }
 
-export async function allRows(pages: AsyncIterable<Row[]>): Promise<Row[]> {
-  let all: Row[] | undefined
+export async function allRows<R>(pages: AsyncIterable<R[]>): Promise<R[]> {
+  let all: R[] | undefined
   for await (const rows of pages) {
     if (all === undefined) all = rows
     else for (const row of rows) all.push(row)
@@ -181,14 +192,14 @@ export async function allRows(pages: AsyncIterable<Row[]>): Promise<Row[]> {
 }
 
 /** Allocates one promise per row, where an async generator would allocate several. */
-export class RowIterator implements AsyncIterableIterator<Row> {
-  readonly #pages: AsyncGenerator<Row[], void, undefined>
+export class RowIterator<R> implements AsyncIterableIterator<R> {
+  readonly #pages: AsyncGenerator<R[], void, undefined>
   readonly #onRow: (() => void) | undefined
-  #rows: readonly Row[] = []
+  #rows: readonly R[] = []
   #at = 0
   #turning: Promise<boolean> | undefined
 
-  constructor(pages: AsyncGenerator<Row[], void, undefined>, onRow?: () => void) {
+  constructor(pages: AsyncGenerator<R[], void, undefined>, onRow?: () => void) {
     this.#pages = pages
     this.#onRow = onRow
   }
@@ -197,7 +208,7 @@ export class RowIterator implements AsyncIterableIterator<Row> {
     return this
   }
 
-  next(): Promise<IteratorResult<Row, undefined>> {
+  next(): Promise<IteratorResult<R, undefined>> {
     const row = this.#rows[this.#at]
     if (row === undefined) return this.#nextPage()
     this.#at++
@@ -205,14 +216,14 @@ export class RowIterator implements AsyncIterableIterator<Row> {
     return Promise.resolve({ done: false, value: row })
   }
 
-  async return(): Promise<IteratorResult<Row, undefined>> {
+  async return(): Promise<IteratorResult<R, undefined>> {
     this.#rows = []
     await this.#pages.return()
     return { done: true, value: undefined }
   }
 
   /** Concurrent calls share the page request in flight. */
-  async #nextPage(): Promise<IteratorResult<Row, undefined>> {
+  async #nextPage(): Promise<IteratorResult<R, undefined>> {
     this.#turning ??= this.#turn()
     return (await this.#turning) ? this.next() : { done: true, value: undefined }
   }

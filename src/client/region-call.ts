@@ -16,6 +16,7 @@ import {
   AbortedError,
   ClosedError,
   ClusterMismatchError,
+  givenMsOf,
   InvalidArgumentError,
   LimitExceededError,
   MissedIngestError,
@@ -27,7 +28,7 @@ import {
   UndeterminedError,
   UnsupportedError,
 } from './errors.js'
-import type { KarstError } from './errors.js'
+import type { KarstError, TimeLimit } from './errors.js'
 import type { Counts } from './counts.js'
 import type { LocalStores } from './local-stores.js'
 import type { RegionCache, Route } from './region-cache.js'
@@ -36,6 +37,8 @@ import type { Reaction } from './region-errors.js'
 import type { RetryPauses } from './retry-pauses.js'
 import type { Place, RouteFinder } from './route-finder.js'
 import type { StorePool } from './store-pool.js'
+import type { ResponseTime } from './response-time.js'
+import type { RequestMessage, Tracing } from './tracing.js'
 
 /**
  * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
@@ -46,7 +49,7 @@ export type CallKind = 'read' | 'write' | 'idempotentWrite'
 /** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
 export type ReadSource = ReadFrom | 'local'
 
-export interface CallSettings {
+export interface CallSettings extends TimeLimit {
   readonly kind: CallKind
   /** The time limit for the whole call, including region lookups and retries. */
   readonly timeoutMs: number
@@ -61,7 +64,16 @@ export interface CallSettings {
   /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
   readonly readFrom?: ReadSource | undefined
   readonly priority?: Priority | undefined
+  /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
+  readonly responseTime?: ResponseTime | undefined
 }
+
+/** The settings for a further request of the same call. */
+export const withTimeLeft = (settings: CallSettings, timeoutMs: number): CallSettings => ({
+  ...settings,
+  timeoutMs,
+  givenMs: givenMsOf(settings),
+})
 
 /** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
 export type Build<N extends RpcName> = (context: RequestContext, route: Route) => Requests[N] | undefined
@@ -81,6 +93,7 @@ export interface CallParts {
   readonly localStores: LocalStores
   readonly retries: RetryPauses
   readonly counts: Counts
+  readonly tracing?: Tracing | undefined
 }
 
 /** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
@@ -91,6 +104,7 @@ const queuedRequestMs = 1
 const attemptMsMin = 10
 /** With less time left, a write is not retried on a full disk. Space rarely returns so soon, and a late response would hide the cause. */
 const diskFullLeftMsMin = 800
+const noResponse = 'no response'
 const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
 const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> = {
   normal: undefined,
@@ -123,6 +137,7 @@ export class RegionCall<N extends RpcName> {
   readonly #build: Build<N>
   readonly #settings: CallSettings
   readonly #done: (outcome: Outcome<N>) => void
+  #message: RequestMessage | undefined
   #deadlineMs: number
   #backoff: Backoff | undefined
   #hops = 0
@@ -136,7 +151,7 @@ export class RegionCall<N extends RpcName> {
   #skipsReplicas = false
   /** An earlier attempt of an idempotent write has an unknown outcome. */
   #mayHaveHappened = false
-  #obstacle = 'no response'
+  #obstacle = noResponse
   #pdError: unknown
   #timer: Timer | undefined
   #pause: Timer | undefined
@@ -169,8 +184,9 @@ export class RegionCall<N extends RpcName> {
     return kind === 'read' ? (attemptMs ?? readAttemptMs) : (attemptMs ?? Infinity) * 2 ** this.#lateAttempts
   }
 
-  /** `done` runs once. It runs synchronously only if `build` rejects the first route or the signal is already aborted. */
-  start(): void {
+  /** `done` runs once. It runs synchronously only if `build` rejects the first route, the signal is aborted or no time is left. */
+  start(message?: RequestMessage): void {
+    this.#message = message
     if (this.#settings.signal?.aborted) this.#abort()
     else this.#attempt()
   }
@@ -247,11 +263,18 @@ export class RegionCall<N extends RpcName> {
         if (!this.#isFinished) this.#attempt()
       })
     }
-    const { signal, waitMs } = this.#settings
+    const { signal, waitMs, responseTime } = this.#settings
     let timeoutMs = this.#settings.timeoutMs
     if (this.#timer !== undefined || this.#hops > 0) {
       timeoutMs = Math.ceil(this.#deadlineMs - this.#parts.env.clock.monotonicMs())
       if (timeoutMs < attemptMsMin) return this.#expire()
+    }
+    // Once the outcome is unknown, another attempt can only help.
+    if (responseTime !== undefined && !this.#mayHaveHappened) {
+      if (timeoutMs < responseTime.marginMs(givenMsOf(this.#settings))) {
+        if (this.#obstacle === noResponse) this.#obstacle = 'too little time was left to commit'
+        return this.#expire()
+      }
     }
     const attemptMs = Math.max(this.#attemptMs, window.inFlight * queuedRequestMs)
     let limitMs = timeoutMs
@@ -261,10 +284,17 @@ export class RegionCall<N extends RpcName> {
     const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
+    if (this.#message !== undefined) {
+      this.#message.attempts++
+      Object.assign(this.#message, { regionId: route.region.regionId, storeId: peer.storeId })
+    }
+    const sentAtMs = responseTime === undefined ? 0 : this.#parts.env.clock.monotonicMs()
     const dueAtMs = waitMs === undefined ? undefined : this.#parts.env.clock.monotonicMs() + timeoutMs
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
     channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
       this.#isSent = false
+      if (responseTime !== undefined && result.answered && result.result.ok)
+        responseTime.observe(this.#parts.env.clock.monotonicMs() - sentAtMs)
       if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()
@@ -321,7 +351,7 @@ export class RegionCall<N extends RpcName> {
       return this.#wait('stale', `the deadline expired at store ${peer.storeId}`)
     }
     if (error.kind === 'DeadlineExceeded') this.#obstacle = `the deadline expired at store ${peer.storeId}`
-    this.#fail(errorOf(error, this.#settings.timeoutMs, this.#obstacle))
+    this.#fail(errorOf(error, givenMsOf(this.#settings), this.#obstacle))
   }
 
   /** Handles an error that concerns only the replica that was read. @returns false for any other error */
@@ -417,7 +447,7 @@ export class RegionCall<N extends RpcName> {
     if (this.#pdError !== undefined) {
       return this.#fail(new PdUnreachableError(this.#obstacle, { cause: this.#pdError }))
     }
-    this.#fail(new TimeoutError(this.#settings.timeoutMs, this.#obstacle))
+    this.#fail(new TimeoutError(givenMsOf(this.#settings), this.#obstacle))
   }
 
   #fail(error: KarstError): void {

@@ -8,7 +8,7 @@ import { Counts } from './counts.js'
 import type { OpenTunnel } from './detour.js'
 import type { Gate } from './gate.js'
 import { LocalStores } from './local-stores.js'
-import { AbortedError, ClosedError, KarstError, PdUnreachableError, TimeoutError } from './errors.js'
+import { AbortedError, ClosedError, givenMsOf, KarstError, PdUnreachableError, TimeoutError } from './errors.js'
 import { RegionCall } from './region-call.js'
 import type { Build, CallParts, CallSettings, Outcome } from './region-call.js'
 import { Backoff } from './backoff.js'
@@ -18,6 +18,7 @@ import { RetryPauses } from './retry-pauses.js'
 import { RouteFinder } from './route-finder.js'
 import type { Place } from './route-finder.js'
 import { StorePool } from './store-pool.js'
+import type { RequestMessage, Tracing } from './tracing.js'
 
 export interface RouterParts {
   readonly env: Env
@@ -27,11 +28,12 @@ export interface RouterParts {
   readonly aborts: AbortWatch
   /** The client's location, most general label first. */
   readonly labels?: Labels | undefined
+  readonly tracing?: Tracing | undefined
 }
 
 /** Assembles the routing components. Closing the pool closes all of them. */
 export function openRouter(parts: RouterParts): { readonly pool: StorePool; readonly router: Router } {
-  const { env, pd, openChannel, openTunnel, aborts, labels = {} } = parts
+  const { env, pd, openChannel, openTunnel, aborts, tracing, labels = {} } = parts
   const cache = new RegionCache()
   const counts = new Counts()
   const finder: RouteFinder = new RouteFinder(pd, cache, place => localStores.route(place), counts)
@@ -52,7 +54,7 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
   const localStores = new LocalStores(pool)
   return {
     pool,
-    router: new Router({ env, cache, finder, pool, localStores, aborts, counts, retries: new RetryPauses() }),
+    router: new Router({ env, cache, finder, pool, localStores, aborts, counts, tracing, retries: new RetryPauses() }),
   }
 }
 
@@ -84,6 +86,9 @@ export class Router {
   get counts(): Counts {
     return this.#parts.counts
   }
+  get tracing(): Tracing | undefined {
+    return this.#parts.tracing
+  }
   get pool(): StorePool {
     return this.#parts.pool
   }
@@ -108,7 +113,24 @@ export class Router {
         left => this.request(name, place, build, left, done),
         (error: unknown) => done({ kind: 'failed', error: error as KarstError }),
       )
+    else if (this.#parts.tracing?.requests.hasSubscribers === true) this.#trace(name, place, build, settings, done)
     else new RegionCall(this.#parts, name, place, build, settings, done).start()
+  }
+
+  #trace<N extends RpcName>(
+    name: N,
+    place: Place,
+    build: Build<N>,
+    settings: CallSettings,
+    done: (outcome: Outcome<N>) => void,
+  ): void {
+    const message: RequestMessage = { method: name, attempts: 0 }
+    this.#parts.tracing!.requests.trace(message, end => {
+      new RegionCall(this.#parts, name, place, build, settings, outcome => {
+        end(outcome.kind === 'failed' ? outcome.error : undefined)
+        done(outcome)
+      }).start(message)
+    })
   }
 
   /** Like `request`, as a promise that never rejects. */
@@ -137,7 +159,7 @@ export class Router {
       if (this.#parts.pool.isClosed) throw new ClosedError()
       const leftMs = deadlineMs - this.nowMs
       if (leftMs <= 1 && pdError !== undefined) throw new PdUnreachableError('PD does not answer', { cause: pdError })
-      if (leftMs <= 1) throw new TimeoutError(settings.timeoutMs, 'no region holds the key yet')
+      if (leftMs <= 1) throw new TimeoutError(givenMsOf(settings), 'no region holds the key yet')
       await this.sleep(Math.min(backoff.nextMs('pd'), leftMs / 2), settings.signal)
     }
   }

@@ -29,6 +29,12 @@ export type ValueRange<K extends Uint8Array, V, In = V> =
   | { readonly start?: Uint8Array; readonly end: ValueKey<K, V, In>; readonly prefix?: undefined }
   | { readonly prefix: ValueKey<K, V, In>; readonly start?: undefined; readonly end?: undefined }
 
+/** `In`, without letting a value widen the type that its key requires. */
+export type Input<In> = [In][In extends unknown ? 0 : never]
+
+/** What `batchGet` returns for these keys. */
+export type ValuesOf<Keys extends readonly unknown[]> = { -readonly [at in keyof Keys]: ValueOf<Keys[at]> | undefined }
+
 /** A row of a scan over keys with a codec. Its key has the codec too. */
 export interface ValueRow<K, V> {
   readonly key: K

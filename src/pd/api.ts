@@ -1,3 +1,4 @@
+import { errorJson } from '../common/error-json.js'
 import { errorText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
@@ -34,6 +35,10 @@ export const memberRefreshMs = 5_000
 /** PD was unreachable or did not respond in time. The request may or may not have taken effect. */
 export class PdUnavailableError extends Error {
   override readonly name = 'PdUnavailableError'
+
+  toJSON(): Record<string, unknown> {
+    return errorJson(this)
+  }
 }
 
 /** PD rejected the request, and a retry will not help. Examples: an unknown store id, an address in use, a stale region epoch. */
@@ -44,6 +49,10 @@ export class PdRefusedError extends Error {
     readonly error: ServerError,
   ) {
     super(`PD refuses ${request}: ${errorText(error)}`)
+  }
+
+  toJSON(): Record<string, unknown> {
+    return errorJson(this)
   }
 }
 

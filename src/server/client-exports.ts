@@ -12,6 +12,7 @@ export type {
   ReadOptions,
   ScanOptions,
   Swap,
+  ValuePair,
   WriteOptions,
 } from '../client/raw-client.js'
 export type {
@@ -62,7 +63,9 @@ export {
   TxnLostError,
   WriteConflictError,
 } from '../client/txn/errors.js'
-export type { DeadlockEdge, TxnTicket } from '../client/txn/errors.js'
+export type { DeadlockEdge, TxnTicket, TxnTicketJson } from '../client/txn/errors.js'
+export type { CommitTsOption, Committed, Versioned } from '../client/txn/get-options.js'
+export type { RequestMessage, TransactionMessage } from '../client/tracing.js'
 export type { LargeTransaction, LargeTxnOptions } from '../client/txn/large-transaction.js'
 export type { TxnScan, TxnScanOptions } from '../client/txn/scan.js'
 export type { Snapshot, SnapshotOptions } from '../client/txn/snapshot.js'

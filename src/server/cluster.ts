@@ -107,6 +107,8 @@ export interface Cluster {
   settled(timeoutMs?: number): Promise<void>
   /** Stops everything. Idempotent. */
   close(): Promise<void>
+  /** For `await using`: calls `close`. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 type Part<Name extends keyof ClusterOptions> = NonNullable<ClusterOptions[Name]>
@@ -333,6 +335,7 @@ class LocalCluster implements Cluster {
       pdAddresses: this.pdAddresses,
       ...settings,
       tls,
+      isTraced: true,
     })
     this.#connections.add(connection)
     return connection
@@ -384,6 +387,10 @@ class LocalCluster implements Cluster {
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   async #close(): Promise<void> {

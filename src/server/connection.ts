@@ -1,7 +1,9 @@
+import { checkOptions, checkSignal } from '../client/arguments.js'
 import type { ReadFrom } from '../client/arguments.js'
+import { withCallerStack } from '../client/caller-stack.js'
 import { clientFields, KarstClient } from '../client/client.js'
 import type { EngineRange } from '../client/destroy-range.js'
-import { InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
+import { AbortedError, InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
 import type { OpenTunnel } from '../client/detour.js'
 import { createPdClient } from '../client/pd-client.js'
 import { optionNames } from '../client/warnings.js'
@@ -19,6 +21,7 @@ import type { TlsOptions } from '../transport/tls/credentials.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'
 import { openClientEnv } from './process/client-env.js'
+import { clientTracing } from './process/client-tracing.js'
 import { isAddress, withoutScheme } from './config/fields.js'
 import { exposition } from './metrics/exposition.js'
 import type { LogSink } from './process/logging.js'
@@ -47,6 +50,8 @@ export interface ConnectionOptions {
   readonly tls?: TlsCredentials | undefined
   /** Returns the address to dial in place of a node's, such as that of a relay. */
   readonly redirect?: (address: string) => string
+  /** The client belongs to the user's program, and publishes on `diagnostics_channel`. Default false. */
+  readonly isTraced?: boolean
 }
 
 /** A client, a PD client, and channels to individual stores for administrative requests. */
@@ -114,9 +119,10 @@ export function openConnection(options: ConnectionOptions): Connection {
   function makeClient(): KarstClient {
     const hasV1Ttl = async (): Promise<boolean> =>
       (await pd.getStores()).some(({ labels: own }) => (own[apiLabel] ?? own[standardApiLabel]) === '1ttl')
+    const tracing = options.isTraced === true ? clientTracing : undefined
     try {
       return new KarstClient(
-        { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close, onWarning, hasV1Ttl },
+        { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close, onWarning, hasV1Ttl, tracing },
         {
           ...(keyspace !== undefined && { keyspace }),
           ...(allowV1Keys !== undefined && { allowV1Keys }),
@@ -148,10 +154,12 @@ export interface ConnectOptions {
   readonly labels?: Labels
   /** The CA, the client certificate and its key, for a cluster with TLS. Default: plaintext. */
   readonly tls?: TlsOptions
+  /** Aborts `connect`. It has no effect on the client that was returned. */
+  readonly signal?: AbortSignal
 }
 
 const defaultTimeoutMs = 10_000
-const connectNames = optionNames<ConnectOptions>('connect', { ...clientFields, pd: true, tls: true })
+const connectNames = optionNames<ConnectOptions>('connect', { ...clientFields, pd: true, tls: true, signal: true })
 const tlsNames = optionNames<TlsOptions>('tls', {
   caPath: true,
   certPath: true,
@@ -181,25 +189,45 @@ const warnOfForgotten: LogSink = (_, __, event, fields) => {
   process.emitWarning(text, 'KarstWarning')
 }
 
-/**
- * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
- * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
- * malformed, the TLS files cannot be used, or the keyspace holds the keys of API V1 clients.
- */
-export async function connect(options: ConnectOptions): Promise<KarstClient> {
-  processWarnings.checkOptions(connectNames, options)
-  const given = typeof options.pd === 'string' ? options.pd.split(',') : options.pd
-  const pdAddresses = given.map(address => withoutScheme(address.trim())).filter(address => address !== '')
-  const bad = pdAddresses.find(address => !isAddress(address))
-  if (bad !== undefined || pdAddresses.length === 0) {
+/** @throws InvalidArgumentError */
+function toPdAddresses(pd: unknown): string[] {
+  const given: unknown = typeof pd === 'string' ? pd.split(',') : pd
+  if (!Array.isArray(given) || !given.every(address => typeof address === 'string')) {
+    throw new InvalidArgumentError(
+      "connect needs the address of a PD member: connect('127.0.0.1:2379') or connect({ pd: ['127.0.0.1:2379'] })",
+    )
+  }
+  const addresses = given.map(address => withoutScheme(address.trim())).filter(address => address !== '')
+  const bad = addresses.find(address => !isAddress(address))
+  if (bad !== undefined || addresses.length === 0) {
     throw new InvalidArgumentError(
       `pd: ${bad === undefined ? 'no address' : `"${bad}"`}; host:port of a PD member is expected`,
     )
   }
-  const { keyspace, allowV1Keys, readFrom, labels, timeoutMs = defaultTimeoutMs } = options
+  return addresses
+}
+
+/**
+ * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
+ * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
+ * malformed, the TLS files cannot be used, or the keyspace holds the keys of API V1 clients.
+ * @param pd  the same as the option `pd`
+ */
+export function connect(pd: ConnectOptions['pd'], options?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient>
+export function connect(options: ConnectOptions): Promise<KarstClient>
+export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient> {
+  const isAddresses = typeof first !== 'object' || first === null || Array.isArray(first)
+  if (isAddresses) checkOptions(rest)
+  const options = (isAddresses ? { ...rest, pd: first } : first) as ConnectOptions
+  processWarnings.checkOptions(connectNames, options)
+  const pdAddresses = toPdAddresses(options.pd)
+  const { keyspace, allowV1Keys, readFrom, labels, signal, timeoutMs = defaultTimeoutMs } = options
+  checkSignal(signal)
+  if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
   const connection = openConnection({
     name: 'client',
     log: warnOfForgotten,
+    isTraced: true,
     pdAddresses,
     timeoutMs,
     tls: clientTls(options.tls),
@@ -208,12 +236,23 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
     ...(readFrom !== undefined && { readFrom }),
     ...(labels !== undefined && { labels }),
   })
+  let onAbort = (): void => undefined
+  const aborted = new Promise<never>((_, reject) => {
+    onAbort = () => {
+      reject(new AbortedError({ cause: signal?.reason }))
+    }
+  })
+  signal?.addEventListener('abort', onAbort)
   try {
-    await connection.client.warmUp()
+    await Promise.race([connection.client.warmUp(), aborted])
     return connection.client
   } catch (error) {
     connection.close()
-    throw error instanceof PdUnavailableError ? new PdUnreachableError(error.message, { cause: error }) : error
+    throw error instanceof PdUnavailableError
+      ? new PdUnreachableError(error.message, { cause: error })
+      : withCallerStack(error)
+  } finally {
+    signal?.removeEventListener('abort', onAbort)
   }
 }
 

@@ -1,10 +1,14 @@
 import type { KarstError } from '../errors.js'
+import type { OnTxnEnd } from '../tracing.js'
+import type { Deadline } from './calls.js'
 
 /** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
 export interface Attempt {
   readonly count: number
-  /** The monotonic deadline of all attempts. */
-  readonly untilMs?: number
+  /** The deadline of all attempts. */
+  readonly whole?: Deadline
+  /** Set for a traced transaction of `begin`. */
+  readonly onEnd?: OnTxnEnd | undefined
   /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
   readonly contended: readonly Uint8Array[]
   /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
@@ -12,6 +16,8 @@ export interface Attempt {
   pendingCommit?: Promise<unknown> | undefined
   /** `commit` was called and has not definitely failed. */
   mayBeCommitted?: boolean
+  /** What `commit` returned. */
+  commitTs?: bigint
   /** The wire keys of a commit that failed. */
   written?: readonly Uint8Array[]
 }

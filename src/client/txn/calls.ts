@@ -12,10 +12,12 @@ import type { Priority } from '../arguments.js'
 import { Backoff } from '../backoff.js'
 import { Batch } from '../batch.js'
 import type { BatchShape } from '../batch.js'
-import { AbortedError, KarstError, PartialWriteError, PdUnreachableError, TimeoutError } from '../errors.js'
+import { AbortedError, givenMsOf, KarstError, PartialWriteError, PdUnreachableError, TimeoutError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import type { Build, CallKind, CallSettings, ReadSource } from '../region-call.js'
+import { ResponseTime } from '../response-time.js'
 import type { Router } from '../router.js'
+import { tracePromise } from '../tracing.js'
 import { Waits } from './waits.js'
 
 export type TxnRpc = keyof TxnRequests
@@ -24,8 +26,10 @@ export type TxnRpc = keyof TxnRequests
 export interface Deadline {
   /** The deadline, in monotonic time. */
   readonly atMs: number
-  /** The timeout that the caller passed, for the error message. */
+  /** The timeout that the caller passed. */
   readonly timeoutMs: number
+  /** The transaction's `withinMs`, if that ends first. Errors then report it. */
+  readonly givenMs?: number | undefined
   readonly signal: AbortSignal | undefined
   /** The priority of all requests of the operation. */
   readonly priority?: Priority | undefined
@@ -56,6 +60,7 @@ export class TxnCalls {
   readonly router: Router
   readonly #parts: TxnParts
   readonly #waits: Waits
+  readonly #responseTime = new ResponseTime()
   #last = tsZero
   #lastAtMs = 0
 
@@ -121,20 +126,28 @@ export class TxnCalls {
       : await this.timestamp(deadline)
   }
 
-  deadline(timeoutMs: number, signal?: AbortSignal, latestMs = Infinity, priority?: Priority): Deadline {
-    return { atMs: Math.min(this.nowMs + timeoutMs, latestMs), timeoutMs, signal, priority }
+  /** @param whole  the deadline of the whole transaction */
+  deadline(timeoutMs: number, signal?: AbortSignal, whole?: Deadline, priority?: Priority): Deadline {
+    const atMs = this.nowMs + timeoutMs
+    return whole !== undefined && whole.atMs < atMs
+      ? { atMs: whole.atMs, timeoutMs, givenMs: whole.timeoutMs, signal, priority }
+      : { atMs, timeoutMs, givenMs: undefined, signal, priority }
+  }
+
+  /** The deadline of a wait after which a request must still have time to decide a commit. */
+  beforeCommit(deadline: Deadline): Deadline {
+    return { ...deadline, atMs: deadline.atMs - this.#responseTime.marginMs(givenMsOf(deadline)) }
   }
 
   /** @throws AbortedError, TimeoutError */
-  settings(
-    kind: CallKind,
-    { atMs, timeoutMs: given, signal, priority }: Deadline,
-    obstacle = 'no time was left',
-  ): CallSettings {
+  settings(kind: CallKind, deadline: Deadline, obstacle = 'no time was left'): CallSettings {
+    const { atMs, signal, priority } = deadline
     if (signal?.aborted) throw new AbortedError({ cause: signal.reason })
     const timeoutMs = Math.ceil(atMs - this.nowMs)
-    if (timeoutMs <= 0) throw new TimeoutError(given, obstacle)
-    return { kind, timeoutMs, signal, attemptMs, priority, readFrom: undefined }
+    const givenMs = givenMsOf(deadline)
+    if (timeoutMs <= 0) throw new TimeoutError(givenMs, obstacle)
+    const responseTime = kind === 'read' ? undefined : this.#responseTime
+    return { kind, timeoutMs, givenMs, signal, attemptMs, priority, readFrom: undefined, responseTime }
   }
 
   /** @throws AbortedError, TimeoutError */
@@ -192,7 +205,14 @@ export class TxnCalls {
   }
 
   /** A new timestamp from PD. */
-  async timestamp(deadline: Deadline): Promise<Ts> {
+  timestamp(deadline: Deadline): Promise<Ts> {
+    const requests = this.router.tracing?.requests
+    return requests?.hasSubscribers === true
+      ? tracePromise(requests, { method: 'Tso', attempts: 0 }, () => this.#timestamp(deadline))
+      : this.#timestamp(deadline)
+  }
+
+  async #timestamp(deadline: Deadline): Promise<Ts> {
     this.settings('read', deadline)
     let ts: Ts
     try {
@@ -240,7 +260,7 @@ export class TxnCalls {
   /** @param obstacle  what the caller waits for, reported if the deadline expires */
   async pause(ms: number, deadline: Deadline, obstacle: string): Promise<void> {
     const leftMs = deadline.atMs - this.nowMs
-    if (leftMs <= 1) throw new TimeoutError(deadline.timeoutMs, obstacle)
+    if (leftMs <= 1) throw new TimeoutError(givenMsOf(deadline), obstacle)
     await this.router.sleep(Math.min(ms, leftMs), deadline.signal)
     this.settings('read', deadline, obstacle)
   }

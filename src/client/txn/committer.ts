@@ -6,7 +6,7 @@ import { regionContains } from '../../common/cluster/region.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
-import { ClosedError, KarstError, TimeoutError } from '../errors.js'
+import { ClosedError, givenMsOf, KarstError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
@@ -206,7 +206,7 @@ export class Committer {
         this.#prewritten = granted
         return { kind: 'Locked', lock: rival }
       }
-      if (locks.length > 0) await this.#parts.resolver.clear(locks, deadline, backoff)
+      if (locks.length > 0) await this.#parts.resolver.clear(locks, this.#calls.beforeCommit(deadline), backoff)
       wanted = left
     }
     return undefined
@@ -265,11 +265,11 @@ export class Committer {
   }
 
   /** With async or one-phase commit, a prewrite with an unknown outcome may have decided the transaction. With two phases it cannot. */
-  #lost(error: unknown, { timeoutMs }: Deadline): unknown {
+  #lost(error: unknown, deadline: Deadline): unknown {
     if (!(error instanceof KarstError) || !error.isUndetermined) return error
     if (this.#isAsync || this.#tryOnePc) return this.#undetermined(error)
     const cause = causeOf(error)
-    return cause.isUndetermined ? new TimeoutError(timeoutMs, cause.message) : cause
+    return cause.isUndetermined ? new TimeoutError(givenMsOf(deadline), cause.message) : cause
   }
 
   #undetermined(error: KarstError): CommitUndeterminedError {

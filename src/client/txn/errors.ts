@@ -1,4 +1,4 @@
-import { copyBytes } from '../../common/encoding/bytes.js'
+import { copyBytes, fromHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
@@ -104,6 +104,23 @@ export class TxnEndedError extends KarstError {
 export interface TxnTicket {
   readonly startTs: bigint
   readonly primary: Uint8Array
+}
+
+/** A ticket as `JSON.stringify` writes it for a CommitUndeterminedError. */
+export interface TxnTicketJson {
+  readonly startTs: string
+  readonly primary: { readonly hex: string }
+}
+
+/** @throws InvalidArgumentError */
+export function toTicket(given: TxnTicket | TxnTicketJson): TxnTicket {
+  const { startTs, primary } = (given as Partial<TxnTicket | TxnTicketJson> | null | undefined) ?? {}
+  if (typeof startTs === 'bigint') return given as TxnTicket
+  const hex = (primary as Partial<TxnTicketJson['primary']> | null | undefined)?.hex
+  const key = typeof hex === 'string' ? fromHex(hex) : undefined
+  if (typeof startTs === 'string' && /^\d{1,19}$/.test(startTs) && key !== undefined)
+    return { startTs: BigInt(startTs), primary: key }
+  throw new InvalidArgumentError('fateOf takes a CommitUndeterminedError, its parsed JSON, or its startTs and primary')
 }
 
 /** The commit request was sent, but its outcome is unknown. `client.fateOf(error)` returns the outcome, deciding it if needed. */

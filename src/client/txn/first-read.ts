@@ -8,12 +8,13 @@ import type { Requests, Responses } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
 import { requestBytesMax, requestKeysMax } from '../batch.js'
 import { explaining } from '../explain.js'
-import type { Explained } from '../explain.js'
 import { outcomeError } from '../raw-scan.js'
 import type { Build } from '../region-call.js'
 import type { Route } from '../region-cache.js'
 import type { Place } from '../route-finder.js'
 import type { Deadline, TxnCalls } from './calls.js'
+import { valueOnly } from './get-options.js'
+import type { Found } from './get-options.js'
 import { foundIn, pageOf, placeOf, scanRequest, valuesIn } from './snapshot-reads.js'
 import type { PageRange, Reads, SnapshotReads } from './snapshot-reads.js'
 
@@ -56,14 +57,15 @@ export class FirstRead implements Reads {
     this.#owner = owner
   }
 
-  async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
+  async get(key: Uint8Array, deadline: Deadline, extras = valueOnly): Promise<Found> {
+    const { isExplained, withCommitTs } = extras
     const { reads, done } = await this.#try('KvGet', { key: engineKeyOf(key), isBefore: false }, deadline, context => ({
       context: isExplained ? explaining(context) : context,
-      at,
+      at: withCommitTs ? { ...at, needCommitTs: true } : at,
       keys: [key],
       obtainsTs: true,
     }))
-    return done === undefined ? await reads.get(key, deadline, isExplained) : foundIn(done.value)
+    return done === undefined ? await reads.get(key, deadline, extras) : foundIn(done.value, withCommitTs)
   }
 
   async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {

@@ -6,10 +6,15 @@ import { tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Responses } from '../../wire/messages.js'
 import { checkList, toBytes } from '../arguments.js'
-import type { Bytes, KeyRangeInput, TxnKeyInput } from '../arguments.js'
+import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { ClosedError, KarstError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { outcomeError } from '../raw-scan.js'
+import type { OnTxnEnd } from '../tracing.js'
+import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../typed-values.js'
+import { familyOfRange } from '../value-keys.js'
+import type { Input, Plain, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
 import { Activity } from './activity.js'
 import type { Deadline } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
@@ -22,7 +27,7 @@ import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
 import { toScanSettings, TxnScan } from './scan.js'
-import type { TxnScanOptions } from './scan.js'
+import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
@@ -61,6 +66,7 @@ export class LargeTransaction {
   readonly #flushBytes: number
   readonly #activity: Activity
   readonly #work: PendingWork
+  readonly #onEnd: OnTxnEnd | undefined
   #startTs: Ts | undefined
   #reads: SnapshotReads | undefined
   #buffer = new WriteBuffer()
@@ -79,7 +85,8 @@ export class LargeTransaction {
   #failure: Error | undefined
   #end: TxnEnd | undefined
 
-  constructor(services: TxnServices, options: LargeTxnOptions) {
+  constructor(services: TxnServices, options: LargeTxnOptions, onEnd?: OnTxnEnd) {
+    this.#onEnd = onEnd
     this.#services = services
     this.#options = options
     this.#activity = new Activity(services.calls)
@@ -104,8 +111,9 @@ export class LargeTransaction {
   // ---- writes ----
 
   /** @throws the error that ended the transaction, which may come from an earlier write */
-  put(key: TxnKeyInput, value: Bytes): Promise<void>
-  put(key: TxnKeyInput, value: Bytes, options?: unknown): Promise<void> {
+  put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): Promise<void>
+  put(key: Plain<TxnKeyInput>, value: Bytes): Promise<void>
+  put(key: TxnKeyInput, value: unknown, options?: unknown): Promise<void> {
     this.#services.warnings.checkOptions(txnNames.put, options)
     return this.#write(key, value, (wire, bytes) => {
       this.#buffer.put(wire, bytes)
@@ -115,14 +123,17 @@ export class LargeTransaction {
   delete(key: TxnKeyInput): Promise<void>
   delete(key: TxnKeyInput, options?: unknown): Promise<void> {
     this.#services.warnings.checkOptions(txnNames.delete, options)
-    return this.#write(key, emptyBytes, wire => {
+    return this.#write(key, noValue, wire => {
       this.#buffer.delete(wire)
     })
   }
 
-  #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
+  #write(key: TxnKeyInput, value: unknown, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
+    let checking: Promise<unknown> | undefined
     try {
-      const bytes = toBytes(value, 'a value')
+      const encoded = encodeValue(key, value)
+      const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value')
+      checking = encoded?.checking
       this.#check()
       if (this.#services.isClosed()) throw new ClosedError()
       const wire = toTxnKey(this.#services.keyspace, key)
@@ -133,9 +144,21 @@ export class LargeTransaction {
       return this.#track(() => Promise.reject(error as Error), false)
     }
     this.#activity.touch()
+    if (checking !== undefined) return this.#track(() => this.#afterCheck(checking), false)
     if (this.#buffer.bytes >= this.#flushBytes) return this.#track(() => this.#makeSpace(), false)
     this.#work.touch()
     return Promise.resolve()
+  }
+
+  /** The value is already buffered, in the order of the calls, so the transaction cannot continue without it. */
+  async #afterCheck(checking: Promise<unknown>): Promise<void> {
+    try {
+      await checking
+    } catch (error) {
+      this.#interrupt('rolled back', error as Error)
+      throw error
+    }
+    await this.#makeSpace()
   }
 
   async #makeSpace(): Promise<void> {
@@ -148,39 +171,56 @@ export class LargeTransaction {
 
   // ---- reads: the snapshot of its beginning, with its own writes on top ----
 
-  get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined> {
+  get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
+  get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.largeGet, options)
     return this.#use(async () => {
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
       const deadline = this.#deadline(options)
-      return own === undefined ? (await (await this.#at(deadline)).get(wire, deadline)).value : valueOf(own)
+      const decode = decoderOf(key)
+      const value = own === undefined ? (await (await this.#at(deadline)).get(wire, deadline)).value : valueOf(own)
+      return decode === undefined ? value : await decode(value)
     })
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.batchGet, options)
     return this.#use(async () => {
       checkList(keys, 'keys')
       const wire = keys.map(key => toTxnKey(this.#services.keyspace, key))
       const own = wire.map(key => this.#own(key))
+      const decode = batchDecoderOf(keys)
       const deadline = this.#deadline(options)
       const values = await (await this.#at(deadline)).batchGet(
         wire.filter((_, at) => own[at] === undefined),
         deadline,
       )
       let next = 0
-      return own.map(entry => (entry === undefined ? values[next++] : valueOf(entry)))
+      const all = own.map(entry => (entry === undefined ? values[next++] : valueOf(entry)))
+      return decode === undefined ? all : await decode(all)
     })
   }
 
   /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
-  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+  scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
+  scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
+  scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
+  scan(range: object = {}, options: TxnScanOptions = {}): TxnScan<unknown> {
     return this.#scan(range, options, false)
   }
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+  reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
+  reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
+  reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
+  reverseScan(range: object = {}, options: TxnScanOptions = {}): TxnScan<unknown> {
     return this.#scan(range, options, true)
   }
 
@@ -208,7 +248,8 @@ export class LargeTransaction {
         yield* await open()
       },
       this.#services.warnings,
-      scan.limit,
+      settings,
+      familyOfRange(range),
       this.#activity.touch,
     )
   }
@@ -350,7 +391,7 @@ export class LargeTransaction {
   #interrupt(end: TxnEnd, failure?: Error): void {
     if (this.#left !== undefined) return
     this.#failure = failure
-    void this.#leave(end)
+    void this.#leave(end, tsZero, failure ?? new TxnEndedError(end))
   }
 
   // ---- the end ----
@@ -367,7 +408,11 @@ export class LargeTransaction {
     const deadline = this.#deadline(options)
     const isBounded = (options?.timeoutMs ?? this.#options.timeoutMs) !== undefined
     this.#end = 'being committed'
-    return await this.#activity.during(() => this.#services.background.hold(() => this.#commit(deadline, isBounded)))
+    try {
+      return await this.#activity.during(() => this.#services.background.hold(() => this.#commit(deadline, isBounded)))
+    } catch (error) {
+      throw withCallerStack(error)
+    }
   }
 
   async #commit(deadline: Deadline, isBounded: boolean): Promise<Ts> {
@@ -385,6 +430,7 @@ export class LargeTransaction {
       void this.#leave('committed', commitTs)
       return commitTs
     } catch (error) {
+      this.#onEnd?.({ startTs: this.#startTs, error })
       if (error instanceof CommitUndeterminedError) {
         const kept = this.#kept!
         this.#end = 'undetermined'
@@ -429,9 +475,15 @@ export class LargeTransaction {
       : calls.within(released, calls.deadline(timeoutMs), '').catch(() => undefined))
   }
 
+  /** For `await using`: rolls back, unless the transaction has ended. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.rollback()
+  }
+
   /** Records the outcome at the primary key, then resolves the other locks region by region. */
-  async #leave(end: TxnEnd, commitTs = tsZero): Promise<void> {
+  async #leave(end: TxnEnd, commitTs = tsZero, error?: unknown): Promise<void> {
     this.#end = end
+    this.#onEnd?.({ startTs: this.#startTs, commitTs: end === 'committed' ? commitTs : undefined, error })
     this.#buffer = new WriteBuffer()
     const { calls, background, keeper } = this.#services
     if (this.#kept !== undefined) keeper.leave(this.#kept)

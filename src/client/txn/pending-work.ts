@@ -8,6 +8,7 @@
  * A failed operation fails the commit unless the program had the chance to handle it: it must have attached a handler or awaited the
  * operation, and the failure must have come before the commit.
  */
+import { rejection } from '../caller-stack.js'
 import { AbortedError } from '../errors.js'
 import type { Deadline, TxnCalls } from './calls.js'
 
@@ -79,7 +80,7 @@ export class PendingWork {
    */
   run<T>(operation: () => Promise<T>, isRead = false): Promise<T> {
     this.#running++
-    const promise: WatchedPromise<T> = new WatchedPromise<T>((resolve, reject) => {
+    const promise: WatchedPromise<T> = new WatchedPromise<T>(resolve => {
       attempt(operation).then(
         value => {
           this.#end()
@@ -90,12 +91,20 @@ export class PendingWork {
           if (this.isDraining && !isCancelled) this.#record(error)
           else if (!promise.isObserved) promise.onObserved = this.#record(error)
           this.#end()
-          promise.markHandled()
-          reject(error as Error)
+          resolve(
+            rejection(error, () => {
+              promise.markHandled()
+            }),
+          )
         },
       )
     })
     return promise
+  }
+
+  /** Makes the commit wait for an asynchronous check of a synchronous operation, and fail with it. */
+  require(check: Promise<unknown> | undefined): void {
+    if (check !== undefined) void this.run(() => check)
   }
 
   /** Records an operation that has ended within its call. */

@@ -4,7 +4,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { Requests, Responses } from '../../wire/messages.js'
-import { keyText, TimeoutError } from '../errors.js'
+import { givenMsOf, keyText, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { lockOf, LockTimeoutError, TxnEndedError, txnErrorOf, TxnLostError, userKey } from './errors.js'
@@ -107,7 +107,7 @@ export class PessimisticLocks {
         ),
       )
       if (!(error instanceof TimeoutError) || met.living === undefined) throw error
-      throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, wait.deadline.timeoutMs)
+      throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, givenMsOf(wait.deadline))
     }
   }
 

@@ -2,8 +2,12 @@ import { extend } from '../../common/extend.js'
 import { limits } from '../../common/flow/limits.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { checkOptions } from '../arguments.js'
+import type { TxnKey } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { InvalidArgumentError } from '../errors.js'
 import { allRows, RowIterator, scanResultNames } from '../raw-scan.js'
+import { decodeRows } from '../typed-values.js'
+import type { ValueFamily, ValueKey, ValueRow } from '../value-keys.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 
@@ -45,10 +49,16 @@ export function toScanSettings(options: TxnScanOptions, warnings: Warnings): Sca
   return extend(options, { limit, keysOnly, pageRows })
 }
 
+/** A scan over keys with a codec. */
+export type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In>, Value>>
+export type WithValues = TxnScanOptions & { readonly keysOnly?: false }
+
 /** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
-export class TxnScan implements AsyncIterable<Row> {
+export class TxnScan<R = Row> implements AsyncIterable<R> {
   readonly #open: () => AsyncGenerator<Row[], void, undefined>
   readonly #limit: number
+  readonly #keysOnly: boolean
+  readonly #family: ValueFamily | undefined
   readonly #warnings: Warnings
   readonly #onRow: (() => void) | undefined
 
@@ -56,36 +66,44 @@ export class TxnScan implements AsyncIterable<Row> {
   constructor(
     open: () => AsyncGenerator<Row[], void, undefined>,
     warnings: Warnings,
-    limit = Infinity,
+    { limit, keysOnly }: ScanSettings,
+    family: ValueFamily | undefined,
     onRow?: () => void,
   ) {
     this.#warnings = warnings
     this.#onRow = onRow
     this.#open = open
     this.#limit = limit
+    this.#keysOnly = keysOnly
+    this.#family = family
   }
 
   /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-  toArray(): Promise<Row[]>
-  toArray(options?: unknown): Promise<Row[]> {
+  toArray(): Promise<R[]>
+  toArray(options?: unknown): Promise<R[]> {
     this.#warnings.checkOptions(scanResultNames, options)
     return allRows(this.pages())
   }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<Row> {
+  [Symbol.asyncIterator](): AsyncIterableIterator<R> {
     return new RowIterator(this.pages(), this.#onRow)
   }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-  pages(): AsyncGenerator<Row[], void, undefined>
-  async *pages(options?: unknown): AsyncGenerator<Row[], void, undefined> {
+  pages(): AsyncGenerator<R[], void, undefined>
+  async *pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
     this.#warnings.checkOptions(scanResultNames, options)
     let left = this.#limit
     if (left === 0) return
-    for await (const rows of this.#open()) {
-      yield rows.length > left ? rows.slice(0, left) : rows
-      left -= rows.length
-      if (left <= 0) return
+    try {
+      for await (const rows of this.#open()) {
+        const page = rows.length > left ? rows.slice(0, left) : rows
+        yield this.#family === undefined ? page : await decodeRows(this.#family, page, this.#keysOnly)
+        left -= rows.length
+        if (left <= 0) return
+      }
+    } catch (error) {
+      throw withCallerStack(error)
     }
   }
 }

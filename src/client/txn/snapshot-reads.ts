@@ -9,8 +9,8 @@ import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { ReadFrom } from '../arguments.js'
 import type { Backoff } from '../backoff.js'
+import { UnsupportedError } from '../errors.js'
 import { explaining } from '../explain.js'
-import type { Explained } from '../explain.js'
 import { outcomeError, ownValue } from '../raw-scan.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { CallSettings, ReadSource } from '../region-call.js'
@@ -18,6 +18,9 @@ import type { Route } from '../region-cache.js'
 import type { Place } from '../route-finder.js'
 import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
+import { lockOf } from './errors.js'
+import { valueOnly } from './get-options.js'
+import type { Extras, Found } from './get-options.js'
 import type { LockResolver, Passes } from './lock-resolver.js'
 import type { OwnWrite } from './own-writes.js'
 import type { PlainReads } from './plain-reads.js'
@@ -94,17 +97,25 @@ export class SnapshotReads implements Passes {
   }
 
   // Hot path: measure changes with bench txn.
-  async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
+  async get(key: Uint8Array, deadline: Deadline, { isExplained, withCommitTs }: Extras = valueOnly): Promise<Found> {
     for (let backoff: Backoff | undefined; ; backoff ??= this.calls.backoff()) {
       const response = await this.calls.ask(
         'KvGet',
         key,
-        context => ({ context: isExplained ? explaining(context) : context, at: this.readAt(), keys: [key] }),
+        context => ({
+          context: isExplained ? explaining(context) : context,
+          at: this.readAt(withCommitTs),
+          keys: [key],
+        }),
         deadline,
         this.#from,
       )
-      if (response.errors.length === 0) return foundIn(response)
-      await this.#resolver.pass(response.errors, this, deadline, backoff ?? this.calls.backoff())
+      if (response.errors.length === 0) return foundIn(response, withCommitTs)
+      const lock = withCommitTs ? lockOf(response.errors[0]!) : undefined
+      // A lock has no commit timestamp, so such a read cannot go through the lock of a committed transaction.
+      if (lock !== undefined && this.committed.includes(lock.lockVersion))
+        await this.#resolver.clear([lock], deadline, backoff ?? this.calls.backoff())
+      else await this.#resolver.pass(response.errors, this, deadline, backoff ?? this.calls.backoff())
     }
   }
 
@@ -184,7 +195,7 @@ export class SnapshotReads implements Passes {
     return this.#resolver.pass(errors, this, deadline, backoff)
   }
 
-  readAt(): ReadAt {
+  readAt(needCommitTs = false): ReadAt {
     const committedLocks = this.#own.length === 0 ? this.committed : [...this.#own, ...this.committed]
     return {
       ts: this.ts,
@@ -192,17 +203,19 @@ export class SnapshotReads implements Passes {
       resolvedLocks: this.resolved,
       committedLocks,
       isReplicaRead: false,
-      needCommitTs: false,
+      needCommitTs,
     }
   }
 }
 
 const noBytes = (): number => 0
 
-export const foundIn = ({ rows, waterfall }: Responses['KvGet']): Explained<Uint8Array | undefined> => ({
-  value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value),
-  waterfall,
-})
+export function foundIn({ rows, waterfall, commitTs }: Responses['KvGet'], withCommitTs: boolean): Found {
+  const value = rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value)
+  if (!withCommitTs || value === undefined) return { value, waterfall }
+  if (!commitTs[0]) throw new UnsupportedError('withCommitTs: upgrade the stores')
+  return { value, waterfall, commitTs: commitTs[0] }
+}
 
 /** The values of the first keys, as many as the response covers. */
 export function valuesIn(

@@ -2,18 +2,23 @@ import type { Ts } from '../../common/ids.js'
 import type { Labels } from '../../common/cluster/labels.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { checkList, checkOptions, checkSignal, toTimeoutMs } from '../arguments.js'
-import type { KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
+import type { KeyRangeInput, Priority, ReadFrom, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { ClosedError } from '../errors.js'
-import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
+import { batchDecoderOf, decoderOf } from '../typed-values.js'
+import { familyOfRange } from '../value-keys.js'
+import type { Plain, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
 import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { FirstRead } from './first-read.js'
+import { extrasOf, resultOf } from './get-options.js'
+import type { CommitTsOption, Versioned } from './get-options.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import type { LockResolver } from './lock-resolver.js'
 import { toScanSettings, TxnScan } from './scan.js'
-import type { TxnScanOptions } from './scan.js'
+import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
 import type { StaleTime } from './stale-time.js'
@@ -53,13 +58,13 @@ export function deadlineOf(
   { calls, timeoutMs, isClosed }: TxnContext,
   options: ReadOptions | undefined,
   own: ReadOptions & { readonly priority?: Priority } = {},
-  latestMs = Infinity,
+  whole?: Deadline,
 ): Deadline {
   checkOptions(options)
   checkSignal(options?.signal)
   if (isClosed()) throw new ClosedError()
   const signal = eitherSignal(options?.signal, own.signal)
-  return calls.deadline(toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs), signal, latestMs, own.priority)
+  return calls.deadline(toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs), signal, whole, own.priority)
 }
 
 const eitherSignal = (one: AbortSignal | undefined, other: AbortSignal | undefined): AbortSignal | undefined =>
@@ -111,33 +116,59 @@ export class Snapshot {
   }
 
   /** @returns undefined if the key does not exist */
-  get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
+  get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   async get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#context.warnings.checkOptions(txnNames.get, options)
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
-    const isExplained = wantsExplanation(options)
-    const found = await (await this.#reader(deadline)).get(wire, deadline, isExplained)
-    return isExplained ? found : found.value
+    const extras = extrasOf(options)
+    const decode = decoderOf(key)
+    try {
+      const result = resultOf(await (await this.#reader(deadline)).get(wire, deadline, extras), extras, decode)
+      return decode === undefined ? result : await result
+    } catch (error) {
+      throw withCallerStack(error)
+    }
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  async batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  async batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#context.warnings.checkOptions(txnNames.batchGet, options)
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))
     const deadline = deadlineOf(this.#context, options)
-    return await (await this.#reader(deadline)).batchGet(wire, deadline)
+    const decode = batchDecoderOf(keys)
+    try {
+      const values = await (await this.#reader(deadline)).batchGet(wire, deadline)
+      return decode === undefined ? values : await decode(values)
+    } catch (error) {
+      throw withCallerStack(error)
+    }
   }
 
   /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
-  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+  scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
+  scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
+  scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
+  scan(range: object = {}, options: TxnScanOptions = {}): TxnScan<unknown> {
     return this.#scan(range, options, false)
   }
 
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+  reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
+  reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
+  reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
+  reverseScan(range: object = {}, options: TxnScanOptions = {}): TxnScan<unknown> {
     return this.#scan(range, options, true)
   }
 
@@ -158,7 +189,8 @@ export class Snapshot {
         yield* await open(deadline())
       },
       this.#context.warnings,
-      limit,
+      settings,
+      familyOfRange(range),
     )
   }
 

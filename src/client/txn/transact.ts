@@ -2,9 +2,11 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
 import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'
+import type { TransactionMessage } from '../tracing.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
 import { RetryableTxnError, TxnEndedError, WriteConflictError } from './errors.js'
+import type { Committed } from './get-options.js'
 import { toTxnKey } from './keys.js'
 import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
@@ -19,7 +21,12 @@ const graceMs = 25
 const contendedMax = 16
 
 /** The retry loop of `client.transact`. It resolves only if the transaction committed or the body ended it itself. */
-export async function transact<T>(services: TxnServices, body: Body<T>, options: TransactOptions): Promise<T> {
+export async function transact<T>(
+  services: TxnServices,
+  body: Body<T>,
+  options: TransactOptions,
+  message?: TransactionMessage,
+): Promise<Committed<T>> {
   const { calls } = services
   const { withinMs = transactMsDefault, onRetry } = options
   const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
@@ -27,7 +34,7 @@ export async function transact<T>(services: TxnServices, body: Body<T>, options:
   let contended: readonly Uint8Array[] = []
   for (let count = 1; ; count++) {
     if (services.isClosed()) throw new ClosedError()
-    const attempt: Attempt = { count, untilMs: whole.atMs, contended }
+    const attempt: Attempt = { count, whole, contended }
     const txn = new Transaction(services, options, attempt)
     try {
       const value = await runBody(services, async () => await body(txn), attempt, bodyDeadline(whole, options))
@@ -39,7 +46,8 @@ export async function transact<T>(services: TxnServices, body: Body<T>, options:
       else if (attempt.interruption !== undefined) throw attempt.interruption
       // The body called commit() without awaiting it.
       else await attempt.pendingCommit
-      return value
+      if (message !== undefined) message.commitTs = attempt.commitTs
+      return { value, commitTs: attempt.commitTs ?? 0n }
     } catch (thrown) {
       const error = causeOf(thrown, attempt.interruption)
       void txn.rollback()
@@ -53,6 +61,8 @@ export async function transact<T>(services: TxnServices, body: Body<T>, options:
       if (calls.nowMs + pauseMs >= whole.atMs) throw error
       onRetry?.(error, count)
       await calls.pause(pauseMs, whole, error.message)
+    } finally {
+      if (message !== undefined) Object.assign(message, { attempts: count, startTs: txn.startTs })
     }
   }
 }

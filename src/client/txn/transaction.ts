@@ -1,21 +1,26 @@
 import type { ByteSlab } from '../../common/encoding/byte-slab.js'
-import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
+import { textKey } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
-import { checkList, checkOptions, timeoutMsMax, toBytes, toTimeoutMs } from '../arguments.js'
-import type { Bytes, KeyRangeInput, TxnKeyInput } from '../arguments.js'
+import { checkList, toBytes } from '../arguments.js'
+import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'
-import { wantsExplanation } from '../explain.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
+import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../typed-values.js'
+import { familyOfRange } from '../value-keys.js'
+import type { Input, Plain, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
 import { Activity } from './activity.js'
 import type { Attempt } from './attempt.js'
 import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
 import { Committer } from './committer.js'
+import { Counters } from './counters.js'
+import type { CounterParts } from './counters.js'
 import { checkPut } from './entry-size.js'
 import {
   CommitUndeterminedError,
@@ -26,7 +31,8 @@ import {
   userKey,
 } from './errors.js'
 import type { TxnEnd } from './errors.js'
-import { FirstRead } from './first-read.js'
+import { extrasOf, resultOf, valueOnly } from './get-options.js'
+import type { CommitTsOption, Found, Versioned } from './get-options.js'
 import { committing } from './keeper.js'
 import type { Keeper, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
@@ -36,13 +42,14 @@ import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
 import { PlainReads } from './plain-reads.js'
 import { toScanSettings, TxnScan } from './scan.js'
-import type { TxnScanOptions } from './scan.js'
+import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import { withFirstRow } from './scan-starts.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import type { TxnContext } from './snapshot.js'
-import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import type { CommitCheck, ReadAccess, Reads } from './snapshot-reads.js'
-import { txnNames } from './txn-options.js'
+import { pageRange } from './snapshot-reads.js'
+import type { CommitCheck, ReadAccess } from './snapshot-reads.js'
+import { otherCallWaits, Timestamps } from './timestamps.js'
+import { txnNames, withTimeToWait } from './txn-options.js'
 import type { LockOptions, TxnOptions } from './txn-options.js'
 import { mutationOf, requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, TakenLock } from './write-buffer.js'
@@ -77,7 +84,7 @@ export class Transaction {
   readonly #services: TxnServices
   readonly #options: TxnOptions
   readonly #startedAtMs: number
-  readonly #latestMs: number
+  readonly #whole: Deadline | undefined
   readonly #buffer = new WriteBuffer()
   readonly #isPessimistic: boolean
   readonly #activity: Activity
@@ -86,12 +93,8 @@ export class Transaction {
   readonly #attempt: Attempt
   /** The number of this attempt in `transact`, from 1. */
   readonly attempt: number
-  #startTs: Ts | undefined
-  /** The snapshot's timestamp. It is the start timestamp, unless contended keys were locked first. */
-  #readTs: Ts | undefined
-  #starting: Promise<void> | undefined
-  #reads: SnapshotReads | undefined
-  #hasRead = false
+  readonly #timestamps: Timestamps
+  #counters: Counters | undefined
   #end: TxnEnd | undefined
   #locks: PessimisticLocks | undefined
   #kept: LockHolder | undefined
@@ -118,7 +121,12 @@ export class Transaction {
     if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
       this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
     this.#startedAtMs = services.calls.nowMs
-    this.#latestMs = attempt.untilMs ?? this.#startedAtMs + (options.withinMs ?? Infinity)
+    const { withinMs } = options
+    this.#whole = attempt.whole ?? (withinMs === undefined ? undefined : services.calls.deadline(withinMs))
+    const { contended: keys } = attempt
+    const lockFirst = (deadline: Deadline): Promise<void> =>
+      this.#take(keys, { deadline, waitMs: deadline.timeoutMs, withValues: keys.length <= contendedValuesMax })
+    this.#timestamps = new Timestamps(services, options, keys.length === 0 ? undefined : lockFirst)
   }
 
   static accessOf(txn: Transaction): ReadAccess {
@@ -127,7 +135,7 @@ export class Transaction {
       warnings: txn.#services.warnings,
       plainReads: txn.#plainReads,
       isPessimistic: txn.#isPessimistic,
-      reads: options => txn.#read(options, deadline => txn.#at(deadline)),
+      reads: options => txn.#read(options, deadline => txn.#timestamps.reads(deadline)),
       deadline: options => txn.#deadline(options),
       pages: pages => txn.#pages(pages),
       bufferedBytes: () => txn.#buffer.bytes,
@@ -153,7 +161,7 @@ export class Transaction {
 
   /** The start timestamp. undefined before the first read, lock or commit. */
   get startTs(): bigint | undefined {
-    return this.#startTs
+    return this.#timestamps.startTs
   }
   get isOpen(): boolean {
     return this.#end === undefined
@@ -172,16 +180,20 @@ export class Transaction {
    * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
    * @returns undefined if the key does not exist
    */
-  get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>
+  get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
+  get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.get, options)
     return this.#read(options, async deadline => {
-      const isExplained = wantsExplanation(options)
+      const extras = extrasOf(options)
+      const decode = decoderOf(key)
       const wire = this.#key(key)
       this.#recordRead(wire)
-      const found = await this.#get(wire, deadline, isExplained)
-      return isExplained ? found : found.value
+      return resultOf(await this.#get(wire, deadline, extras), extras, decode)
     })
   }
 
@@ -192,33 +204,50 @@ export class Transaction {
     else this.#plainReads.onRead(key)
   }
 
-  async #get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
+  async #get(key: Uint8Array, deadline: Deadline, extras = valueOnly): Promise<Found> {
     const own = this.#buffer.get(key)
-    if (own?.isKnown) return { value: valueOf(own), waterfall: undefined }
-    return await (await this.#reader(deadline)).get(key, deadline, isExplained)
+    if (!own?.isKnown) return await (await this.#timestamps.reader(deadline)).get(key, deadline, extras)
+    // A lock returns the latest value without its commit timestamp.
+    if (extras.withCommitTs && own.value !== undefined && (own.op ?? 'Lock') === 'Lock')
+      return await (await this.#timestamps.latest(deadline)).get(key, deadline, extras)
+    return { value: valueOf(own), waterfall: undefined }
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]> {
+  batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
+  batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.batchGet, options)
     return this.#read(options, async deadline => {
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
+      const decode = batchDecoderOf(keys)
       for (const key of wire) this.#recordRead(key)
       const own = wire.map(key => this.#buffer.get(key))
       const requested = wire.filter((_, at) => !own[at]?.isKnown)
-      const values = requested.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(requested, deadline)
+      const values =
+        requested.length === 0 ? [] : await (await this.#timestamps.reader(deadline)).batchGet(requested, deadline)
       let next = 0
-      return own.map(entry => (entry?.isKnown ? valueOf(entry) : values[next++]))
+      const all = own.map(entry => (entry?.isKnown ? valueOf(entry) : values[next++]))
+      return decode === undefined ? all : await decode(all)
     })
   }
 
   /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
-  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+  scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
+  scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
+  scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
+  scan(range: object = {}, options: TxnScanOptions = {}): TxnScan<unknown> {
     return this.#scan(range, options, false)
   }
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+  reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
+  reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
+  reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
+  reverseScan(range: object = {}, options: TxnScanOptions = {}): TxnScan<unknown> {
     return this.#scan(range, options, true)
   }
 
@@ -230,7 +259,7 @@ export class Transaction {
         const runs = this.#buffer.runs()
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
         const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
-        const pages = (await this.#reader(first)).pages(
+        const pages = (await this.#timestamps.reader(first)).pages(
           requested,
           pageDeadlines(first, () => this.#deadline(settings)),
         )
@@ -244,7 +273,8 @@ export class Transaction {
         yield* plainReads?.recording(await open(), keyspace, settings.limit) ?? (await open())
       },
       warnings,
-      settings.limit,
+      settings,
+      familyOfRange(range),
       this.#activity.touch,
     )
   }
@@ -252,8 +282,9 @@ export class Transaction {
   // ---- writes: in memory until commit ----
 
   /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
-  put(key: TxnKeyInput, value: Bytes): void
-  put(key: TxnKeyInput, value: Bytes, options?: unknown): void {
+  put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void
+  put(key: Plain<TxnKeyInput>, value: Bytes): void
+  put(key: TxnKeyInput, value: unknown, options?: unknown): void {
     this.#services.warnings.checkOptions(txnNames.put, options)
     this.#write(key, value, (wire, bytes) => {
       this.#plainReads?.onWrite(wire)
@@ -264,8 +295,9 @@ export class Transaction {
    * Like `put`, for a key that must not exist yet.
    * @throws KeyExistsError if the key is already known to exist; otherwise `commit` rejects with it
    */
-  insert(key: TxnKeyInput, value: Bytes): void
-  insert(key: TxnKeyInput, value: Bytes, options?: unknown): void {
+  insert<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void
+  insert(key: Plain<TxnKeyInput>, value: Bytes): void
+  insert(key: TxnKeyInput, value: unknown, options?: unknown): void {
     this.#services.warnings.checkOptions(txnNames.insert, options)
     this.#write(key, value, (wire, bytes) => {
       this.#buffer.insert(wire, bytes)
@@ -275,24 +307,59 @@ export class Transaction {
   delete(key: TxnKeyInput): void
   delete(key: TxnKeyInput, options?: unknown): void {
     this.#services.warnings.checkOptions(txnNames.delete, options)
-    this.#write(key, emptyBytes, wire => {
+    this.#write(key, noValue, wire => {
       this.#plainReads?.onWrite(wire)
       this.#buffer.delete(wire)
     })
   }
 
-  #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): void {
+  #write(key: TxnKeyInput, value: unknown, write: (key: Uint8Array, value: Uint8Array) => void): void {
     this.#check()
     try {
       const wire = this.#key(key)
-      const bytes = toBytes(value, 'a value', this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined)
+      const encoded = encodeValue(key, value)
+      const slab = this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined
+      const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value', slab)
       checkPut(wire, bytes.length)
       write(wire, bytes)
+      this.#work.require(encoded?.checking)
+      this.#counters?.onWrite(wire, this.#timestamps.startTs)
     } catch (error) {
       this.#work.threw(error)
       throw error
     }
     this.#activity.touch()
+  }
+
+  /**
+   * Adds to a counter, which starts at 0, and returns its new value. It locks the key until the transaction ends, so concurrent adds
+   * queue and do not conflict. A key without a codec holds decimal digits.
+   */
+  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: LockOptions): Promise<number>
+  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: LockOptions): Promise<bigint>
+  add(key: TxnKeyInput, amount: unknown, options?: LockOptions): Promise<number | bigint> {
+    this.#services.warnings.checkOptions(txnNames.txnAdd, options)
+    return this.#locking(options, deadline => {
+      const wait = { deadline, waitMs: options?.waitMs ?? deadline.timeoutMs, withValues: true }
+      const parts: CounterParts = {
+        calls: this.#services.calls,
+        buffer: this.#buffer,
+        timestamps: this.#timestamps,
+        isPessimistic: this.#isPessimistic,
+        lock: async wire => {
+          this.#check()
+          if (this.#attempt.contended.length > 0) await this.#timestamps.snapshot(deadline)
+          await this.#take([wire], wait)
+        },
+        get: async wire => (await this.#get(wire, deadline)).value,
+        put: (wire, bytes) => {
+          this.#check()
+          checkPut(wire, bytes.length)
+          this.#buffer.put(wire, bytes)
+        },
+      }
+      return (this.#counters ??= new Counters()).add(parts, key, this.#key(key), amount, deadline)
+    })
   }
 
   // ---- locks ----
@@ -301,15 +368,18 @@ export class Transaction {
    * Reads a key and protects it from other writers. A pessimistic transaction locks the key until it ends, and gets the latest value.
    * An optimistic one gets the snapshot's value, and its commit fails if the key has changed.
    */
-  getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined> {
+  getForUpdate<V>(key: ValueKey<TxnKey, V, never>, options?: LockOptions): Promise<V | undefined>
+  getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>
+  getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.getForUpdate, options)
     return this.#locking(options, async deadline => {
       const wire = this.#key(key)
+      const decode = decoderOf(key)
       // An optimistic lock needs only the snapshot's timestamp, so start the read that obtains it.
-      const read = !this.#isPessimistic && this.#letsStoreStart ? this.#get(wire, deadline) : undefined
+      const read = !this.#isPessimistic && this.#timestamps.letsStoreStart ? this.#get(wire, deadline) : undefined
       await this.#lock([wire], deadline, options?.waitMs, read)
       this.#plainReads?.onLockedRead(wire)
-      return (await (read ?? this.#get(wire, deadline))).value
+      return resultOf(await (read ?? this.#get(wire, deadline)), valueOnly, decode)
     })
   }
 
@@ -326,17 +396,6 @@ export class Transaction {
     })
   }
 
-  #withTimeToWait(options: LockOptions | undefined): LockOptions | undefined {
-    checkOptions(options)
-    const waitMs = options?.waitMs
-    if (waitMs === undefined || waitMs === 0) return options
-    const timeoutMs = Math.min(
-      timeoutMsMax,
-      toTimeoutMs(waitMs, 'waitMs') + (this.#options.timeoutMs ?? this.#services.timeoutMs),
-    )
-    return { ...options, timeoutMs: options?.timeoutMs ?? timeoutMs }
-  }
-
   #lock(
     keys: readonly Uint8Array[],
     deadline: Deadline,
@@ -346,7 +405,7 @@ export class Transaction {
     const distinct = [...new Map(keys.map(key => [textKey(key), key])).values()]
     return this.#isPessimistic
       ? this.#take(distinct, { deadline, waitMs, withValues: true })
-      : (firstRead?.then(() => this.#moment(deadline)) ?? this.#at(deadline)).then(() => {
+      : (firstRead?.then(() => this.#timestamps.snapshot(deadline)) ?? this.#timestamps.reads(deadline)).then(() => {
           for (const key of distinct) this.#buffer.guard(key)
         })
   }
@@ -357,7 +416,7 @@ export class Transaction {
 
   /** The first lock is the primary, and is taken alone: if that fails, the transaction still has no locks. */
   async #takeNew(wanted: readonly Uint8Array[], wait: LockWait): Promise<void> {
-    const startTs = wanted.length === 0 ? tsZero : await this.#start(wait.deadline)
+    const startTs = wanted.length === 0 ? tsZero : await this.#timestamps.start(wait.deadline)
     while (this.#choosing !== undefined) await this.#within(this.#choosing, wait.deadline)
     const keys = wanted.filter(key => this.#buffer.get(key)?.forUpdateTs === undefined)
     if (keys.length === 0) return
@@ -440,7 +499,7 @@ export class Transaction {
   #interrupt(end: TxnEnd, cause: KarstError): void {
     if (this.#left !== undefined || this.#isPrewriting) return
     this.#attempt.interruption = cause
-    void this.#leave(end)
+    void this.#leave(end, undefined, cause)
   }
 
   // ---- the end ----
@@ -468,6 +527,8 @@ export class Transaction {
       const commit = (): Promise<Ts> =>
         this.#services.background.hold(() => this.#commitAndLeave(deadline), this.#onClosed)
       return await (this.#attempt.pendingCommit = this.#activity.during(commit))
+    } catch (error) {
+      throw withCallerStack(error)
     } finally {
       this.#attempt.pendingCommit = undefined
     }
@@ -475,8 +536,12 @@ export class Transaction {
 
   #commitAfterClose(): Ts {
     this.#end = this.#buffer.isEmpty && !this.#work.isUnfinished ? 'committed' : 'rolled back'
-    if (this.#end === 'rolled back') throw new ClosedError()
-    return this.#startTs ?? tsZero
+    const { startTs } = this.#timestamps
+    const error = this.#end === 'rolled back' ? new ClosedError() : undefined
+    if (error === undefined) this.#attempt.commitTs = startTs ?? tsZero
+    this.#attempt.onEnd?.({ startTs, commitTs: this.#attempt.commitTs, error })
+    if (error !== undefined) throw error
+    return startTs ?? tsZero
   }
 
   async #commitAndLeave(deadline: Deadline): Promise<Ts> {
@@ -486,15 +551,17 @@ export class Transaction {
       const written = this.#buffer.all().filter(entry => entry.op !== undefined)
       if (written.every(({ op }) => op === 'Lock')) {
         await this.#confirmLocks(written, deadline)
+        this.#attempt.commitTs = this.#timestamps.startTs ?? tsZero
         void this.#leave('committed')
-        return this.#startTs ?? tsZero
+        return this.#timestamps.startTs ?? tsZero
       }
-      const isFresh = this.#startTs === undefined && !this.#hasRead
-      const startTs = await this.#start(deadline)
-      if (this.#attempt.contended.length > 0) await this.#moment(deadline)
+      if (this.#counters?.conflict !== undefined) throw this.#counters.conflict
+      const isFresh = this.#timestamps.startTs === undefined && !this.#timestamps.hasRead
+      const startTs = await this.#timestamps.start(deadline)
+      if (this.#attempt.contended.length > 0) await this.#timestamps.snapshot(deadline)
       if (this.#kept !== undefined) await this.#lockWritten(written, deadline)
       this.#checkInterrupted()
-      const commitTs = await this.#commit(startTs, isFresh, deadline)
+      const commitTs = (this.#attempt.commitTs = await this.#commit(startTs, isFresh, deadline))
       void this.#leave('committed', [])
       return commitTs
     } catch (error) {
@@ -503,7 +570,7 @@ export class Transaction {
         .all()
         .filter(entry => entry.op !== undefined)
         .map(({ key }) => key)
-      void this.#leave(isUndetermined ? 'undetermined' : 'rolled back')
+      void this.#leave(isUndetermined ? 'undetermined' : 'rolled back', undefined, error)
       throw error
     }
   }
@@ -542,7 +609,12 @@ export class Transaction {
   async #lockWritten(written: readonly Entry[], deadline: Deadline): Promise<void> {
     const keys = written.filter(entry => entry.forUpdateTs === undefined).map(({ key }) => key)
     if (keys.length > 0)
-      await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, unchangedSince: this.#readTs, withValues: false })
+      await this.#take(keys, {
+        deadline,
+        waitMs: deadline.timeoutMs,
+        unchangedSince: this.#timestamps.readTs,
+        withValues: false,
+      })
   }
 
   async #commit(startTs: Ts, isFresh: boolean, deadline: Deadline): Promise<Ts> {
@@ -555,7 +627,7 @@ export class Transaction {
     const { asyncCommit = true, onePc = true, causal = false } = this.#options
     // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
     const isKnown = (isFresh || causal) && this.#options.isolation !== 'committed'
-    const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#readTs ?? tsZero)) : undefined
+    const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#timestamps.readTs ?? tsZero)) : undefined
     const ttlMs = this.#ttlMs(this.#kept === undefined ? commitTtlMs : pessimisticTtlMs)
     if (this.#kept === undefined) this.#keep(startTs, primary, ttlMs, committing)
     const checks = this.#commitChecks
@@ -568,7 +640,7 @@ export class Transaction {
       asyncCommit,
       onePc,
       minCommitTs,
-      checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#readsAt(ts), deadline)))),
+      checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#timestamps.readsAt(ts), deadline)))),
       forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
     }).run(deadline)
   }
@@ -587,9 +659,15 @@ export class Transaction {
       : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
   }
 
+  /** For `await using`: rolls back, unless the transaction has ended. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.rollback()
+  }
+
   /** Ends the transaction, and resolves when its locks are released. @param held  the locks to release; by default, all */
-  async #leave(end: TxnEnd, held?: readonly Uint8Array[]): Promise<void> {
+  async #leave(end: TxnEnd, held?: readonly Uint8Array[], error?: unknown): Promise<void> {
     this.#end = end
+    this.#attempt.onEnd?.({ startTs: this.startTs, commitTs: this.#attempt.commitTs, error })
     if (this.#kept !== undefined) this.#services.keeper.leave(this.#kept)
     const locks = this.#locks
     if (locks === undefined) return
@@ -615,11 +693,11 @@ export class Transaction {
   }
 
   #deadline(options: ReadOptions | undefined): Deadline {
-    return deadlineOf(this.#services, options, this.#options, this.#latestMs)
+    return deadlineOf(this.#services, options, this.#options, this.#whole)
   }
 
   #within<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
-    return this.#services.calls.within(work, deadline, 'another call of this transaction is still waiting for a lock')
+    return this.#services.calls.within(work, deadline, otherCallWaits)
   }
 
   #check(): void {
@@ -650,72 +728,13 @@ export class Transaction {
   }
 
   #locking<T>(options: LockOptions | undefined, run: (deadline: Deadline) => Promise<T>): Promise<T> {
-    return this.#use(() => run(this.#deadline(this.#withTimeToWait(options))), false)
+    return this.#use(
+      () => run(this.#deadline(withTimeToWait(options, this.#options.timeoutMs ?? this.#services.timeoutMs))),
+      false,
+    )
   }
 
   #pages<T>(pages: AsyncIterator<T, void>): AsyncIterable<T> {
     return this.#activity.pages(this.#work.pages(pages))
-  }
-
-  async #start(deadline: Deadline): Promise<Ts> {
-    if (this.#startTs !== undefined) return this.#startTs
-    const ts = await this.#services.calls.timestamp(deadline)
-    return (this.#startTs ??= ts)
-  }
-
-  /** The snapshot's timestamp, which is chosen on first use. */
-  async #moment(deadline: Deadline): Promise<Ts> {
-    const startTs = await this.#start(deadline)
-    if (this.#attempt.contended.length === 0) return (this.#readTs ??= startTs)
-    while (this.#readTs === undefined) {
-      // A concurrent read waits within its own deadline, and takes over if the first one fails.
-      if (this.#starting !== undefined)
-        await this.#within(
-          this.#starting.catch(() => undefined),
-          deadline,
-        )
-      else
-        await (this.#starting = this.#lockContended(this.#attempt.contended, deadline).finally(() => {
-          this.#starting = undefined
-        }))
-    }
-    return this.#readTs
-  }
-
-  async #lockContended(keys: readonly Uint8Array[], deadline: Deadline): Promise<void> {
-    await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, withValues: keys.length <= contendedValuesMax })
-    this.#readTs = await this.#services.calls.timestamp(deadline)
-  }
-
-  /** Whether a store may obtain the timestamp of the next read: of the first one, or with read committed of each. */
-  get #letsStoreStart(): boolean {
-    const needsTs = this.#options.isolation === 'committed' || (this.#startTs === undefined && !this.#hasRead)
-    return needsTs && this.#attempt.contended.length === 0 && this.#services.calls.isPdFar
-  }
-
-  #reader(deadline: Deadline): Reads | Promise<Reads> {
-    if (!this.#letsStoreStart) return this.#at(deadline)
-    this.#hasRead = true
-    return new FirstRead(this.#services.calls, this.#options.readFrom ?? this.#services.readFrom, {
-      start: own => this.#at(own),
-      adopt: ts => {
-        this.#readTs ??= this.#startTs ??= ts
-        return this.#readsAt(this.#options.isolation === 'committed' ? ts : this.#readTs)
-      },
-    })
-  }
-
-  async #at(deadline: Deadline): Promise<SnapshotReads> {
-    const readTs = await this.#moment(deadline)
-    return this.#readsAt(
-      this.#options.isolation === 'committed' ? await this.#services.calls.timestamp(deadline) : readTs,
-    )
-  }
-
-  #readsAt(ts: Ts): SnapshotReads {
-    const { calls, resolver, readFrom } = this.#services
-    if (this.#reads?.ts !== ts)
-      this.#reads = new SnapshotReads(calls, resolver, ts, { readFrom: this.#options.readFrom ?? readFrom })
-    return this.#reads
   }
 }

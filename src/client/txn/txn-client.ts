@@ -2,14 +2,21 @@ import { ByteSlab } from '../../common/encoding/byte-slab.js'
 import type { Env } from '../../common/env.js'
 import { ts as toTs } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
-import { checkOptions, toReadFrom } from '../arguments.js'
+import { checkOptions, toReadFrom, toTimeoutMs } from '../arguments.js'
+import type { TxnKeyInput } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { InvalidArgumentError, TooOldError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
+import { traceBegin, tracePromise } from '../tracing.js'
+import type { TransactionMessage } from '../tracing.js'
+import { familyOf } from '../value-keys.js'
 import { optionNames } from '../warnings.js'
 import { Background } from './background.js'
 import { TxnCalls } from './calls.js'
 import type { TxnParts } from './calls.js'
-import type { TxnTicket } from './errors.js'
+import { toTicket, userKey } from './errors.js'
+import type { TxnTicket, TxnTicketJson } from './errors.js'
+import { wantsCommitTs } from './get-options.js'
 import { Keeper } from './keeper.js'
 import { toTxnKey } from './keys.js'
 import { flushBytesMax, LargeTransaction } from './large-transaction.js'
@@ -74,7 +81,12 @@ export class TxnClient {
 
   begin(options: TxnOptions = {}): Transaction {
     this.#services.warnings.checkOptions(txnNames.begin, options)
-    return new Transaction(this.#services, toTxnOptions(options, this.#services.labels))
+    const own = toTxnOptions(options, this.#services.labels)
+    return traceBegin(
+      this.#services.calls.router.tracing,
+      'begin',
+      onEnd => new Transaction(this.#services, own, { count: 1, contended: [], onEnd }),
+    )
   }
 
   beginLarge(options: LargeTxnOptions = {}): LargeTransaction {
@@ -84,12 +96,43 @@ export class TxnClient {
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
       throw new InvalidArgumentError(`flushBytes must be a whole number from 1 to ${flushBytesMax}`)
     }
-    return new LargeTransaction(this.#services, { ...options })
+    return traceBegin(
+      this.#services.calls.router.tracing,
+      'beginLarge',
+      onEnd => new LargeTransaction(this.#services, { ...options }, onEnd),
+    )
   }
 
-  async transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions = {}): Promise<T> {
+  async transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions = {}): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.transact, options)
-    return await transact(this.#services, body, toTxnOptions(options, this.#services.labels))
+    const own = toTxnOptions(options, this.#services.labels)
+    const withCommitTs = wantsCommitTs(options)
+    const channel = this.#services.calls.router.tracing?.transactions
+    const message: TransactionMessage | undefined =
+      channel?.hasSubscribers === true ? { method: 'transact', attempts: 0 } : undefined
+    try {
+      const committed = await (message === undefined
+        ? transact(this.#services, body, own)
+        : tracePromise(channel!, message, () => transact(this.#services, body, own, message)))
+      return withCommitTs ? committed : committed.value
+    } catch (error) {
+      throw withCallerStack(error)
+    }
+  }
+
+  async add(key: TxnKeyInput, amount: unknown, options: ReadOptions = {}): Promise<unknown> {
+    this.#services.warnings.checkOptions(txnNames.add, options)
+    checkOptions(options)
+    const { signal } = options
+    const timeoutMs = toTimeoutMs(options.timeoutMs ?? this.#services.timeoutMs)
+    // A retry must not see what the caller has done to its key since.
+    const copy = userKey(toTxnKey(this.#services.keyspace, key))
+    const own = familyOf(key)?.attach(copy) ?? copy
+    return await this.transact(txn => txn.add(own, amount as number), {
+      timeoutMs,
+      withinMs: timeoutMs,
+      ...(signal !== undefined && { signal }),
+    })
   }
 
   snapshot(ts?: bigint, options: SnapshotOptions = {}): Snapshot {
@@ -113,7 +156,8 @@ export class TxnClient {
     return new Watch(this.#feeds, options)
   }
 
-  async fateOf({ startTs, primary }: TxnTicket, options?: ReadOptions): Promise<TxnFate> {
+  async fateOf(ticket: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate> {
+    const { startTs, primary } = toTicket(ticket)
     this.#services.warnings.checkOptions(txnNames.fateOf, options)
     const { resolver, keyspace, calls } = this.#services
     const deadline = deadlineOf(this.#services, options)

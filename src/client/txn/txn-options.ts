@@ -1,5 +1,5 @@
 import type { Labels } from '../../common/cluster/labels.js'
-import { checkOptions, checkPriority, checkSignal, toReadFrom, toTimeoutMs } from '../arguments.js'
+import { checkOptions, checkPriority, checkSignal, timeoutMsMax, toReadFrom, toTimeoutMs } from '../arguments.js'
 import type { Priority, ReadFrom } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ExplainOption } from '../explain.js'
@@ -8,6 +8,7 @@ import type { ReadOptions } from '../raw-client.js'
 import { optionNames } from '../warnings.js'
 import type { FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
+import type { CommitTsOption } from './get-options.js'
 
 export interface TxnOptions {
   /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
@@ -77,9 +78,15 @@ export const lockFields: FieldsOf<LockOptions> = { ...readFields, waitMs: true }
 /** The options of the calls of transactions and snapshots. */
 export const txnNames = {
   begin: optionNames<TxnOptions>('begin', txnFields),
-  transact: optionNames<TransactOptions>('transact', transactFields),
+  transact: optionNames<TransactOptions & CommitTsOption>('transact', { ...transactFields, withCommitTs: true }),
+  add: optionNames<ReadOptions>('add', readFields),
+  txnAdd: optionNames<LockOptions>('txn.add', lockFields),
   fateOf: optionNames<ReadOptions>('fateOf', readFields),
-  get: optionNames<ReadOptions & ExplainOption>('get', { ...readFields, explain: true }),
+  get: optionNames<ReadOptions & ExplainOption & CommitTsOption>('get', {
+    ...readFields,
+    explain: true,
+    withCommitTs: true,
+  }),
   largeGet: optionNames<ReadOptions>('get of a large transaction', readFields),
   batchGet: optionNames<ReadOptions>('batchGet', readFields),
   put: optionNames<object>('txn.put', {}),
@@ -118,4 +125,13 @@ export function toTxnOptions<T extends TxnOptions>(options: T, clientLabels: Lab
     throw new InvalidArgumentError('isolation must be snapshot or committed')
   }
   return { ...options }
+}
+
+/** Adds a call's `waitMs` to its default timeout. */
+export function withTimeToWait(options: LockOptions | undefined, defaultMs: number): LockOptions | undefined {
+  checkOptions(options)
+  const waitMs = options?.waitMs
+  if (waitMs === undefined || waitMs === 0) return options
+  const timeoutMs = Math.min(timeoutMsMax, toTimeoutMs(waitMs, 'waitMs') + defaultMs)
+  return { ...options, timeoutMs: options?.timeoutMs ?? timeoutMs }
 }

@@ -1,10 +1,10 @@
 import type { Env, Timer } from '../../common/env.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
-import { AbortedError, TimeoutError } from '../errors.js'
+import { AbortedError, givenMsOf, TimeoutError } from '../errors.js'
+import type { TimeLimit } from '../errors.js'
 
-interface Limit {
+interface Limit extends TimeLimit {
   readonly atMs: number
-  readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
 }
 
@@ -81,7 +81,7 @@ export class Waits {
     const dueMs = Math.max(this.#timerAtMs, this.#env.clock.monotonicMs())
     let nextMs = Infinity
     for (const wait of this.#waits) {
-      if (wait.limit.atMs <= dueMs) this.#fail(wait, new TimeoutError(wait.limit.timeoutMs, wait.obstacle))
+      if (wait.limit.atMs <= dueMs) this.#fail(wait, new TimeoutError(givenMsOf(wait.limit), wait.obstacle))
       else nextMs = Math.min(nextMs, wait.limit.atMs)
     }
     this.#arm(nextMs)

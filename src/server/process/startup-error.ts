@@ -1,3 +1,5 @@
+import { errorJson } from '../../common/error-json.js'
+
 /** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
 export type StartupCode =
   | 'dataDirInUse'
@@ -28,5 +30,9 @@ export class StartupError extends Error {
     options?: ErrorOptions,
   ) {
     super(message, options)
+  }
+
+  toJSON(): Record<string, unknown> {
+    return errorJson(this)
   }
 }

@@ -21,8 +21,15 @@ const closeMsMax = 500
 /** A WebSocket close reason holds at most 123 bytes. */
 const reasonCharsMax = 40
 const handshakeBytesMax = 16 << 10
+/** How much of another protocol's greeting is shown, to tell the user what runs at that port. */
+const shownBytesMax = 48
 const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
+
+function httpProblem(status: string, response: string): string {
+  const server = /^server: *([ -~]{1,48})/im.exec(response)?.[1]
+  return `an HTTP server${server === undefined ? '' : ` (${server})`} responded with status ${status}; it may be a status port or a proxy`
+}
 
 /**
  * An outgoing connection: a WebSocket client on a TCP or TLS socket. It is not a library's, so that it controls its read buffer
@@ -114,6 +121,11 @@ export class DialledSocket implements Connection, MessageSink {
   /** Parses the server's response to the upgrade request. @returns whether the WebSocket is now open */
   #hasAgreed(accept: string): boolean {
     const unread = Buffer.from(this.#reader.unread)
+    const start = unread.toString('latin1', 0, shownBytesMax)
+    if (!'HTTP/'.startsWith(start.slice(0, 5))) {
+      this.#fail(`not a WebSocket handshake: the server sent "${start.replace(/[^ -~]+/g, ' ').trim()}"`)
+      return false
+    }
     const end = unread.indexOf('\r\n\r\n')
     if (end < 0) {
       if (unread.length > handshakeBytesMax) this.#fail('not a WebSocket handshake')
@@ -124,7 +136,7 @@ export class DialledSocket implements Connection, MessageSink {
     const refusal = refusalPattern.exec(response)?.[1]
     if (refusal !== undefined) this.#fail(refusal)
     else if (status !== '101')
-      this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
+      this.#fail(status === undefined ? 'not a WebSocket handshake' : httpProblem(status, response))
     else if (/^sec-websocket-accept: *(\S+)/im.exec(response)?.[1] !== accept)
       this.#fail('Invalid Sec-WebSocket-Accept header')
     else {

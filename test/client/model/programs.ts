@@ -80,6 +80,7 @@ export type ReadOp = Drawn<typeof read>
 const lockOptions = optionsOf<Own<LockOptions>>({ waitMs: rarely(pick(0, 50), 2) })
 const lock = weighted(
   [3, fc.record({ op: pick('getForUpdate'), key, options: lockOptions })],
+  [1, fc.record({ op: pick('add'), key, options: lockOptions })],
   [1, fc.record({ op: pick('lock'), keys: someKeys, options: lockOptions })],
 )
 /** One or more writes of the same key in a row. A write that is undone at once is a case of its own for the write buffer. */
@@ -218,6 +219,7 @@ export type Step =
   | SnapshotStep
   | WatchStep
   | { readonly step: 'raw'; readonly ops: readonly RawOp[] }
+  | { readonly step: 'add'; readonly key: string }
   | { readonly step: 'warmUp' }
 
 const withFault = <T extends object>(op: Arbitrary<T>, oneIn: number): Arbitrary<T & { fault?: Fault }> =>
@@ -273,6 +275,7 @@ function stepOf(nested: Arbitrary<Nested> | undefined): Arbitrary<Step> {
     [2, snapshot],
     [2, watch.map(step => ({ ...step, withOldValues: step.commitsAgo > 0 }))],
     [3, fc.record({ step: pick('raw'), ops: list(withFault(rawOp, 5), 1, 8) })],
+    [1, fc.record({ step: pick('add'), key })],
     [1, fc.record({ step: pick('warmUp') })],
   )
 }

@@ -14,7 +14,7 @@ import { runRaw } from './raw-steps.js'
 import { runSnapshot, runWatch, versionOf } from './read-steps.js'
 import { Session, take } from './session.js'
 import type { Coverage, Model } from './session.js'
-import { runTxn } from './txn-steps.js'
+import { runAdd, runTxn } from './txn-steps.js'
 
 /** Longer than the longest interval between two heartbeats of a transaction. */
 const quietMs = 6_000
@@ -90,7 +90,7 @@ class Run implements Model {
   }
 
   nextValue(): string {
-    return `v${++this.#values}`
+    return String(++this.#values * 1_000)
   }
 
   async prepare(): Promise<void> {
@@ -116,6 +116,7 @@ class Run implements Model {
     if (step.step === 'raw') await runRaw(session, step.ops)
     else if (step.step === 'snapshot') await runSnapshot(session, step)
     else if (step.step === 'watch') await runWatch(session, step)
+    else if (step.step === 'add') await runAdd(session, step.key)
     else if (step.step === 'warmUp') {
       await session.client.warmUp()
       assert.ok(Object.values(session.client.metrics()).every(Number.isFinite))

@@ -22,7 +22,7 @@ export interface Model {
   readonly timeoutMs: number
   readonly hasGc: boolean
   readonly coverage: Coverage
-  /** A value that no other write has. */
+  /** A value that no other put has. It is a number, so that `add` works on every key. */
   nextValue(): string
   interlude(op: Interlude, session: Session): Promise<void>
 }
@@ -104,7 +104,9 @@ export class Session {
   close(): void {
     this.expected.add('Closed').add('PdUnavailable')
     this.observed.isClosed = true
-    this.client.close()
+    if (this.model.history.versions.length % 3 === 0) this.client.close()
+    else if (this.model.history.versions.length % 3 === 1) this.client[Symbol.dispose]()
+    else void this.client[Symbol.asyncDispose]()
   }
 
   /** Bytes for an argument. They are overwritten as soon as the call returns, before its promise settles. */

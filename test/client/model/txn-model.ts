@@ -58,6 +58,14 @@ export class TxnModel {
     if (isPessimistic) this.#locked.set(key, this.#history.at(key))
   }
 
+  /** An add locks a key that is not yet written or locked. @returns the sum */
+  add(key: string, amount: number, ts: bigint | undefined): number {
+    if (!this.#writes.has(key)) this.lock(key, true)
+    const sum = Number(this.read(key, ts) ?? 0) + amount
+    this.write(key, String(sum), false)
+    return sum
+  }
+
   /** Checks snapshot isolation, locks and inserts. @param commitTs  undefined if it changes nothing */
   commit(commitTs: bigint | undefined): void {
     const history = this.#history

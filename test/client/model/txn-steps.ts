@@ -46,7 +46,7 @@ class Attempt {
     const read = (key: string): string | undefined => this.model.read(key, session.observed.lastReadTs)
     if (op.op === 'get' || op.op === 'batchGet' || 'consume' in op) return await checkRead(session, this.#txn, op, read)
     if (op.op === 'write') return await this.#write(op)
-    if (op.op !== 'lock' && op.op !== 'getForUpdate') {
+    if (op.op !== 'lock' && op.op !== 'getForUpdate' && op.op !== 'add') {
       await session.model.interlude(op, session)
       return done
     }
@@ -56,6 +56,7 @@ class Attempt {
     const isPessimistic = this.#step.options.pessimistic === true
     if (op.options.waitMs !== undefined) session.expected.add('LockTimeout')
     session.observed.lastReadTs = undefined
+    if (op.op === 'add') return await this.#add(txn, op)
     const outcome = await session.call<Uint8Array | undefined | void>(
       op.fault,
       options =>
@@ -69,6 +70,17 @@ class Attempt {
       if (op.op === 'getForUpdate') assert.equal(take(outcome.value ?? undefined), read(op.key))
       if (keys.length > 0) assert.ok(txn.startTs)
     } else if (isPessimistic && keys.length > 1) await this.#findPrimary(txn, keys[0]!)
+    return outcome
+  }
+
+  async #add(txn: Transaction, { key, options, fault }: Extract<TxnOp, { op: 'add' }>): Promise<Outcome<unknown>> {
+    const session = this.#session
+    const outcome = await session.call(
+      fault,
+      own => txn.add(session.lend(key), 1, { ...options, ...own }),
+      session.model.timeoutMs + (options.waitMs ?? 0),
+    )
+    if (outcome.kind === 'resolved') assert.equal(outcome.value, this.model.add(key, 1, session.observed.lastReadTs))
     return outcome
   }
 
@@ -124,7 +136,8 @@ class Attempt {
 
   async rollback(): Promise<void> {
     const boundMs = this.#step.step === 'beginLarge' ? (this.#step.options.timeoutMs ?? Infinity) : undefined
-    assert.notEqual((await this.#session.call(undefined, () => this.#txn.rollback(), boundMs)).kind, 'rejected')
+    const method = this.#step.catches ? 'rollback' : Symbol.asyncDispose
+    assert.notEqual((await this.#session.call(undefined, () => this.#txn[method](), boundMs)).kind, 'rejected')
   }
 
   /** Updates the history from the reported outcome. A definite rejection is left as it is: later reads and the audit check it. */
@@ -163,6 +176,17 @@ export async function runTxn(session: Session, step: TxnStep): Promise<void> {
   if (outcome.kind === 'resolved' && step.end !== 'rollback' && step.end !== 'throw') outcome = await attempt.commit()
   else await attempt.rollback()
   await attempt.settle(outcome)
+}
+
+export async function runAdd(session: Session, key: string): Promise<void> {
+  const { history, auditor } = session.model
+  session.observed.lastTicket = undefined
+  const outcome = await session.call(undefined, () => session.client.add(session.lend(key), 1))
+  if (outcome.kind !== 'resolved' && !(outcome.kind === 'rejected' && outcome.error.isUndetermined)) return
+  const fate = await auditor.fateOf(session.observed.lastTicket!)
+  const sum = Number(history.at(key) ?? 0) + 1
+  if (outcome.kind === 'resolved') assert.deepEqual([outcome.value, fate.isCommitted], [sum, true])
+  if (fate.isCommitted) history.commit(new Map([[key, String(sum)]]), fate.commitTs)
 }
 
 const opsOf = ({ ops, retry }: TxnStep, attempt: number): readonly TxnOp[] =>
