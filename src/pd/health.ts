@@ -17,7 +17,6 @@ import type { RegionTree } from './core/region-tree.js'
 import { matchedVoters } from './core/rules/unmatched.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
-import { isLowSpace } from './core/store-space.js'
 import type { StoreVerdict } from './core/store-verdict.js'
 import { inconsistentRegions } from './inconsistent-regions.js'
 import { Lazy } from './scheduling/replica-scheduler.js'
@@ -168,21 +167,17 @@ export class Health {
 
   /** All stores except tombstones. */
   stores(): readonly StoreHealth[] {
-    const { liveness, tree, config } = this.#port
+    const { liveness } = this.#port
     const nowMs = this.#port.nowMs()
     const stores: StoreHealth[] = []
-    for (const { storeId, state } of this.#port.state().stores.values()) {
-      if (state === 'tombstone') continue
+    for (const [storeId, { meta, standing }] of this.#port.stores()) {
+      if (meta.state === 'tombstone') continue
       const stats = liveness.statsOf(storeId) ?? emptyStats(storeId)
       stores.push({
         storeId,
-        liveness: liveness.of(storeId, nowMs),
+        liveness: standing.liveness,
         silentMs: Math.round(liveness.silentMs(storeId, nowMs)),
-        isLowSpace: isLowSpace(
-          this.#port.state().nodes.spaceOf(storeId, stats),
-          tree.countsOf(storeId).regions,
-          config,
-        ),
+        isLowSpace: standing.isShortOfSpace,
         clockAheadMs: liveness.clockAheadMs(storeId),
         stats,
       })

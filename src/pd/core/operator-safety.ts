@@ -11,7 +11,7 @@ import type { PeerView } from './peer-view.js'
 import type { RegionRecord } from './region-record.js'
 import type { ReplicaConfig } from './replica-checker.js'
 import type { StoreView } from './store-view.js'
-import { isLowSpace, spaceText } from './store-space.js'
+import { spaceText } from './store-space.js'
 
 type Stores = ReadonlyMap<StoreId, StoreView>
 
@@ -44,7 +44,7 @@ export function operatorRefusal(
   // A merge involves two regions; merge-checker.ts validates it.
   if (operator.kind === 'mergeRegion') return undefined
   const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, false))
-  const refusalOfNew = (peer: PeerRef): ServerError | undefined => addRefusal(peer, region, stores, config, idBound)
+  const refusalOfNew = (peer: PeerRef): ServerError | undefined => addRefusal(peer, region, stores, idBound)
   if (operator.kind === 'addLearner') return refusalOfNew(operator.peer)
   if (operator.kind === 'changePeers') return jointRefusal(operator.peers, views, isForced, refusalOfNew)
   const subject = viewOf(operator.peer, views)
@@ -76,13 +76,7 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
   return undefined
 }
 
-function addRefusal(
-  peer: PeerRef,
-  region: RegionRecord,
-  stores: Stores,
-  config: ReplicaConfig,
-  idBound: number,
-): ServerError | undefined {
+function addRefusal(peer: PeerRef, region: RegionRecord, stores: Stores, idBound: number): ServerError | undefined {
   const { storeId, peerId } = peer
   const store = stores.get(storeId)
   if (store === undefined)
@@ -93,14 +87,14 @@ function addRefusal(
       ),
     )
   if (store.meta.state !== 'up') return invalid(`store ${storeId} is ${store.meta.state}`)
-  if (store.liveness !== 'up') return invalid(`store ${storeId} is ${store.liveness}: choose a store that is up`)
+  if (!store.standing.isResponsive)
+    return invalid(`store ${storeId} is ${store.standing.liveness}: choose a store that is up`)
   const there = region.peers()
   if (there.some(one => one.storeId === storeId))
     return invalid(`store ${storeId} has a replica of region ${region.regionId} already`)
   if (there.some(one => one.peerId === peerId)) return invalid(`region ${region.regionId} has a peer ${peerId} already`)
   if (peerId > idBound) return invalid(`peer id ${peerId} was never allocated`)
-  if (isLowSpace(store.space, store.regions, config))
-    return invalid(`store ${storeId} is short of space: ${spaceText(store.space)}`)
+  if (store.standing.isShortOfSpace) return invalid(`store ${storeId} is short of space: ${spaceText(store.space)}`)
   return undefined
 }
 

@@ -26,8 +26,8 @@ export function silenceOf(
   stores: ReadonlyMap<StoreId, StoreView>,
   config: { readonly storeDisconnectMs: number },
 ): string | undefined {
-  const liveness = stores.get(storeId)?.liveness
-  if (liveness === 'disconnected' || liveness === 'down') return `store ${storeId} is ${liveness}`
+  const standing = stores.get(storeId)?.standing
+  if (standing?.isSilent === true) return `store ${storeId} is ${standing.liveness}`
   const seconds = region.down.find(entry => entry.peerId === peerId)?.downSeconds ?? 0
   const isSilent = seconds !== damagedDownSeconds && 1_000 * seconds >= config.storeDisconnectMs
   return isSilent ? `store ${storeId} has not responded to the region's leader for ${seconds} s` : undefined
@@ -48,9 +48,9 @@ export function peerViewOf(
   const isLost =
     store === undefined ||
     store.meta.state !== 'up' ||
-    (!isLeader && (store.liveness === 'down' || downMs >= config.maxStoreDownMs))
+    (!isLeader && (store.standing.isDown || downMs >= config.maxStoreDownMs))
   // The leader counts as alive if it has just sent a region heartbeat, whatever its store's heartbeat says.
-  const isAlive = store !== undefined && store.meta.state !== 'tombstone' && store.liveness === 'up'
+  const isAlive = store !== undefined && store.meta.state !== 'tombstone' && store.standing.isResponsive
   const isHealthy = isLeader || (isAlive && (downMs === 0 || downSeconds === damagedDownSeconds))
   return {
     peer,

@@ -15,7 +15,6 @@ import { defaultRule, ruleName } from './rules/rule.js'
 import type { ReplicationDefaults } from './rules/rule.js'
 import { relaxed } from './rules/unmatched.js'
 import { violationsOf } from './rules/violations.js'
-import type { SpaceConfig } from './store-space.js'
 import { nodesIn } from './store-view.js'
 import type { StoreView } from './store-view.js'
 
@@ -25,7 +24,6 @@ export type PlacementRules = Pick<Layout, 'at' | 'bordersIn' | 'places'>
 export interface PlacementConfig extends Partial<Omit<ReplicationDefaults, 'locationLabels'>> {
   /** `location-labels`, most general first: replicas prefer stores that differ in them. */
   readonly locationLabels: readonly string[]
-  readonly lowSpaceRatio?: number
   readonly rules?: PlacementRules
 }
 
@@ -38,7 +36,6 @@ export function rulesOf(config: PlacementConfig, peers: number): PlacementRules 
   return layout.value
 }
 
-const spaceOf = ({ lowSpaceRatio = 1 }: PlacementConfig): SpaceConfig => ({ lowSpaceRatio })
 type Stores = ReadonlyMap<StoreId, StoreView>
 
 /** Treats all replicas as healthy, so that one that is briefly silent keeps its place. */
@@ -53,7 +50,7 @@ function caseOf(region: RegionRecord, stores: Stores, config: PlacementConfig): 
     }),
   )
   const rules = relaxed(rulesOf(config, peers.length).at(region.start), stores)
-  return { peers, rules, stores, config: spaceOf(config) }
+  return { peers, rules, stores }
 }
 
 /**
@@ -150,7 +147,7 @@ export function leaderPenalties(
       isLeader: false,
     }),
   )
-  const of: FitCase = { peers, rules: relaxed(rules, stores), stores, config: { lowSpaceRatio: 1 } }
+  const of: FitCase = { peers, rules: relaxed(rules, stores), stores }
   return new Map(peers.map(view => [view.peer.storeId, leaderPenalty(view, of)]))
 }
 
@@ -177,10 +174,7 @@ export function regionViolations(
   const next = { voter: 'voter', learner: 'learner', incomingVoter: 'voter', demotingVoter: 'learner' } as const
   const views = region.peers().map(peer => peerViewOf({ ...peer, role: next[peer.role] }, region, stores, config, true))
   const rules = layout.at(region.start)
-  return violationsOf(
-    { peers: views.filter(view => !view.isLost), rules, stores, config: spaceOf(config) },
-    region.leaderId,
-  )
+  return violationsOf({ peers: views.filter(view => !view.isLost), rules, stores }, region.leaderId)
 }
 
 /** Describes where the rules want the leader. */

@@ -13,7 +13,7 @@ import { isVoting, ruleName } from './rules/rule.js'
 import type { PlacementRule } from './rules/rule.js'
 import { relaxed, unmatchedText } from './rules/unmatched.js'
 import type { StoreLiveness } from './store-liveness.js'
-import { hasSpaceFor, isLowSpace, spaceText } from './store-space.js'
+import { hasSpaceFor, spaceText } from './store-space.js'
 import type { SpaceConfig } from './store-space.js'
 import type { StoreView } from './store-view.js'
 
@@ -119,7 +119,7 @@ export function checkReplicas(
   const given = layout.at(region.start)
   const [peers, rules] = [views.filter(view => !view.isLost), relaxed(given, stores)]
   const voters = views.filter(({ peer }) => peer.role === 'voter')
-  const fit = fitRegion({ peers, rules, stores, config }, region.leaderId)
+  const fit = fitRegion({ peers, rules, stores }, region.leaderId)
   const site: Site = { peers, rules, stores, config, region, views, voters, layout, around, fit }
   const repair = isWhole(site)
     ? undefined
@@ -211,7 +211,7 @@ function abandonLearner(site: Site): ReplicaStep | undefined {
     }
     if (addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })?.kind === 'none') continue
     // Count it as a failure if the store is up and only the leader cannot reach it. Otherwise that store would be chosen again.
-    const isFailure = stores.get(view.peer.storeId)?.liveness === 'up'
+    const isFailure = stores.get(view.peer.storeId)?.standing.isResponsive === true
     return {
       kind: 'removePeer',
       peer: view.peer,
@@ -359,7 +359,7 @@ function addMissing(site: Site): ReplicaStep | undefined {
 function replaceInPlace({ region, voters, stores }: Site): ReplicaStep | undefined {
   const lost = voters.find(({ isLost, peer }) => {
     const store = stores.get(peer.storeId)
-    return isLost && peer.peerId !== region.leaderId && store?.meta.state === 'up' && store.liveness === 'up'
+    return isLost && peer.peerId !== region.leaderId && store?.standing.isServing === true
   })
   const rest = voters.filter(view => view !== lost)
   if (lost === undefined || rest.filter(view => view.isHealthy).length < majorityOf(rest.length)) return undefined
@@ -417,14 +417,13 @@ function bestStore(
   const apart = rule.isolationLevel === '' ? [] : ofRule.map(view => labelsOf(view, stores))
   for (const store of stores.values()) {
     const { storeId, labels } = store.meta
-    if (store.meta.state !== 'up' || store.liveness !== 'up' || views.some(({ peer }) => peer.storeId === storeId))
-      continue
+    if (!store.standing.isServing || views.some(({ peer }) => peer.storeId === storeId)) continue
     if (!allows(rule, labels) || apart.some(other => isTogether(labels, other, rule))) continue
     if (rivalsOf(storeId, voting, stores).length > 0) {
       isNodeTaken = true
       continue
     }
-    const why = storeRefusal(store, region, config, around)
+    const why = storeRefusal(store, region, around)
     refusal ??= why
     if (why !== undefined) continue
     const isSaturated = around.joiningOn(storeId) >= config.maxPendingPeers
@@ -460,15 +459,10 @@ function noStoreText(rule: PlacementRule, isNodeTaken: boolean): string {
 }
 
 /** The reason why a healthy store cannot take a replica of this region now. */
-function storeRefusal(
-  store: StoreView,
-  region: RegionRecord,
-  config: ReplicaConfig,
-  around: CheckContext,
-): string | undefined {
+function storeRefusal(store: StoreView, region: RegionRecord, around: CheckContext): string | undefined {
   const { storeId } = store.meta
   if (store.isBusy) return `store ${storeId} is busy`
-  if (isLowSpace(store.space, store.regions, config) || !hasSpaceFor(store.space, region.approximateBytes)) {
+  if (store.standing.isShortOfSpace || !hasSpaceFor(store.space, region.approximateBytes)) {
     return `store ${storeId} is short of space: ${spaceText(store.space)}`
   }
   const why = around.avoided(storeId)

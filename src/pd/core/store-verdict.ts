@@ -33,6 +33,41 @@ export interface StoreFacts {
   readonly isEvicted: boolean
 }
 
+/**
+ * The part of a verdict that depends on no other store. The checkers decide with it whether a replica is lost and whether a quorum
+ * survives a change. It is therefore computed anew for each of their passes, while the rest of a verdict is cached for a moment.
+ */
+export interface Standing {
+  /** The word for reports. Decisions use the fields below. */
+  readonly liveness: Liveness
+  /** It sends heartbeats, so its replicas count towards quorums. */
+  readonly isResponsive: boolean
+  /** It is responsive and not being removed, so it can be a target. */
+  readonly isServing: boolean
+  /** No operator should wait for it any longer. A store that this leader has not heard from yet is still waited for. */
+  readonly isSilent: boolean
+  /** It has been silent for so long that its replicas are rebuilt elsewhere. */
+  readonly isDown: boolean
+  /** It will not return. A store that is only down, or only being drained, may. */
+  readonly isGone: boolean
+  /** It is low on space or full, and gets no new replicas. */
+  readonly isShortOfSpace: boolean
+}
+
+export const standingOf = ({
+  meta: { state },
+  liveness,
+  isLowSpace,
+}: Pick<StoreFacts, 'meta' | 'liveness' | 'isLowSpace'>): Standing => ({
+  liveness,
+  isResponsive: liveness === 'up',
+  isServing: liveness === 'up' && state === 'up',
+  isSilent: liveness === 'disconnected' || liveness === 'down',
+  isDown: liveness === 'down',
+  isGone: state === 'tombstone' || (state === 'offline' && liveness === 'down'),
+  isShortOfSpace: isLowSpace,
+})
+
 export interface StoreVerdict {
   /** Worst first. */
   readonly conditions: readonly Condition[]
@@ -54,9 +89,10 @@ export interface StoreVerdict {
 
 function conditionsOf(facts: StoreFacts): Condition[] {
   const { meta, liveness, silentMs, stats, clockAheadMs, slowStore } = facts
+  const { isResponsive, isShortOfSpace } = standingOf(facts)
   // A silent store's report is out of date. What would keep it from starting again still holds.
   const all = knownConditions(stats?.conditions).filter(
-    ({ kind }) => liveness === 'up' || conditionTable[kind].barsStop === true,
+    ({ kind }) => isResponsive || conditionTable[kind].barsStop === true,
   )
   const add = (kind: ConditionKind, detail = ''): void => {
     const at = all.findIndex(one => one.kind === kind)
@@ -69,12 +105,12 @@ function conditionsOf(facts: StoreFacts): Condition[] {
   if (slowStore !== undefined) add('was-slow')
   if (stats === undefined) return all.sort(byRank)
   if (stats.load?.isStopping === true) add('stopping')
-  if (stats.isDiskFull || facts.isLowSpace)
+  if (stats.isDiskFull || isShortOfSpace)
     add(
       stats.isDiskFull ? 'disk-full' : 'disk-low',
       `${bytesText(stats.availableBytes)} of ${bytesText(stats.capacityBytes)} are free`,
     )
-  if (facts.isSlower && liveness === 'up') {
+  if (facts.isSlower && isResponsive) {
     const { syncMs = 0, applyMs = 0 } = stats.load ?? {}
     add('disk-slower', `${Math.round(syncMs)} ms for a sync of its log, ${Math.round(applyMs)} ms for its engine`)
   }

@@ -23,10 +23,10 @@ import { checkReplicas } from '../core/replica-checker.js'
 import type { CheckContext, ReplicaStep } from '../core/replica-checker.js'
 import type { SchedulingState } from '../core/schedule/scheduling-state.js'
 import { StoreLimits } from '../core/schedule/store-limits.js'
-import { nodesIn } from '../core/store-view.js'
+import { nodesIn, storeViewOf } from '../core/store-view.js'
 import type { StoreView } from '../core/store-view.js'
 import type { StoreLiveness } from '../core/store-liveness.js'
-import { isLowSpace, noSpaceKnown } from '../core/store-space.js'
+import { noSpaceKnown } from '../core/store-space.js'
 
 export interface SchedulerPort {
   readonly env: Env
@@ -85,32 +85,33 @@ export class ReplicaScheduler {
   }
 
   storeViews(): ReadonlyMap<StoreId, StoreView> {
-    const { liveness, tree } = this.#port
+    const { liveness, tree, config } = this.#port
     const nowMs = this.#nowMs
     const views = new Map<StoreId, StoreView>()
     const nodes = this.#port.nodes()
     for (const meta of this.#port.stores().values()) {
       const { storeId } = meta
       const stats = liveness.statsOf(storeId)
-      views.set(storeId, {
+      const facts = {
         meta,
         liveness: liveness.of(storeId, nowMs),
         isBusy: stats?.isBusy ?? false,
         regions: tree.countsOf(storeId).regions,
         space: nodes.spaceOf(storeId, stats ?? noSpaceKnown),
         node: nodes.of(storeId),
-      })
+      }
+      views.set(storeId, storeViewOf(facts, config))
     }
     return views
   }
 
   /** A fingerprint of the checker's inputs, apart from the regions and the replicated state. */
   circumstances(): string {
-    const { config, leadsNot, settings } = this.#port
-    const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) => [
-      liveness,
+    const { leadsNot, settings } = this.#port
+    const stores = [...this.storeViews()].map(([id, { standing, isBusy }]) => [
+      standing.liveness,
       isBusy,
-      isLowSpace(space, regions, config),
+      standing.isShortOfSpace,
       leadsNot(id) === undefined,
       this.#badStores.isPaused(id, this.#nowMs),
       this.#port.liveness.statsOf(id)?.unstableStoreIds?.join(' '),

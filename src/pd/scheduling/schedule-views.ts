@@ -46,14 +46,14 @@ function storeStatus(coordinator: Coordinator, round: Round, store: StoreSums): 
   const { tree, conditions, limits } = round.cluster
   const {
     storeId: id,
-    view: { meta, liveness, regions, node },
+    view: { meta, standing, regions, node },
     requests,
   } = store
   const state = progress.stateOf(meta)
   return {
     storeId: id,
     state,
-    liveness,
+    liveness: standing.liveness,
     leaders: tree.countsOf(id).leaders,
     regions,
     regionBytes: tree.byStore.bytesOn(id),

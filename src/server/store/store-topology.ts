@@ -9,6 +9,7 @@ import { leaderPenalties } from '../../pd/core/placement.js'
 import { Layout } from '../../pd/core/rules/layout.js'
 import { parsePlacement, placementDigest } from '../../pd/core/rules/placement-json.js'
 import { noSpaceKnown } from '../../pd/core/store-space.js'
+import { standingOf } from '../../pd/core/store-verdict.js'
 import type { StoreView } from '../../pd/core/store-view.js'
 import type { Topology } from '../../store/api.js'
 import type { PeerPaths } from '../../transport/peers/peer-paths.js'
@@ -45,7 +46,10 @@ export class StoreTopology implements Topology {
     placementDigest: digest = 0,
   }: Responses['StoreHeartbeat']): void {
     this.#stores = new Map(
-      stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]),
+      stores.map(meta => {
+        const standing = standingOf({ meta, liveness: 'up', isLowSpace: false })
+        return [meta.storeId, { meta, standing, isBusy: false, regions: 0, space: noSpaceKnown }]
+      }),
     )
     this.#nodes = new Map(
       groupByNode(stores, hostParents).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])),

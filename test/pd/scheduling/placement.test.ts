@@ -2,18 +2,12 @@ import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
 import { leaderRefusal, moveRefusal } from '../../../src/pd/core/placement.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
-import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
 import type { StoreView } from '../../../src/pd/core/store-view.js'
-import { beat, peer, store } from '../samples.js'
+import { beat, peer } from '../samples.js'
+import { storeAt } from './rules-model.js'
 
 const config = { locationLabels: ['zone', 'host'] }
-const view = (id: number, zone: string, host = `h${id}`): StoreView => ({
-  meta: store(id, { labels: { zone, host } }),
-  liveness: 'up',
-  isBusy: false,
-  regions: 1,
-  space: noSpaceKnown,
-})
+const view = (id: number, zone: string, host = `h${id}`): StoreView => storeAt(id, { zone, host })
 const views = [view(1, 'a'), view(2, 'b'), view(3, 'c'), view(4, 'c'), view(5, 'a')]
 const stores = new Map(views.map(one => [one.meta.storeId, one]))
 const region = RegionRecord.fromHeartbeat(

@@ -9,10 +9,10 @@ import { RegionRecord } from '../../../src/pd/core/region-record.js'
 import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'
 import type { StoreView } from '../../../src/pd/core/store-view.js'
 import { StoreLiveness } from '../../../src/pd/core/store-liveness.js'
-import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
 import type { Liveness } from '../../../src/pd/core/store-liveness.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
 import { beat, peer, stats, store } from '../samples.js'
+import { storeAt } from './rules-model.js'
 import { seededRandom } from '../../../src/verify/random.js'
 
 const config = defaultPdConfig
@@ -23,7 +23,7 @@ function view(
   meta: Partial<StoreMeta> = {},
   regions = 1,
 ): [ReturnType<typeof storeId>, StoreView] {
-  return [storeId(id), { meta: store(id, meta), liveness, isBusy: false, regions, space: noSpaceKnown }]
+  return [storeId(id), storeAt(id, {}, { meta: store(id, meta), liveness, regions })]
 }
 
 /** `1 2 3l` = voters on stores 1 and 2, a learner on 3; peer ids are store id + 10. The first leads. */
@@ -145,9 +145,9 @@ t.test('from any start the checker reaches three good replicas and never breaks 
     const dead = 1 + below(count)
     if (below(2) === 0) stores[dead - 1] = below(2) === 0 ? view(dead, 'down') : view(dead, 'up', { state: 'offline' })
     let voters = Array.from({ length: 1 + below(4) }, (_, i) => peer(i + 11, i + 1))
-    let leader = voters.find(one => stores[one.storeId - 1]![1].liveness === 'up')
+    let leader = voters.find(one => stores[one.storeId - 1]![1].standing.isResponsive)
     if (leader === undefined) continue
-    const isHealthy = (one: PeerRef): boolean => stores[one.storeId - 1]![1].liveness === 'up'
+    const isHealthy = (one: PeerRef): boolean => stores[one.storeId - 1]![1].standing.isResponsive
     if (voters.filter(isHealthy).length * 2 <= voters.length) continue
     let steps = 0
     for (; steps < 40; steps++) {

@@ -1,23 +1,22 @@
 import type { storeId } from '../../../src/common/ids.js'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
+import { defaultPdConfig } from '../../../src/pd/config.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
 import type { ReplicaStep } from '../../../src/pd/core/replica-checker.js'
 import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
-import type { StoreView } from '../../../src/pd/core/store-view.js'
+import { storeViewOf } from '../../../src/pd/core/store-view.js'
+import type { StoreView, ViewFacts } from '../../../src/pd/core/store-view.js'
 import { beat, peer, store } from '../samples.js'
 
 export const storeAt = (
   id: number,
   labels: Readonly<Record<string, string>>,
-  more: Partial<StoreView> = {},
-): StoreView => ({
-  meta: store(id, { labels }),
-  liveness: 'up',
-  isBusy: false,
-  regions: 1,
-  space: noSpaceKnown,
-  ...more,
-})
+  more: Partial<ViewFacts> = {},
+): StoreView =>
+  storeViewOf(
+    { meta: store(id, { labels }), liveness: 'up', isBusy: false, regions: 1, space: noSpaceKnown, ...more },
+    defaultPdConfig,
+  )
 
 export const storesOf = (views: readonly StoreView[]): Map<ReturnType<typeof storeId>, StoreView> =>
   new Map(views.map(view => [view.meta.storeId, view]))

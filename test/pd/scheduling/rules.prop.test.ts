@@ -97,12 +97,15 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   if (!layout.ok) throw new Error(layout.error)
   if (draw.below(2) === 0) {
     const dead = draw.below(stores.length)
-    const view = stores[dead]!
-    stores[dead] =
-      draw.below(2) === 0 ? { ...view, liveness: 'down' } : { ...view, meta: { ...view.meta, state: 'offline' } }
+    const { meta, regions } = stores[dead]!
+    stores[dead] = storeAt(
+      meta.storeId,
+      meta.labels,
+      draw.below(2) === 0 ? { regions, liveness: 'down' } : { regions, meta: { ...meta, state: 'offline' } },
+    )
   }
   const views = storesOf(stores)
-  const isAlive = (one: PeerRef): boolean => views.get(one.storeId)?.liveness === 'up'
+  const isAlive = (one: PeerRef): boolean => views.get(one.storeId)?.standing.isResponsive === true
   const peers = stores
     .slice(0, 1 + draw.below(Math.min(5, stores.length)))
     .map(({ meta }, at) => peer(meta.storeId + 10, meta.storeId, at > 0 && draw.below(5) === 0 ? 'learner' : 'voter'))
@@ -126,10 +129,10 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   const good = region.peers
     .map(one => peerViewOf(one, record, views, defaultPdConfig, true))
     .filter(view => !view.isLost)
-  const of = { peers: good, rules, stores: views, config: defaultPdConfig }
+  const of = { peers: good, rules, stores: views }
   const violations = violationsOf(of, region.leader.peerId)
   if (violations.length === 0) return 'whole'
-  const living = stores.filter(({ meta, liveness }) => meta.state === 'up' && liveness === 'up')
+  const living = stores.filter(({ standing }) => standing.isServing)
   const wanted = rules.rules.reduce((sum, rule) => sum + rule.count, 0)
   const most = mostServed(rules.rules, living)
   const has = fitRegion(of, region.leader.peerId).served.flat().length

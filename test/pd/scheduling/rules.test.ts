@@ -16,7 +16,7 @@ import { bundlesJson, parsePlacement } from '../../../src/pd/core/rules/placemen
 import { PlacementState } from '../../../src/pd/core/rules/placement-state.js'
 import { ruleName } from '../../../src/pd/core/rules/rule.js'
 import type { LabelConstraint } from '../../../src/pd/core/rules/rule.js'
-import type { StoreView } from '../../../src/pd/core/store-view.js'
+import type { StoreView, ViewFacts } from '../../../src/pd/core/store-view.js'
 import { engineKeyOf, wireKeyOfText } from '../../../src/rawkv/codec.js'
 import { peersOf, RegionModel, storeAt, storesOf } from './rules-model.js'
 import { region, store } from '../samples.js'
@@ -44,7 +44,7 @@ const inDc = (...values: string[]): object => ({
   label_constraints: [{ key: 'dc', op: 'in', values }],
   location_labels: ['dc'],
 })
-const at = (id: number, dc: string, more: Partial<StoreView> = {}): StoreView => storeAt(id, { dc }, more)
+const at = (id: number, dc: string, more: Partial<ViewFacts> = {}): StoreView => storeAt(id, { dc }, more)
 
 t.test('constraints look at labels; reserved stores are taken only by rules that name the label', async t => {
   const is = (labels: Record<string, string>, key: string, op: LabelConstraint['op'], ...values: string[]): boolean =>
@@ -231,8 +231,8 @@ t.test('the only store of the wanted data centre is emptied: leaders go at once,
       rule('default', { role: 'follower', count: 2, location_labels: ['dc'] }),
     ),
   )
-  const draining = at(1, 'dc1')
-  const stores = [{ ...draining, meta: { ...draining.meta, state: 'offline' as const } }, at(2, 'dc2'), at(3, 'dc3')]
+  const draining = at(1, 'dc1', { meta: store(1, { labels: { dc: 'dc1' }, state: 'offline' }) })
+  const stores = [draining, at(2, 'dc2'), at(3, 'dc3')]
   const region = new RegionModel(peersOf('1 2 3'), () => true)
   t.same(play(region, stores, rules), ['1 2! 3', 'none: no healthy store with dc in dc1 is without a replica'])
 })
@@ -354,7 +354,7 @@ t.test(
     const settle = (rules: readonly object[], views: readonly StoreView[], peers = '1 2 3'): string => {
       const stores = storesOf(views)
       const config = { ...defaultPdConfig, rules: layoutOf(stateOf(...rules)) }
-      const model = new RegionModel(peersOf(peers), one => stores.get(one.storeId)!.liveness === 'up')
+      const model = new RegionModel(peersOf(peers), one => stores.get(one.storeId)!.standing.isResponsive)
       for (let steps = 0; steps < 20; steps++) {
         const step = checkReplicas(model.record(), stores, config, { ...emptyContext, mayReplace: true })
         if (step.kind === 'none') return model.describe()

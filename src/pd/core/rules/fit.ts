@@ -2,8 +2,6 @@ import type { PeerId, StoreId } from '../../../common/ids.js'
 import { sharedLevels } from '../../../common/cluster/labels.js'
 import { areRivals } from '../nodes.js'
 import type { PeerView } from '../peer-view.js'
-import { isLowSpace } from '../store-space.js'
-import type { SpaceConfig } from '../store-space.js'
 import { nodesIn } from '../store-view.js'
 import type { StoreView } from '../store-view.js'
 import { assign } from './assignment.js'
@@ -17,7 +15,6 @@ export interface FitCase {
   readonly peers: readonly PeerView[]
   readonly rules: KeyRules
   readonly stores: ReadonlyMap<StoreId, StoreView>
-  readonly config: SpaceConfig
 }
 
 /** The assignment of replicas to rules. */
@@ -111,11 +108,11 @@ const isMismatch = ({ role }: PlacementRule, { peer: { peerId } }: PeerView, lea
   role === 'leader' ? peerId !== leaderId : role !== 'voter' && peerId === leaderId
 
 /** Ranks replicas, best first: the leader, then by health, being caught up, free space and fewest regions. */
-function ranksOf({ peers, stores, config }: FitCase, leaderId: PeerId): ReadonlyMap<PeerView, number> {
+function ranksOf({ peers, stores }: FitCase, leaderId: PeerId): ReadonlyMap<PeerView, number> {
   const grades = new Map(
     peers.map(view => {
       const store = stores.get(view.peer.storeId)
-      const isLow = store !== undefined && isLowSpace(store.space, store.regions, config)
+      const isLow = store?.standing.isShortOfSpace === true
       const {
         peer: { peerId },
         isHealthy,

@@ -28,8 +28,8 @@ export class Places {
   ) {
     this.#labels = locationLabels
     this.#constraints = constraints
-    for (const { meta, liveness } of stores.values()) {
-      if (meta.state !== 'up' || liveness !== 'up' || !matches(meta.labels, constraints)) continue
+    for (const { meta, standing } of stores.values()) {
+      if (!standing.isServing || !matches(meta.labels, constraints)) continue
       let node = this.#root
       node.stores++
       for (const value of this.#pathOf(meta.labels)) {
@@ -50,9 +50,7 @@ export class Places {
    * @param taken  the stores that have a replica, each listed once
    */
   leastShared(others: readonly Labels[], taken: readonly StoreView[]): number {
-    const held = taken.filter(
-      ({ meta, liveness }) => meta.state === 'up' && liveness === 'up' && matches(meta.labels, this.#constraints),
-    )
+    const held = taken.filter(({ meta, standing }) => standing.isServing && matches(meta.labels, this.#constraints))
     return this.#least(
       this.#root,
       0,

@@ -17,12 +17,8 @@ import type { PlacementRule } from './rule.js'
 
 type Stores = ReadonlyMap<StoreId, StoreView>
 
-/** A store that is only down, or only being drained, may return. One that is both has been given up. */
 function hasStore(stores: Stores, test: (labels: Labels) => boolean): boolean {
-  for (const { meta, liveness } of stores.values()) {
-    const isGone = meta.state === 'tombstone' || (meta.state === 'offline' && liveness === 'down')
-    if (!isGone && test(meta.labels)) return true
-  }
+  for (const { meta, standing } of stores.values()) if (!standing.isGone && test(meta.labels)) return true
   return false
 }
 

@@ -7,7 +7,6 @@ import type { KeyRules } from '../rules/layout.js'
 import { isVoting, ruleName } from '../rules/rule.js'
 import type { PlacementRule } from '../rules/rule.js'
 import { relaxed } from '../rules/unmatched.js'
-import { isLowSpace } from '../store-space.js'
 import { leaderlessRefusal } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -39,7 +38,7 @@ export function removalObstacles(round: Round, leaving: readonly StoreSums[]): r
     ])) {
       shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
     }
-    const responsive = voters.filter(peer => round.views.get(peer.storeId)?.liveness === 'up').length
+    const responsive = voters.filter(peer => round.views.get(peer.storeId)?.standing.isResponsive === true).length
     const reason =
       2 * responsive > voters.length
         ? leaderlessRefusal(round, region)
@@ -122,8 +121,8 @@ function lackOfSpace(
   const bytesOn = (stores: readonly StoreSums[]): number =>
     stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
   const freeBytesOf = (store: StoreSums): number => {
-    const { space, regions } = store.view
-    if (isLowSpace(space, regions, config)) return 0
+    const { space, standing } = store.view
+    if (standing.isShortOfSpace) return 0
     const belowLine = space.availableBytes - (1 - config.lowSpaceRatio) * space.capacityBytes
     // A move within one disk frees the space that it takes.
     const freed = bytesOn(leaving.filter(one => diskOf(one) !== '' && diskOf(one) === diskOf(store)))

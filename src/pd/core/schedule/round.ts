@@ -83,7 +83,7 @@ export class Round {
   ) {
     const { tree, heat, operators, settings, conditions } = cluster
     this.stores = sumsOf(views, tree, heat, nowMs)
-    this.serving = [...this.stores.values()].filter(({ view }) => view.meta.state === 'up' && view.liveness === 'up')
+    this.serving = [...this.stores.values()].filter(({ view }) => view.standing.isServing)
     this.leading = this.serving.filter(
       ({ storeId }) => conditions.of(storeId).leaderBar === undefined && !conditions.isGranted(storeId),
     )

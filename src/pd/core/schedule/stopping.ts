@@ -27,16 +27,15 @@ export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView):
   const { tree, conditions, liveness, settings } = cluster
   const absences = new Map<StoreId, string>()
   for (const [id, view] of views) {
-    const absence =
-      view.liveness !== 'up'
-        ? `store ${id} is ${view.liveness}`
-        : liveness.isOverdue(id, nowMs)
-          ? `store ${id} has missed a heartbeat`
-          : conditions.has(id, 'stopping')
-            ? `store ${id} is stopping`
-            : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node)
-              ? `node ${view.node.name} is in maintenance`
-              : undefined
+    const absence = !view.standing.isResponsive
+      ? `store ${id} is ${view.standing.liveness}`
+      : liveness.isOverdue(id, nowMs)
+        ? `store ${id} has missed a heartbeat`
+        : conditions.has(id, 'stopping')
+          ? `store ${id} is stopping`
+          : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node)
+            ? `node ${view.node.name} is in maintenance`
+            : undefined
     if (absence !== undefined) absences.set(id, absence)
   }
   const isHere = ({ storeId }: PeerRef): boolean => views.get(storeId)?.node === node

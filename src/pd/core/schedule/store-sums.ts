@@ -57,7 +57,7 @@ export function sumsOf(
       view,
       leaders: tree.countsOf(storeId).leaders,
       weight: tree.byStore.weightOn(storeId),
-      requests: view.liveness === 'up' ? heat.restOn(storeId) : 0,
+      requests: view.standing.isResponsive ? heat.restOn(storeId) : 0,
       writtenBytes: 0,
       transfers: 0,
       incoming: 0,

@@ -113,7 +113,7 @@ export const check: Handler = call => {
     'extra-peer': region => surplus(region) > 0,
     'pending-peer': region => region.pending.length > 0,
     'down-peer': region =>
-      region.down.length > 0 || region.peers().some(peer => stores.get(peer.storeId)?.liveness !== 'up'),
+      region.down.length > 0 || region.peers().some(peer => stores.get(peer.storeId)?.standing.isResponsive !== true),
     'learner-peer': region => region.hasLearner,
     'offline-peer': region => region.peers().some(peer => stores.get(peer.storeId)?.meta.state === 'offline'),
     'empty-region': isEmpty,
