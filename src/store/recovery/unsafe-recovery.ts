@@ -52,7 +52,6 @@ type Shared = Pick<
   | 'pins'
   | 'supports'
   | 'table'
-  | 'timetable'
   | 'timing'
 >
 
@@ -118,10 +117,8 @@ export class UnsafeRecovery {
     }
   }
 
-  #hasLeader({ isLeader, isAsleep, leaderContactTick }: Peer): boolean {
-    return (
-      isLeader || isAsleep || this.#shared.timetable.ticks.now - leaderContactTick < this.#shared.timing.electionTicks
-    )
+  #hasLeader({ isLeader, isAsleep, leaderlessTicks }: Peer): boolean {
+    return isLeader || isAsleep || leaderlessTicks < this.#shared.timing.electionTicks
   }
 
   readonly carryOut: RpcHandler<'Salvage'> = (step, respond) => {

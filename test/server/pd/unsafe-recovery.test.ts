@@ -262,6 +262,20 @@ t.test('an aborted run says what is open, and the next one goes on', t =>
   }),
 )
 
+t.test('a membership check with PD does not count as contact with a leader', t =>
+  play(t, shapeOf(3, { store: { peerStaleMs: 500 } }), async c => {
+    await put(c, 'a', '1')
+    await lose(c, [1, 2])
+    const { region, lastIndex } = c.stores.get('store-3')!.peers(0)[0]!
+    const step = { action: 'replay', regionId: region.regionId, lastIndex, bounds: [], version: 9 }
+    // The checks come more often than an election timeout. A replay changes nothing here, so it can be repeated.
+    for (let round = 0; round < 8; round++) {
+      await c.sleep(300)
+      t.match(await c.channel('store-3:20160').call('Salvage', step, { timeoutMs: 1_000 }), { result: { ok: true } })
+    }
+  }),
+)
+
 t.test('what is not lost is not recovered', t =>
   play(t, shapeOf(3), async c => {
     t.match(await refusalOf(recovery(c, [99]).run()), /there is no store 99; there are 1,/)
