@@ -256,6 +256,34 @@ for (const kind of conditionKinds) {
   }
 }
 
+t.test('problems and events keep the texts of release 0.5.0', t =>
+  playSpread(t, async c => {
+    const [{ disk }, store] = [c.machine('store-2'), `store ${c.storeIds.get('store-2')}`]
+    const problem = (kind: string): string | undefined =>
+      leadershipOf(c)
+        ?.health.describe()
+        .problems.find(one => one.kind === kind)?.text
+    const event = async (kind: string): Promise<string | undefined> => {
+      const text = async (): Promise<string | undefined> =>
+        (await c.pd.getEvents({ ...allEvents, kind })).events[0]?.text
+      await c.until(kind, () => c.sleep(450).then(async () => (await text()) !== undefined))
+      return await text()
+    }
+    const free = String.raw`[\d.]+ \w*B of [\d.]+ [GT]iB are free$`
+    disk.fill(1.5 * defaultStoreConfig.reserveDiskBytes, 0)
+    t.match(await event('disk-low'), new RegExp(`^${store} is short of space: ${free}`))
+    t.match(problem('store-low-space'), /^store \d+ is short of space: \d+ MiB of \d+ MiB are free$/)
+    disk.fill(0, 0)
+    t.match(await event('disk-full'), new RegExp(`^${store} has a full disk: ${free}`))
+    t.match(problem('store-disk-full'), /^store \d+ has a full disk: 0 MiB of \d+ MiB are free$/)
+    disk.fill(5e11, 0)
+    t.match(await event('disk-recovered'), new RegExp(`^${store} has space again: ${free}`))
+    await cases.unheard.strike(c, ['store-2'])
+    await c.until('the problem', () => problem('store-unheard') !== undefined)
+    t.match(problem('store-unheard'), /^store \d+ has not reported since PD's election, \d+ s ago$/)
+  }),
+)
+
 t.test("a PD member's condition is listed, recorded and ended like a store's", t =>
   play(t, { members: 3, stores: 0, hasEvents: true }, async c => {
     const name = c.followers[0]!

@@ -341,6 +341,7 @@ const rows = {
   unheard: {
     group: 'liveness',
     text: "has not reported since PD's election",
+    sentence: detail => `has not reported since PD's election, ${detail}`,
     plural: "have not reported since PD's election",
     refusal: 'is unheard',
     problem: 'store-unheard',

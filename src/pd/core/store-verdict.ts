@@ -5,7 +5,6 @@
 import type { StoreId } from '../../common/ids.js'
 import { byRank, conditionTable, DiskState, knownConditions } from '../../common/cluster/conditions.js'
 import type { Bar, Condition, ConditionKind, ConditionRow } from '../../common/cluster/conditions.js'
-import { bytesText } from '../../common/metrics/number-text.js'
 import type { StoreMeta, StoreStats } from '../../wire/messages.js'
 import type { Liveness } from './store-liveness.js'
 
@@ -87,6 +86,9 @@ export interface StoreVerdict {
   readonly slowScore: number
 }
 
+/** Scripts may parse the problems about space, which have had this unit in every release. */
+const mebibytesText = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`
+
 function conditionsOf(facts: StoreFacts): Condition[] {
   const { meta, liveness, silentMs, stats, clockAheadMs, slowStore } = facts
   const { isResponsive, isShortOfSpace } = standingOf(facts)
@@ -99,7 +101,7 @@ function conditionsOf(facts: StoreFacts): Condition[] {
     all[at < 0 ? all.length : at] = { kind, detail }
   }
   const silence = `${Math.round(silentMs / 1_000)} s`
-  if (liveness !== 'up') add(liveness, `no heartbeat for ${silence}`)
+  if (liveness !== 'up') add(liveness, liveness === 'unheard' ? `${silence} ago` : `no heartbeat for ${silence}`)
   if (meta.state === 'offline') add('offline')
   if (facts.isEvicted) add('evicted')
   if (slowStore !== undefined) add('was-slow')
@@ -108,7 +110,7 @@ function conditionsOf(facts: StoreFacts): Condition[] {
   if (stats.isDiskFull || isShortOfSpace)
     add(
       stats.isDiskFull ? 'disk-full' : 'disk-low',
-      `${bytesText(stats.availableBytes)} of ${bytesText(stats.capacityBytes)} are free`,
+      `${mebibytesText(stats.availableBytes)} of ${mebibytesText(stats.capacityBytes)} are free`,
     )
   if (facts.isSlower && isResponsive) {
     const { syncMs = 0, applyMs = 0 } = stats.load ?? {}

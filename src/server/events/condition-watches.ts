@@ -1,6 +1,8 @@
 /** The events of the conditions in common/cluster/conditions.ts. */
 import { conditionKinds, conditionTable, conditionText, groupOf, subjectText } from '../../common/cluster/conditions.js'
 import type { ConditionKind, Subject } from '../../common/cluster/conditions.js'
+import type { StoreId } from '../../common/ids.js'
+import { bytesText } from '../../common/metrics/number-text.js'
 import type { Finding } from '../../pd/core/findings.js'
 import type { ClusterView, Watch } from './watch.js'
 
@@ -38,6 +40,12 @@ function surveyOf(view: ClusterView): Survey {
   return survey
 }
 
+/** The events about space give the free bytes, also when the condition ends. Unlike the problems, they scale the unit. */
+function freeSpaceText({ leadership }: ClusterView, { storeId }: Subject): string {
+  const { availableBytes = 0, capacityBytes = 0 } = leadership.liveness.statsOf(storeId as StoreId) ?? {}
+  return `${bytesText(availableBytes)} of ${bytesText(capacityBytes)} are free`
+}
+
 function watchOf(name: string): Watch {
   const kinds = conditionKinds.filter(kind => groupOf(kind) === name && conditionTable[kind].event !== undefined)
   return {
@@ -55,15 +63,17 @@ function watchOf(name: string): Watch {
       const subject = surveyOf(view).subjects.find(([one]) => keyOf(one) === key)?.[0]
       if (subject === undefined) return undefined
       const finding = surveyOf(view).findings.find(one => kinds.includes(one.kind) && keyOf(one.subject) === key)
+      const free = name === groupOf('disk-full') ? freeSpaceText(view, subject) : undefined
       if (finding !== undefined) {
         const [level, kind] = conditionTable[finding.kind].event!
-        return { level, kind, storeId: subject.storeId, text: conditionText(finding, subject) }
+        const text = conditionText({ ...finding, detail: free ?? finding.detail }, subject)
+        return { level, kind, storeId: subject.storeId, text }
       }
       const ended = kinds.find(kind => valueOf(kind) === before)
       const [kind, text] = (ended && conditionTable[ended].endEvent) ?? []
-      return kind === undefined
-        ? undefined
-        : { level: 'info', kind, storeId: subject.storeId, text: `${subjectText(subject)} ${text}` }
+      if (kind === undefined) return undefined
+      const detail = free === undefined ? '' : `: ${free}`
+      return { level: 'info', kind, storeId: subject.storeId, text: `${subjectText(subject)} ${text}${detail}` }
     },
   }
 }
