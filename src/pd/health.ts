@@ -146,15 +146,18 @@ export class Health {
   /** Uses the last region census without counting again, for frequent callers. */
   asCounted(): ClusterHealth {
     const stores = this.stores()
+    const findings = this.findings()
+    const isStall = ({ kind }: Finding): boolean => kind === 'apply-stalled'
+    const stalled = findings.filter(isStall).map(({ subject }) => subject.storeId)
     const first = [
       ...this.#restoreProblems(),
       ...inconsistentRegions(stores),
-      ...this.findings().flatMap(finding => problemOf(finding) ?? []),
+      ...findings.flatMap(finding => (isStall(finding) ? [] : (problemOf(finding) ?? []))),
       ...this.#versionProblems(),
       ...this.#port.gcProblems(),
       ...this.logBackupProblems(),
+      ...stores.filter(({ storeId }) => stalled.includes(storeId)).flatMap(stalledReplicaProblems),
     ]
-    first.push(...stores.flatMap(stalledReplicaProblems))
     const { counts, problems } = this.#census
     return {
       ...counts,

@@ -4,6 +4,7 @@ import t from 'tap'
 import type { Test } from 'tap'
 import { adviceFor, conditionKinds, conditionTable } from '../../src/common/cluster/conditions.js'
 import type { ConditionKind } from '../../src/common/cluster/conditions.js'
+import { logIndex } from '../../src/common/ids.js'
 import { allEvents } from '../../src/dashboard/history.js'
 import { problemLines } from '../../src/cli/ctl/problem-lines.js'
 import { withConnectionFlags } from '../../src/cli/pasting.js'
@@ -120,6 +121,20 @@ const cases: Record<ConditionKind, Case> = {
     problem: 'store-links-slow',
     event: 'links-slow',
     leaders: 'leave',
+  },
+  // stalled-replicas.test.ts causes real stalls, and checks the problems of their regions.
+  'apply-stalled': {
+    strike: each((c, name) => {
+      const store = c.stores.get(name)!
+      const stats = store.stats.bind(store)
+      const { regionId } = store.peers(0)[0]!.region
+      const indexes = { appliedIndex: logIndex(7), commitIndex: logIndex(9) }
+      const stalledReplicas = [{ regionId, ...indexes, stalledMs: 30_000, reason: 'a reason', advice: '' }]
+      store.stats = () => ({ ...stats(), stalledReplicas, stalledReplicaCount: 2 })
+    }),
+    problem: 'store-cannot-apply',
+    event: 'apply-stalled',
+    leaders: 'stay',
   },
   'pd-unreachable': { ...silent, shownAs: 'disconnected', strike: (c, names) => c.cut('pd-1', names) },
   clock: {
@@ -331,5 +346,9 @@ t.test('each advised command runs as ctl status prints it, against a PD on anoth
   await pd.putStore({ ...(await pd.getStores())[0]!, state: 'offline' })
   const printed = commandsIn((await karst(status)).out)
   t.ok(printed.length === 1 && commands.has(printed[0]!), printed.join())
-  for (const command of commands) t.match(await karst(command.split(' ')), { code: 0 }, command)
+  for (const command of commands) {
+    // The status exits with 1, because it lists the offline store.
+    const expected = command.startsWith('ctl status') ? { code: 1, out: /is offline/ } : { code: 0 }
+    t.match(await karst(command.split(' ')), expected, command)
+  }
 })

@@ -2,9 +2,8 @@
 import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
-import { regionId, storeId } from '../../src/common/ids.js'
-import { stalledReplicaProblems } from '../../src/pd/stalled-replicas.js'
-import type { HealthProblem, StoreHealth } from '../../src/wire/messages.js'
+import { logIndex, regionId } from '../../src/common/ids.js'
+import type { HealthProblem, StoreStats } from '../../src/wire/messages.js'
 import { play, refusalOf } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 import { rebuildLeader, stallIngest } from './replica-faults.js'
@@ -92,20 +91,32 @@ t.test('replicas under load, and hibernating ones, are not reported', t =>
   }),
 )
 
-t.test('the replicas beyond the listed ones are counted, and the report of a silent store is ignored', async t => {
-  const replica = { regionId: regionId(4), appliedIndex: 7, commitIndex: 9, stalledMs: 0, reason: '', advice: '' }
-  const stats = { stalledReplicas: [replica], stalledReplicaCount: 21 } as unknown as StoreHealth['stats']
-  const store = { storeId: storeId(2), silentMs: 0, isLowSpace: false, clockAheadMs: 0, stats }
-  t.match(stalledReplicaProblems({ ...store, liveness: 'up' }), [
-    { subject: 4, text: /entry 8 of 9 on store 2/ },
-    { kind: 'store-cannot-apply', subject: 2, text: /20 more/ },
-  ])
-  t.same(stalledReplicaProblems({ ...store, liveness: 'down' }), [])
-  const onFullDisk = (reason: string): unknown[] => {
-    const conditions = [{ kind: 'disk-full', detail: '' }]
-    const stalled = { ...stats, conditions, stalledReplicas: [{ ...replica, reason }] }
-    return stalledReplicaProblems({ ...store, liveness: 'up', stats: stalled })
-  }
-  t.same(onFullDisk('the disk is full'), [], 'the cause is a problem of its own')
-  t.equal(onFullDisk('a file to ingest is lost here').length, 2)
-})
+t.test('the replicas beyond the listed ones are counted, and the report of a silent store is ignored', t =>
+  play(t, sole, async c => {
+    const replica = {
+      regionId: regionId(4),
+      appliedIndex: logIndex(7),
+      commitIndex: logIndex(9),
+      stalledMs: 0,
+      advice: '',
+    }
+    const [store, id] = [c.stores.get('store-1')!, c.storeIds.get('store-1')!]
+    const stats = store.stats.bind(store)
+    const reporting = async (reason: string, conditions: StoreStats['conditions'] = []): Promise<HealthProblem[]> => {
+      const stalledReplicas = [{ ...replica, reason }]
+      store.stats = () => ({ ...stats(), conditions, stalledReplicas, stalledReplicaCount: 21 })
+      await c.sleep(11_000)
+      return await stalls(c)
+    }
+    t.match(await reporting('a reason'), [
+      { subject: 4, text: `entry 8 of 9 on store ${id}` },
+      { kind: 'store-cannot-apply', subject: id, text: /20 more/ },
+    ])
+    const full = [{ kind: 'disk-full', detail: '' }]
+    t.same(await reporting('the disk is full', full), [], 'the cause is a problem of its own')
+    t.equal((await reporting('a file to ingest is lost here', full)).length, 2)
+    c.kill('store-1')
+    await c.sleep(21_000)
+    t.same(await stalls(c), [])
+  }),
+)

@@ -238,6 +238,17 @@ const rows = {
     // A distance is the lowest of eight pings, so a store with more connections notices a delay seconds before the others.
     evictAfterMs: 5_000,
   },
+  /** The status lists each such replica instead, because each has its own cause and repair (pd/stalled-replicas.ts). */
+  'apply-stalled': {
+    text: 'cannot apply committed entries',
+    problem: 'store-cannot-apply',
+    event: ['error', 'apply-stalled'],
+    endEvent: ['apply-resumed', 'no longer has a replica that cannot apply'],
+    log: ['apply.stalled', 'apply.resumed'],
+    alert: 'KarstApplyStalled',
+    remedy: 'reports each replica that has applied none for 30 s',
+    advice: '`karst ctl status` names each region, with the cause and the repair',
+  },
   'disk-low': {
     ...diskSpace,
     text: 'is short of space',

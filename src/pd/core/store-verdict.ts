@@ -3,9 +3,10 @@
  * orders, by the rows of common/cluster/conditions.ts. Schedulers and reports read only this, so they cannot disagree.
  */
 import type { StoreId } from '../../common/ids.js'
-import { byRank, conditionTable, DiskState, knownConditions } from '../../common/cluster/conditions.js'
+import { byRank, conditionTable, DiskState, groupOf, knownConditions } from '../../common/cluster/conditions.js'
 import type { Bar, Condition, ConditionKind, ConditionRow } from '../../common/cluster/conditions.js'
-import type { StoreMeta, StoreStats } from '../../wire/messages.js'
+import { stalledReplicasMax } from '../../wire/messages.js'
+import type { StalledReplica, StoreMeta, StoreStats } from '../../wire/messages.js'
 import type { Liveness } from './store-liveness.js'
 
 /** A larger clock offset is a problem. Wall clocks decide TTLs, which are in seconds. */
@@ -86,6 +87,16 @@ export interface StoreVerdict {
   readonly slowScore: number
 }
 
+/** A store gives these reasons for stalls that are due to its disk. */
+const diskReason = /^the (disk is full|engine )/
+
+/** The replicas that a store lists as unable to apply. If its disk has a condition, those that the disk stalls are left out. */
+export function unexplainedStalls({ stalledReplicas = [], conditions }: StoreStats): readonly StalledReplica[] {
+  const listed = stalledReplicas.slice(0, stalledReplicasMax)
+  const hasBadDisk = knownConditions(conditions).some(({ kind }) => groupOf(kind).startsWith('disk-'))
+  return hasBadDisk ? listed.filter(({ reason }) => !diskReason.test(reason)) : listed
+}
+
 /** Scripts may parse the problems about space, which have had this unit in every release. */
 const mebibytesText = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`
 
@@ -116,6 +127,8 @@ function conditionsOf(facts: StoreFacts): Condition[] {
     const { syncMs = 0, applyMs = 0 } = stats.load ?? {}
     add('disk-slower', `${Math.round(syncMs)} ms for a sync of its log, ${Math.round(applyMs)} ms for its engine`)
   }
+  const [stall] = isResponsive ? unexplainedStalls(stats) : []
+  if (stall !== undefined) add('apply-stalled', `in region ${stall.regionId}, ${stall.reason}`)
   if (Math.abs(clockAheadMs) > clockAheadMsMax)
     add('clock', `${Math.abs(clockAheadMs / 1_000).toFixed(1)} s ${clockAheadMs > 0 ? 'ahead of' : 'behind'} PD's`)
   return all.sort(byRank)
