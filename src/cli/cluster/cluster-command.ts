@@ -167,16 +167,29 @@ async function change(
     else if (mustAsk) printNote(text)
     return !options.dryRun && (!mustAsk || (await isConfirmed()))
   }
+  const remaining: string[] = []
+  const onDone: Session['onDone'] = problems => {
+    remaining.push(...problems)
+  }
   const runWith = (holdsLocks?: () => boolean): Promise<boolean> =>
-    run({ folder, world: worldOf(folder, timeoutMs, holdsLocks), timeoutMs, force: options.force === true, approve })
+    run({
+      folder,
+      world: worldOf(folder, timeoutMs, holdsLocks),
+      timeoutMs,
+      force: options.force === true,
+      approve,
+      onDone,
+    })
   const hosts = folder.topology.hosts.filter(({ address }) => !options.skip?.includes(address))
   const isApplied = await folder.locked(() =>
     options.dryRun ? runWith() : withHostLocks({ ...folder.topology, hosts }, folder.path, runWith),
   )
   const ok = isApplied || options.dryRun === true
   if (!ok) process.exitCode = exitCodes.failed
+  for (const problem of remaining) printNote(`warning: ${problem}`)
   if (json) printJson({ ok, isApplied, ...shown })
   else if (!isApplied) printLine('no host was changed')
+  else if (remaining.length > 0) printLine(`done, but the problems above remain. Dashboard: ${dashboardOf(folder)}`)
   else
     printLine(
       awaitsHealth

@@ -95,9 +95,15 @@ export class Executor {
     }
   }
 
-  /** Waits until `karst ctl status` finds no problem, other than different versions. */
-  async untilHealthy(): Promise<void> {
-    await this.#until('the cluster is not healthy', async () => (await this.#world.cluster.health()).obstacles)
+  /** Waits until `karst ctl status` finds no problem that would hold up a restart. @returns the other problems */
+  async untilHealthy(): Promise<readonly string[]> {
+    let remaining: readonly string[] = []
+    await this.#until('the cluster is not healthy', async () => {
+      const { problems, obstacles } = await this.#world.cluster.health()
+      remaining = problems
+      return obstacles
+    })
+    return remaining
   }
 
   #update(change: Partial<State>): void {

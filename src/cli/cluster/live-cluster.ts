@@ -73,8 +73,20 @@ export const nodeOn = (nodes: readonly LiveNode[], address: string): LiveNode | 
   nodes.find(node => storesOn([node], address).length > 0) ??
   nodes.find(node => node.stores.some(store => store.host === address))
 
-/** Stores have different versions throughout a rolling upgrade, as they differ in encryption while it is turned on. */
-const harmlessKinds = ['versions', ...problemKindsWith('allowsRestarts')]
+/**
+ * The problems that a restart would not make worse. Stores have different versions throughout a rolling upgrade. PD replicates GC's holds
+ * and the log backup's progress, and new settings may be what a log backup needs. A kind that this release does not know is an obstacle.
+ */
+const harmlessKinds = [
+  'versions',
+  'gc-paused',
+  'gc-hold-stale',
+  'log-backup-stalled',
+  'log-backup-paused',
+  'log-backup-failed',
+  'log-backup-lost',
+  ...problemKindsWith('allowsRestarts'),
+]
 const responseMsMax = 10_000
 const outputBytesMax = 64 << 20
 

@@ -27,6 +27,8 @@ export interface Session {
   readonly force: boolean
   /** Shows a plan. @returns whether to carry it out */
   readonly approve: (lines: readonly string[], warnings: readonly string[]) => Promise<boolean>
+  /** Receives the problems that the cluster still has after a plan, none of which held it up. */
+  readonly onDone?: (problems: readonly string[]) => void
 }
 
 export interface HostStatus {
@@ -111,7 +113,8 @@ async function carryOut(session: Session, plan: Plan, { hosts }: Survey, course:
   const executor = new Executor(world, plan, { timeoutMs, force, credentials: folder.credentials, save })
   try {
     await executor.run()
-    if (course.awaitsHealth !== false) await executor.untilHealthy()
+    const remaining = course.awaitsHealth === false ? [] : await executor.untilHealthy()
+    session.onDone?.(remaining)
   } catch (error) {
     const advice = 'Halted. Fix the cause and run the same command again: it continues from here.'
     const message = `${messageOf(error)}\n${advice} \`karst cluster status\` shows each host.`

@@ -64,7 +64,7 @@ export interface ConditionRow {
   readonly barsReplicas?: Bar
   /** The process must not be stopped, because it could not start again. */
   readonly barsStop?: true
-  /** The problem does not hold up a rolling restart, which may be its cure. */
+  /** A restart would not make the problem worse, so it does not hold up `karst cluster`. Maintenance checks the quorums anyway. */
   readonly allowsRestarts?: true
   /** The store sends no heartbeats, or is being removed. */
   readonly isAbsence?: true
@@ -114,6 +114,8 @@ const slowDisk = {
   advice: 'check or replace the disk; `karst ctl slow` lists the slowest requests',
   barsLeaders: 'relative',
   barsReplicas: 'relative',
+  // A quorum with slow disks still commits, unlike one with a hung or full disk.
+  allowsRestarts: true,
 } as const
 
 /** A store without leaders may have little to measure, so slowness outlasts its last sign. */
@@ -259,6 +261,7 @@ const rows = {
     remedy: 'gives it no new replicas',
     advice: 'free space, or add stores',
     barsReplicas: 'always',
+    allowsRestarts: true,
   },
   'pd-unreachable': {
     text: 'cannot reach PD',

@@ -31,15 +31,17 @@ export function problemOf(finding: Finding): HealthProblem | undefined {
 }
 
 /**
- * Shortens a list of problems. Those that allow restarts are left out first: every process may have one, and `karst cluster` must still
- * see the problems that make a restart unsafe.
+ * Shortens a list of problems. Every process may have one that allows restarts, and `karst cluster` must still see those that make a
+ * restart unsafe. The former keep up to half of the list, because a slow disk may be the cause of hundreds of lagging regions.
  */
 export function firstProblems(problems: readonly HealthProblem[], max: number): readonly HealthProblem[] {
   if (problems.length <= max) return problems
-  const minor = problemKindsWith('allowsRestarts')
-  return problems
-    .toSorted((left, right) => Number(minor.includes(left.kind)) - Number(minor.includes(right.kind)))
-    .slice(0, max)
+  const minorKinds = problemKindsWith('allowsRestarts')
+  const serious = problems.filter(({ kind }) => !minorKinds.includes(kind))
+  const minor = problems
+    .filter(({ kind }) => minorKinds.includes(kind))
+    .slice(0, Math.max(max - serious.length, max / 2))
+  return [...serious.slice(0, max - minor.length), ...minor]
 }
 
 /** Why the subjects of these findings must not be stopped, each with its advice. */

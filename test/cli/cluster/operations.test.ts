@@ -161,6 +161,27 @@ t.test('plaintext and expiring certificates allow restarts, and a lost key stops
   t.ok(model.session.folder.state!.interrupted, 'the command was a resumed one')
 })
 
+t.test('only a problem that a restart could make worse holds it up, and the others are reported', async t => {
+  const model = await deployed()
+  const { cluster } = model.session.world
+  const modelled = cluster.health.bind(cluster)
+  const have = (...kinds: string[]): void => {
+    const problems = kinds.map(kind => ({ kind, text: kind }))
+    cluster.health = async () => healthOf({ members: (await modelled()).members, problems })
+  }
+  const harmless = ['store-slow', 'store-slow', 'store-slow', 'store-low-space', 'gc-hold-stale', 'log-backup-stalled']
+  have(...harmless)
+  const reported: unknown[] = []
+  t.ok(await restart({ ...model.session, onDone: problems => reported.push(...problems) }, []))
+  t.same(reported, harmless)
+  model.starts.length = 0
+  for (const kind of ['store-disk-hangs', 'store-disk-full', 'region-cannot-apply', 'of-a-later-release']) {
+    have('store-slow', kind)
+    await t.rejects(restart(model.session, []), new RegExp(`is not safe to stop after \\d+ s: ${kind}\n`))
+  }
+  t.same(model.starts, [])
+})
+
 t.test('an upgrade halts at a service that fails, and can be rolled back until the last node has it', async t => {
   for (const broken of ['pd', 'node']) {
     const model = await deployed()

@@ -107,6 +107,17 @@ t.test('problems that allow restarts do not push the others out of a long list',
   t.match(health.describe().problems, { length: 100, 0: { kind: 'master-key-lost' } })
 })
 
+t.test('a long list of serious problems keeps a slow disk, which may be their cause', async t => {
+  const { health } = modelOf('abc').pd.leadership
+  health.findings = () =>
+    Array.from({ length: 201 }, (_, at) => ({
+      kind: at === 0 ? 'disk-slow' : 'disconnected',
+      detail: '',
+      subject: { storeId: at + 1 },
+    }))
+  t.match(health.describe().problems, { length: 100, 0: { kind: 'store-disconnected' }, 99: { kind: 'store-slow' } })
+})
+
 t.test("a node is not safe to stop if its host's members are needed for PD's quorum", async t => {
   const model = modelOf('abcde')
   const hostOf = (name: string): string => hostNameOf(model.pd.state.nodes.named(name)!.stores[0]!.address)
