@@ -126,6 +126,7 @@ export class Leadership {
       hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
       settings: () => state().scheduling,
       leadsNot: store => this.coordinator.leaderBar(store),
+      isBarred: store => this.coordinator.cluster.conditions.of(store).replicaBar !== undefined,
       onHeartbeat: (before, after) => {
         this.flows.onRegionHeartbeat(before, after)
         this.coordinator.onHeartbeat(before, after)

@@ -271,6 +271,22 @@ for (const kind of conditionKinds) {
   }
 }
 
+for (const hung of [['store-4'], ['store-4', 'store-5']]) {
+  t.test(`a repair prefers a healthy store, and does not wait for one: reads hang on ${hung.join()}`, t =>
+    play(t, { members: 1, stores: 5 }, async c => {
+      await c.pd.changeScheduling({ action: 'pause', scheduler: 'balance-region' })
+      const holders = async (): Promise<string[]> =>
+        (await c.routes())[0]!.region.peers.map(({ storeId }) => c.nameOf(storeId)).sort()
+      t.same(await holders(), ['store-1', 'store-2', 'store-3'])
+      await cases['reads-hung'].strike(c, hung)
+      await c.sleep(8_000)
+      await cases.offline.strike(c, ['store-3'])
+      await c.until('a new replica', async () => (await holders()).at(-1) !== 'store-3')
+      t.equal((await holders()).at(-1), hung.length === 1 ? 'store-5' : 'store-4')
+    }),
+  )
+}
+
 t.test('problems and events keep the texts of release 0.5.0', t =>
   playSpread(t, async c => {
     const [{ disk }, store] = [c.machine('store-2'), `store ${c.storeIds.get('store-2')}`]

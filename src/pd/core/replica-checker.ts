@@ -44,6 +44,8 @@ export interface CheckContext {
   readonly mayReplace: boolean
   /** The reason why a store should get no leaders now, such as being evicted or slow. */
   readonly leadsNot?: (store: StoreId) => string | undefined
+  /** Whether the verdict keeps new replicas off a store, such as a slow one. A repair still uses it if no other is as well placed. */
+  readonly isBarred?: (store: StoreId) => boolean
   /** What the stores report about their connections to each other. */
   readonly links?: Pick<StoreLiveness, 'instability' | 'compareTargets'>
 }
@@ -396,7 +398,8 @@ function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string
 }
 
 /**
- * Prefers the store that is most isolated from the existing replicas, then one with a free slot, the fewest regions, the lowest id.
+ * Prefers the store that is most isolated from the existing replicas, then one that is not barred, one with a free slot, the fewest
+ * regions, the lowest id.
  * @param kept  the replicas that stay
  * @param ofRule  those of them that serve the same rule
  * @returns the store, or the reason why there is none
@@ -430,6 +433,7 @@ function bestStore(
     const score = [
       failedConstraints(rule, labels),
       sharedLabels(store, near, stores, rules),
+      around.isBarred?.(storeId) === true ? 1 : 0,
       isSaturated ? 1 : 0,
       store.regions,
       storeId,

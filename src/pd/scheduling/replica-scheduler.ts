@@ -44,6 +44,8 @@ export interface SchedulerPort {
   readonly settings: () => SchedulingState
   /** Why a store should not receive leaders now. */
   readonly leadsNot: (store: StoreId) => string | undefined
+  /** Whether the store's verdict bars new replicas. */
+  readonly isBarred: (store: StoreId) => boolean
   /** Called after a heartbeat has updated the tree, and before the region's operator is advanced. */
   readonly onHeartbeat: (before: RegionRecord | undefined, after: RegionRecord) => void
 }
@@ -127,6 +129,7 @@ export class ReplicaScheduler {
       avoided: store => this.#badStores.reason(store, nowMs),
       mayReplace: this.#port.hasJointMembers(),
       leadsNot: this.#port.leadsNot,
+      isBarred: this.#port.isBarred,
       links: this.#port.liveness,
     }
   }
