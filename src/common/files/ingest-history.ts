@@ -73,6 +73,13 @@ export const ingestsIn = ({ ranges }: IngestHistory, span: Span): IngestedRange[
 export const overlaps = (ingested: Span, { start, end }: Span): boolean =>
   compareBytes(start, ingested.end) < 0 && (end.length === 0 || compareBytes(ingested.start, end) < 0)
 
+/** The length of the prefix that two keys share. The shorter it is, the wider is the gap between them. */
+export function sharedBytes(left: Uint8Array, right: Uint8Array): number {
+  let length = 0
+  while (length < left.length && left[length] === right[length]) length++
+  return length
+}
+
 /** The time of the latest of these ingests: 0 if there is none, and `tsMax` if one is open. */
 export const lastIngestTs = (ranges: readonly IngestedRange[]): Ts =>
   ranges.reduce((latest, { ingestedTs }) => laterTs(latest, ingestedTs), tsZero)
@@ -232,14 +239,20 @@ function nearestInTime(ranges: readonly IngestedRange[]): Pair {
 
 /**
  * Any other coalesced range can stop the streams between its parts that are behind its time. So the pair that was ingested longest ago
- * goes first, and a pair that touches a watched range goes last.
+ * goes first, and a pair that touches a watched range goes last. But a wide gap may hold another table, whose feed is paused. So two
+ * pieces of one round go before that pair if they are closer together.
  */
 function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly Span[]): Pair {
   const pairs = neighboursOf(ranges).map(pair => ({ pair, joined: coalesced(pair) }))
   const unwatched = pairs.filter(({ joined }) => !watched.some(span => overlaps(joined, span)))
-  return (unwatched.length > 0 ? unwatched : pairs).reduce((oldest, one) =>
-    one.joined.ingestedTs < oldest.joined.ingestedTs ? one : oldest,
-  ).pair
+  const candidates = unwatched.length > 0 ? unwatched : pairs
+  const oldest = candidates.reduce((best, one) => (one.joined.ingestedTs < best.joined.ingestedTs ? one : best)).pair
+  const closeness = ([left, right]: Pair): number =>
+    compareBytes(left.end, right.start) >= 0 ? Infinity : sharedBytes(left.end, right.start)
+  return candidates
+    .map(({ pair }) => pair)
+    .filter(([left, right]) => left.ingestedTs === right.ingestedTs)
+    .reduce((best, pair) => (closeness(pair) > closeness(best) ? pair : best), oldest)
 }
 
 const coalesced = ([left, right]: Pair): IngestedRange => ({

@@ -1,6 +1,7 @@
 /** Compares the keys of an ingest with the ranges of running streams. All functions are pure. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RequestError } from '../../common/errors.js'
+import { sharedBytes } from '../../common/files/ingest-history.js'
 import type { Span } from '../../common/files/ingest-history.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
@@ -30,18 +31,62 @@ export function rangeFinder(ranges: readonly FollowedRange[]): (engineKey: Uint8
   }
 }
 
-/** The widest gaps between neighbouring keys, such as those between tables: the ones whose two sides differ earliest. */
-export function widestGaps(engineKeys: readonly Uint8Array[], count: number): Span[] {
-  const keys = engineKeys.toSorted(compareBytes)
-  const gaps: { readonly at: number; readonly shared: number }[] = []
-  for (let at = 1; at < keys.length; at++) {
-    const shared = keys[at]!.findIndex((byte, place) => byte !== keys[at - 1]![place])
-    if (shared >= 0) gaps.push({ at, shared })
+/** A run of keys, with both bounds included. */
+interface KeyRun {
+  readonly first: Uint8Array
+  last: Uint8Array
+}
+
+const runsMax = 1_024
+
+/**
+ * Finds the widest gaps between keys, such as those between tables: the ones whose two sides differ earliest. The keys may come in any
+ * order and number. It keeps runs that cover them all, and closes all other gaps whenever it has `runsMax` runs.
+ */
+export class WidestGaps {
+  #runs: KeyRun[] = []
+
+  constructor(readonly count: number) {}
+
+  add(engineKey: Uint8Array): void {
+    if (this.#runs.push({ first: engineKey, last: engineKey }) >= runsMax) this.#join()
   }
-  return gaps
-    .sort((left, right) => left.shared - right.shared)
-    .slice(0, count)
-    .map(({ at }) => ({ start: afterKey(keys[at - 1]!), end: keys[at]! }))
+
+  /** The widest comes first, because a record may have no room for all. */
+  spans(): Span[] {
+    this.#join()
+    return this.#runs
+      .slice(1)
+      .map(({ first }, at) => ({ start: afterKey(this.#runs[at]!.last), end: first }))
+      .sort((left, right) => sharedBytes(left.start, left.end) - sharedBytes(right.start, right.end))
+  }
+
+  #join(): void {
+    const apart = joinedRuns(
+      this.#runs.sort((left, right) => compareBytes(left.first, right.first)),
+      (before, run) => compareBytes(before.last, run.first) < 0,
+    )
+    const afterWidest = new Set(
+      apart
+        .slice(1)
+        .map((run, at) => ({ run, shared: sharedBytes(apart[at]!.last, run.first) }))
+        .sort((left, right) => left.shared - right.shared)
+        .slice(0, this.count)
+        .map(({ run }) => run),
+    )
+    this.#runs = joinedRuns(apart, (_before, run) => afterWidest.has(run))
+  }
+}
+
+/** Joins each of the sorted runs to the one before it, unless it is to stay apart. */
+function joinedRuns(runs: readonly KeyRun[], isApart: (before: KeyRun, run: KeyRun) => boolean): KeyRun[] {
+  const joined: KeyRun[] = []
+  for (const run of runs) {
+    const before = joined.at(-1)
+    if (before === undefined || isApart(before, run)) joined.push(run)
+    else if (compareBytes(before.last, run.last) < 0) before.last = run.last
+  }
+  return joined
 }
 
 /** What is left of an ingest's span without these ranges, none of which has its first or its last key. */

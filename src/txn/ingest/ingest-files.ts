@@ -1,6 +1,7 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
+import { afterKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -8,12 +9,13 @@ import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { Row } from '../../engine/api.js'
-import { afterVersions, engineKeyOfVersion } from '../../mvcc/keys.js'
+import { afterVersions, engineKeyOfVersion, versionBound } from '../../mvcc/keys.js'
 import { readFailure } from '../../store/api.js'
 import type { PreparedIngest, RegionView, StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { RegionBar } from '../range-deletes.js'
+import { readNewer } from '../stream/stored-changes.js'
 import type { RecordedIngest } from './ingest-recorder.js'
 import { withoutPointers } from './last-changes.js'
 
@@ -35,7 +37,7 @@ interface IngestFilesPorts extends IngestGuards {
   readonly mayUndelete?: boolean
 }
 
-/** See `RecordedIngest.isSmall`. */
+/** See `RecordedIngest.findsGaps`. */
 const smallBytesMax = 4 << 20
 
 const deleting = {
@@ -130,11 +132,26 @@ class VersionIngest {
           if (this.#oldestTs === tsMax) return this.#proposeValues()
           store.read(this.#context, this.#prepared.range, viewed => {
             if (!viewed.ok) return this.#fail(viewed)
-            this.#erase(viewed.value, Cf.Lock, () => this.#erase(viewed.value, Cf.Write, () => this.#propose()))
+            const view = viewed.value
+            this.#checkForGaps(view, findsGaps => {
+              this.#erase(view, Cf.Lock, () => this.#erase(view, Cf.Write, () => this.#propose(findsGaps)))
+            })
           })
         })
       },
     )
+  }
+
+  /** A restore usually fills an empty range, and then one seek spares it the reading of its large files' keys. */
+  #checkForGaps(view: RegionView, then: (findsGaps: boolean) => void): void {
+    const { files, isStamped } = this.#prepared
+    const isSmall = files.reduce((sum, { bytes }) => sum + bytes, 0) <= smallBytesMax
+    if (isSmall || isStamped) return then(isSmall)
+    const { start, last = start } = this.#span
+    readNewer(view, { start, end: versionBound(afterKey(last)), afterTs: tsZero, rowsMax: 1 }, page => {
+      if (page.ok) then(page.value.changes.length > 0 || page.value.resume !== undefined)
+      else this.#fail(page)
+    })
   }
 
   /** Long values alone add no version. But their entry may carry commit records, which must not outlive a range delete. */
@@ -165,14 +182,14 @@ class VersionIngest {
     })
   }
 
-  #propose(): void {
+  #propose(findsGaps: boolean): void {
     const refusal = (): ServerError | undefined => (this.#bar!.isDisturbed() ? deleting.error : undefined)
     this.#ports.record({
       context: this.#context,
       range: this.#span,
       oldestTs: this.#oldestTs,
       isStamped: this.#prepared.isStamped,
-      isSmall: this.#prepared.files.reduce((sum, { bytes }) => sum + bytes, 0) <= smallBytesMax,
+      findsGaps,
       hasKey: (matches, done) => this.#prepared.hasKey(matches, done),
       refuse: refused => this.#fail(refused),
       // The proposal fails by itself in any term but that of its preparation.

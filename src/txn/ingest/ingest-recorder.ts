@@ -22,7 +22,7 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { Timestamps } from '../timestamps.js'
-import { rangeFinder, refusals, widestGaps, without } from './followed-keys.js'
+import { rangeFinder, refusals, WidestGaps, without } from './followed-keys.js'
 import type { FollowedRange } from './followed-keys.js'
 import { IngestRound } from './ingest-round.js'
 
@@ -39,8 +39,8 @@ export interface RecordedIngest {
     matches: (engineKey: Uint8Array) => boolean,
     done: (isFound: Result<boolean, ServerError>) => void,
   ) => void
-  /** Its keys are few enough to be read only for a more precise record. */
-  readonly isSmall?: boolean
+  /** Its keys are worth reading only for a more precise record: they are few, or other rows may lie between them. */
+  readonly findsGaps?: boolean
   /** Set for a range destruction, whose `oldestTs` is `tsMax`: the end of its range. */
   readonly destroyedEnd?: Uint8Array
   /**
@@ -74,7 +74,7 @@ const waitingMax = 1_024
 /** The limits of the watched ranges that an entry names. */
 const watchedMax = 64
 const watchedKeyBytesMax = 16 << 10
-/** The gaps between its keys that the record of a small ingest leaves out. */
+/** The gaps between its keys that the record of an ingest leaves out. */
 const gapsMax = 7
 const againMs = 50
 /** How long the responses of a round wait for its ranges to be closed. */
@@ -157,17 +157,15 @@ export class IngestRecorder implements RegionObserver {
   run(given: RecordedIngest): void {
     // Below the safe point no search is conclusive. Without one, only a precise record spares the streams between the keys.
     const isStamped = given.isStamped === true && given.oldestTs > laterTs(this.#ports.store.safePoint, recoveryTs)
-    const { hasKey, isSmall = false, refuse } = given
+    const { hasKey, findsGaps = false, refuse } = given
     this.#check(given, [], checked => {
       if (!checked.ok) return refuse(checked)
-      const keys: Uint8Array[] = []
+      const gaps = new WidestGaps(gapsMax)
       const run = (read: Result<unknown, ServerError>): void =>
-        read.ok
-          ? this.#run({ ...given, isStamped, avoided: [...widestGaps(keys, gapsMax), ...checked.value] })
-          : refuse(read)
-      if (isStamped || !isSmall || hasKey === undefined) return run(checked)
+        read.ok ? this.#run({ ...given, isStamped, avoided: [...gaps.spans(), ...checked.value] }) : refuse(read)
+      if (isStamped || !findsGaps || hasKey === undefined) return run(checked)
       hasKey(engineKey => {
-        keys.push(engineKey)
+        gaps.add(engineKey)
         return false
       }, run)
     })

@@ -54,7 +54,7 @@ function attempt(ports: RowIngestPorts, request: Requests['KvIngest'], isStamped
         range,
         oldestTs: commitTs,
         isStamped,
-        isSmall: true,
+        findsGaps: true,
         hasKey: (matches, done) =>
           done(ok([...puts.unpack().map(({ key }) => key), ...deletes].some(key => matches(encodeBytes(key))))),
         refuse: respond,

@@ -150,7 +150,7 @@ class Replays {
       context,
       range: span,
       oldestTs,
-      isSmall: true,
+      findsGaps: true,
       hasKey: (matches, then) => then(ok(rows.some(({ key }) => matches(engineKeyOfVersion(key))))),
       refuse: done,
       write: (term, ended) => write(term, result => ended(() => done(result))),

@@ -125,6 +125,32 @@ scenario('a restored file from below the safe point spares a paused stream betwe
   for (const name of ['a10', 'a29', 'z10', 'z17']) t.same(await resumed(one, name, from), fails)
 })
 
+const restoredAt = (startTs: Ts, value = 'restored'): Uint8Array =>
+  encodeWrite(newWrite(WriteType.Put, startTs, utf8(value), unknownChange, 0n))
+
+scenario('a large restored file spares a paused stream between its keys', async (t, one) => {
+  const [startTs, commitTs] = [await one.now(), await one.now()]
+  await write(one, 'm1')
+  const from = await one.now()
+  const long = 'k'.repeat(2_000)
+  const names = ['a', 'z'].flatMap(table => Array.from({ length: 1_000 }, (_, at) => `${table}${1_000 + at}${long}`))
+  await one.ingestRow(names, Cf.Write, commitTs, restoredAt(startTs))
+  t.same(await resumed(one, 'm', from), [[], []])
+  for (const name of ['a1000', 'a1999', 'z1000', 'z1500', 'z1999']) t.same(await resumed(one, name, from), fails)
+})
+
+scenario('later restores in the region do not close the gap between two restored tables', async (t, one) => {
+  const [startTs, commitTs] = [await one.now(), await one.now()]
+  await write(one, 'm1')
+  const from = await one.now()
+  const rowsOf = (table: string): string[] => Array.from({ length: 8 }, (_, at) => `${table}${at}`)
+  await one.ingestRow([...rowsOf('a'), ...rowsOf('n')], Cf.Write, commitTs, restoredAt(startTs))
+  for (let at = 10; at < 22; at++) await one.ingestRow(rowsOf(`z${at}`), Cf.Write, commitTs, restoredAt(startTs))
+  t.equal((await one.history('m')).ranges.length, 64)
+  t.same(await resumed(one, 'm', from), [[], []])
+  for (const name of ['a0', 'n7', 'z103', 'z217']) t.same(await resumed(one, name, from), fails)
+})
+
 scenario('a version that is stored above a rollback record is found too', async (t, one) => {
   const commitTs = await one.now()
   await one.call('KvBatchRollback', 'm', { keys: [key('m')], startTs: await one.now() })
