@@ -1,10 +1,10 @@
 /** A location holds the backups of one cluster. `location.json` names that cluster, and gives the location an id. */
 import { randomUUID } from 'node:crypto'
+import { identityPath } from '../logbackup/format/continuous.js'
 import { backupFolders, manifestPath, planPath } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
 import { readDocument, writeDocument } from './format.js'
 import type { LocationIdentity, Manifest, Plan } from './format.js'
-import { identityPath } from './storage/api.js'
 import type { BackupStorage } from './storage/api.js'
 
 /** The name of the newest finished backup of each cluster, by cluster id. */

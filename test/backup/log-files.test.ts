@@ -224,6 +224,25 @@ for (const [release, isOld] of Object.entries(releases)) {
 
 const whole = await location(() => false)
 
+await t.test('a lost file never makes prune delete one that it would otherwise keep', async t => {
+  const pruned = whole.without(/none/)
+  await pruneTo(pruned, 20)
+  const needed = [...pruned.objects.keys()]
+  for (const sequences of ['01', '14', '15', '16', '1[5-7]', '17', '40', '(1[6-9]|[2-4].)']) {
+    for (const kind of ['meta', 'log', '(meta|log)']) {
+      const lost = new RegExp(`/1-00000000${sequences}-.*\\.${kind}$`)
+      const storage = whole.without(lost)
+      await pruneTo(storage, 20)
+      const deleted = needed.filter(path => !lost.test(path) && !storage.objects.has(path))
+      t.same(
+        [needed.some(path => lost.test(path)), deleted],
+        [!['01', '14', '15'].includes(sequences), []],
+        String(lost),
+      )
+    }
+  }
+})
+
 await t.test('prune counts back from the earlier of the newest restorable point and the clock', async t => {
   const keep = (storage: MemoryStorage, nowMs: number): Promise<Pruned> =>
     prune(storage, { keepMs: 8_000, isDryRun: true, nowMs })

@@ -8,12 +8,13 @@ import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { logCodec } from '../../engine/log-codec.js'
 import { continuousTaskName } from '../../logbackup/etcd-keys.js'
+import type { LogCodec } from '../../logbackup/format/codec.js'
 import { decodeTask } from '../../logbackup/task-info.js'
 import type { TaskDefinition } from '../../logbackup/task-info.js'
-import { PdRefusedError } from '../../pd/api.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { BackupError } from '../errors.js'
+import { logBackupStatus } from '../history-check.js'
 import type { BackupStorage, SharedLocation } from '../storage/api.js'
 import { LogFolder } from './log-folder.js'
 
@@ -38,11 +39,8 @@ export function definitionOf({ name, info }: LogTask): TaskDefinition | undefine
   }
 }
 
-async function continuousTask({ pd }: ClusterLink): Promise<LogTask | undefined> {
-  const response = await pd.controlLogBackup({}).catch((error: unknown) => {
-    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return undefined
-    throw error
-  })
+async function continuousTask({ pd }: Pick<ClusterLink, 'pd'>): Promise<LogTask | undefined> {
+  const response = await logBackupStatus(pd)
   return response?.task?.name === continuousTaskName ? response.task : undefined
 }
 
@@ -50,7 +48,11 @@ async function continuousTask({ pd }: ClusterLink): Promise<LogTask | undefined>
  * @returns the log's folder; null if the cluster has no log there that can go on
  * @throws BackupError if the cluster is a copy of one that has continued that log, or if the log's folder is missing
  */
-export async function runningLog(link: ClusterLink, storage: BackupStorage): Promise<string | null> {
+export async function runningLog(
+  link: Pick<ClusterLink, 'pd'>,
+  storage: BackupStorage,
+  codec: LogCodec = logCodec,
+): Promise<string | null> {
   const started = await continuousTask(link)
   const definition = started && definitionOf(started)
   if (started === undefined || definition === undefined) return null
@@ -65,10 +67,10 @@ export async function runningLog(link: ClusterLink, storage: BackupStorage): Pro
         'If it is lost, end the task with `karst backup stop`',
     )
   }
-  const folder = new LogFolder(storage, name, logCodec)
+  const folder = new LogFolder(storage, name, codec)
   const { checkpoint } = await folder.readCheckpoint()
   const task = await continuousTask(link)
-  if (task?.revision !== started.revision) return await runningLog(link, storage)
+  if (task?.revision !== started.revision) return await runningLog(link, storage, codec)
   if ((checkpoint?.checkpointTs ?? tsZero) <= task.checkpointTs) return task.endReason === undefined ? name : null
   // Only the operator knows whether that cluster is gone. A location that is quiet for a while does not show it.
   throw new BackupError(

@@ -2,9 +2,6 @@ import type { ExportTarget } from '../../wire/bulk-messages.js'
 
 export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
 
-/** The document that names a location's cluster. */
-export const identityPath = 'location.json'
-
 /** A place that holds backups. Paths use `/` and are relative to it. Methods reject with BackupError. */
 export interface BackupStorage {
   /** The URL of the server, if the user has named one. Otherwise empty. */

@@ -8,9 +8,8 @@
 import { createHash, createHmac, hkdfSync, randomBytes, subtle } from 'node:crypto'
 import type { webcrypto } from 'node:crypto'
 import { ignore } from '../../common/assert.js'
-import { isLogFolder } from '../../logbackup/format/continuous.js'
+import { identityPath, isLogFolder } from '../../logbackup/format/continuous.js'
 import { BackupError } from '../errors.js'
-import { identityPath } from './api.js'
 import type { BackupStorage } from './api.js'
 
 const magic = Buffer.from('KARSTBK1')

@@ -15,6 +15,9 @@ import type { LogCodec } from './codec.js'
 
 type Hasher = Pick<LogCodec, 'sha256'>
 
+/** The document that names a location's cluster. `karst backup` writes it before it starts a task. */
+export const identityPath = 'location.json'
+
 /** The folders inside a log's folder. */
 export const logFolders = { checkpoints: 'checkpoints', meta: 'meta', data: 'data' } as const
 

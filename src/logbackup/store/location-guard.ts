@@ -17,7 +17,7 @@ import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
-import { metaPathsOf, parseMetaName } from '../format/continuous.js'
+import { identityPath, metaPathsOf, parseMetaName } from '../format/continuous.js'
 import type { LogFile, LogLayout, StoredCheckpoint } from './log-layouts.js'
 
 /** The log must never be continued by this cluster. */
@@ -57,8 +57,6 @@ interface Expected {
 
 /** The number of its own checkpoint files that a run recognizes. It takes all before them for its own. */
 const attemptsMax = 16
-/** The document that `karst backup` writes to a location before it starts a task. */
-const identityPath = 'location.json'
 
 const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
 

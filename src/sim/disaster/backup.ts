@@ -4,11 +4,11 @@ import type { Summary } from '../../backup/catalog.js'
 import { BackupError } from '../../backup/errors.js'
 import { findPoint, readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { Log } from '../../backup/log/intervals.js'
-import { logReaches } from '../../backup/log/running-log.js'
-import { identityPath } from '../../backup/storage/api.js'
+import { logReaches, runningLog } from '../../backup/log/running-log.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
+import { identityPath } from '../../logbackup/format/continuous.js'
 import { encodeContinuousTask } from '../../logbackup/task-info.js'
 import { userKey } from '../../mvcc/keys.js'
 import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
@@ -98,12 +98,13 @@ export class Backup {
   }
 
   async takeBase(): Promise<void> {
-    const storedTs = await this.#storedTs()
     const { base, ...recorded } = await this.world.command('a full backup', async (client, env) => {
       const { pd } = client
-      const { task } = await pd.controlLogBackup({})
-      // The rule of `runningLog`, which needs real checksums.
-      const log = task && task.endReason === undefined && storedTs <= task.checkpointTs ? this.#folder : null
+      const log = await runningLog({ pd }, this.#storage, plainCodec).catch((error: unknown) => {
+        // The operator of a copy would stop the task, and then take a backup without a log.
+        if (error instanceof BackupError && error.code === 'LocationMismatch') return null
+        throw error
+      })
       const snapshot = await readSnapshot(client)
       const router = {
         get nowMs(): number {
@@ -119,7 +120,7 @@ export class Backup {
   }
 
   /** The checkpoint of the newest log, as the location has it. */
-  async #storedTs(): Promise<bigint> {
+  async storedTs(): Promise<bigint> {
     return (await this.#logs()).find(log => log.folder.name === this.#folder)?.checkpoint?.checkpointTs ?? 0n
   }
 
@@ -146,7 +147,7 @@ export class Backup {
       })
       if (mayEnd && problem !== undefined) return false
       await world.pass(stepMs)
-      const reachedTs = await this.#storedTs()
+      const reachedTs = await this.storedTs()
       if (reachedTs >= wantedTs) return true
       if (world.scheduler.now < untilMs) continue
       const facts = `${this.#folder} is at ${reachedTs}, and not at ${wantedTs}: ${problem ?? 'no problem is reported'}`
