@@ -9,7 +9,7 @@
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError, KarstError } from '../client/errors.js'
 import { PackedRows } from '../common/encoding/rows.js'
-import { gcPauseBarrier, gcPauseOwners } from '../common/files/gc-pause.js'
+import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../common/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../common/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
 import type { EngineRange } from '../common/keys/key-codec.js'
@@ -259,6 +259,7 @@ class PointRestore {
   /** The target has only some of the versions before the point, so it must refuse reads there. */
   async closeHistory(): Promise<void> {
     const { pd } = this.link
+    await pd.dropGcBarrier(rebuildHoldOwner)
     const { barriers } = await pd.raiseSafePoint(this.interval.toTs)
     // PD takes the caller for an external collector, and would leave GC to it and keep versions of that age.
     await pd.resetGcAge()

@@ -27,7 +27,7 @@ import { advanceMsDefault, SafeTsRounds } from './resolved-ts/safe-ts-rounds.js'
 import { Scheduler } from './scheduler.js'
 import type { ChangeStream } from './stream/api.js'
 import { FollowedRegions } from './stream/followed-regions.js'
-import type { TsoGaps } from './stream/history-breaks.js'
+import type { KnownRewinds } from './stream/history-breaks.js'
 import { LeaderCalls } from './stream/leader-calls.js'
 import type { FindRoute } from './stream/leader-calls.js'
 import { Subscriptions } from './stream/subscriptions.js'
@@ -58,7 +58,7 @@ export interface TxnPorts {
   /** PD's time before which ingests may be unrecorded; undefined until PD has reported its features. Absent: 0. */
   readonly historySinceMs?: () => number | undefined
   /** Absent: there are none. */
-  readonly tsoGaps?: TsoGaps
+  readonly rewinds?: KnownRewinds
   readonly leaderLocks?: LeaderLockLimits
   /** The memory for watches. Absent: the default. */
   readonly watchBytes?: number | undefined
@@ -102,7 +102,13 @@ export function openTxns(ports: TxnPorts): Txns {
   const fresh = new FreshReads(reads, obtained)
   const resolved = new ResolvedTs(env, store, concurrency)
   const safe = new SafeTs(store)
-  const leaders = { env, store, timestamps, resolved, tsoGaps: ports.tsoGaps ?? (() => []) }
+  const leaders = {
+    env,
+    store,
+    timestamps,
+    resolved,
+    rewinds: ports.rewinds ?? (() => ({ tsoGaps: [], rewoundMs: 0 })),
+  }
   const followed = new FollowedRegions(leaders, (led, late) => {
     subscriptions.onLateCommits(led, late)
     recorder.recordLate(led, late, () => subscriptions.onLateCommits(led, late, 'feed'))

@@ -58,7 +58,10 @@ export interface LogBackupRequests {
   }
   /** Shows or changes the task. */
   ControlLogBackup: {
-    /** `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, or `recover` before an unsafe recovery. */
+    /**
+     * `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, `recover` before an unsafe recovery, or `rewind` after
+     * a start from a copy of the folders.
+     */
     readonly action: string
     /** For `resume` and `stop`: the task's revision. */
     readonly revision: bigint
@@ -86,9 +89,10 @@ export interface LogBackupResponses {
     readonly problems: readonly string[]
     /** The `brpb.StreamBackupError` of each store that has paused the task. */
     readonly failures: readonly Uint8Array[]
-    /** PD's time of the last step of an unsafe recovery. */
+    /** PD's time of the last step of an unsafe recovery, or of the last declared rewind. */
     readonly recoveredMs?: number | undefined
     /** As in the response to StoreHeartbeat. */
     readonly tsoGapsMs?: readonly number[] | undefined
+    readonly rewoundMs?: number | undefined
   }
 }

@@ -307,6 +307,7 @@ export interface StoreSurvey {
   readonly historySinceMs?: number | undefined
   /** These three are from PD's last response to a heartbeat, also across restarts. */
   readonly tsoGapsMs?: readonly number[] | undefined
+  readonly rewoundMs?: number | undefined
   readonly hadLogTask?: boolean | undefined
   readonly tsoBoundMs?: number | undefined
 }
@@ -473,6 +474,8 @@ interface NarrowedResponses
     readonly hasEndedLogTask?: boolean | undefined
     /** Times whose timestamps this history of the cluster has skipped (common/cluster/tso-gaps.ts): from, to, from, to … */
     readonly tsoGapsMs?: readonly number[] | undefined
+    /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
+    readonly rewoundMs?: number | undefined
     /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
     readonly historySinceMs?: number | undefined
     readonly position?: PdPosition | undefined

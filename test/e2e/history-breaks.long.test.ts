@@ -4,6 +4,7 @@ import t from 'tap'
 import { dataRanges } from '../../src/backup/spaces.js'
 import { MissedIngestError } from '../../src/client/errors.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import { physicalOf } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { waitServing } from '../../src/verify/cluster-access.js'
 import { waitFor } from '../../src/verify/waiting.js'
@@ -55,6 +56,11 @@ t.test('a restored copy, a rebuilt PD and replaced stores', async t => {
   await put('first')
   await t.rejects(firstChange(abandoned), MissedIngestError)
   t.equal(await firstChange(beforeCopy), 'first')
+  t.match(await run('ctl', 'declare-rewind'), { code: 0, out: /Nothing was changed/ })
+  t.equal(await firstChange(beforeCopy), 'first')
+  const beforeDeclaration = await pd.tso(1)
+  t.match(await run('ctl', 'declare-rewind', '--yes'), { code: 0, out: /Copy their data again/ })
+  await t.rejects(firstChange(beforeDeclaration), MissedIngestError)
 
   t.match(await run('backup', 'create', location, '--continuous'), { code: 0 })
   await stopAll()
@@ -72,6 +78,10 @@ t.test('a restored copy, a rebuilt PD and replaced stores', async t => {
   t.match(await run('backup', 'status'), { code: 1, out: /was lost with PD's data/ })
   t.match(await run('backup', 'status', '--json'), { code: 1, out: /"task": ?null[^]*was lost/ })
   await t.rejects(firstChange(abandoned), MissedIngestError, 'the rebuilt PD knows of the copy')
+  t.ok((await pd.controlLogBackup({})).rewoundMs! > physicalOf(beforeDeclaration), 'and of its declaration')
+  const held = await pd.raiseSafePoint(await pd.tso(1))
+  t.ok(held.safePoint < beforeCopy, 'GC does not pass what the lost barriers held')
+  await pd.dropGcBarrier('gc_worker')
   t.match(await run('backup', 'create', location, '--continuous'), { code: 0 })
   t.notMatch((await run('ctl', 'status')).out, /log backup/)
 
@@ -90,13 +100,17 @@ t.test('a restored copy, a rebuilt PD and replaced stores', async t => {
   cluster.launch(store)
   const recovered = await runUntil(0, 'ctl', 'unsafe-recover', '--stores', lostId, '--yes')
   t.match(recovered.out + recovered.err, /the log backup has ended/)
-  t.match(await run('backup', 'status'), { code: 1, out: /has failed[^]*unsafe recovery[^]*create --continuous/ })
+  t.match(await run('backup', 'status'), {
+    code: 1,
+    out: /has failed[^]*unsafe recovery[^]*create LOCATION --continuous/,
+  })
   t.match(await run('backup', 'create', location, '--incremental'), { code: 1, err: /lost writes.*Take a full backup/ })
   const range = { ...dataRanges.txn[0]!, isRaw: false, sinceTs: tsZero, fileBytes: 1 << 20, commitTs: written }
   const exported = onCluster(cluster, link => link.exporter(written)(undefined, range))
   await t.rejects(exported, /an unsafe recovery at/, 'an export from before the recovery, as BR would request it')
   t.match(await run('backup', 'restore', location, '--to', 'latest'), { code: 0 })
   t.equal(fromUtf8((await client.transact(txn => txn.get('key')))!), 'second')
+  t.ok((await pd.getGcStatus()).safePoint >= written, 'the restore has closed the history before its point')
   const again = await run('backup', 'create', location, '--continuous')
   t.match([again.code, again.out + again.err], [0, /the previous log had ended/])
   t.match(await run('backup', 'status'), { code: 0, out: /is running/ })

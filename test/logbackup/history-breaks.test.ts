@@ -15,6 +15,7 @@ import { describeFailure, encodeContinuousTask } from '../../src/logbackup/task-
 import { deleteKeys, putOp, readKeys } from '../../src/pd/api.js'
 import { recordBreaks } from '../../src/pd/core/history-breaks.js'
 import { coldStartMs, TsoOracle } from '../../src/pd/core/tso.js'
+import { declareRewind } from '../../src/server/pd/declare-rewind.js'
 import { UnsafeRecovery } from '../../src/server/pd/unsafe-recovery.js'
 import type { RecoveryOptions } from '../../src/server/pd/unsafe-recovery.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
@@ -304,6 +305,55 @@ t.test('a position from a time when the whole cluster was down is refused, and n
   }),
 )
 
+t.test('a declared rewind fails every feed and watch from before it, and the log goes on', t =>
+  withLog(t, { members: 3 }, async (c, log) => {
+    await log.start(c)
+    const [put, from] = [putBoth(c), await c.pd.tso(1)]
+    await put(1)
+    const { name } = await leaderOf(c, 'a')
+    const open = new Consumer(c.txns.get(name)!.changes).subscribe(c.stores.get(name)!.regionAt(txnKey('a'))!, from)
+    const watch = openWatch(c, { key: 'a', from })
+    await c.sleep(1_000)
+    const last = await c.pd.tso(1)
+    const { ts: first, silent } = await declareRewind(c.pd, c.sleep)
+    t.same(silent, [])
+    t.match(open.error, { kind: 'gap', cause: 'rewind', reason: /older copy of its folders/ })
+    t.match(await watch(), ['a', /^MissedIngest: .*older copy of its folders/])
+    await put(2)
+    const check = async (): Promise<void> => {
+      for (const position of [from, last, open.resolvedTs, composeTs(physicalOf(last), 0)]) {
+        t.equal(await feed(c, 'a', position), 'rewind')
+        t.match(await openWatch(c, { key: 'a', from: position })(), [/^MissedIngest/])
+      }
+      t.equal(await feed(c, 'a', first), 'live')
+      t.same(await openWatch(c, { key: 'a', from: first })(), ['a'])
+      t.same([await isHistoryBroken(c.pd, from), await isHistoryBroken(c.pd, first)], [true, false])
+    }
+    await check()
+    const [members, stores] = [[...c.members.keys()], [...c.stores.keys()]]
+    for (const node of [...members, ...stores]) c.kill(node)
+    for (const member of members) await c.startMember(member)
+    await Promise.all(stores.map(store => c.startStore(store)))
+    await check()
+    await log.catchUp(c)
+    t.same(await log.rows(), { a: '2', z: '2' })
+
+    c.kill('store-3')
+    t.same((await declareRewind(c.pd, c.sleep)).silent, [c.storeIds.get('store-3')])
+  }),
+)
+
+t.test('a watch that starts during a declaration fails once, and not in a loop', t =>
+  withLog(t, {}, async c => {
+    await putBoth(c)(1)
+    await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
+    await c.pd.controlLogBackup({ action: 'rewind' })
+    await c.sleep(1_000)
+    t.match(await openWatch(c, { key: 'a', from: await c.pd.tso(1) })(), [/^MissedIngest/])
+    t.same(await openWatch(c, { key: 'a', from: await c.pd.tso(1) })(), [])
+  }),
+)
+
 t.test('a leader issues no timestamp in a gap whose first window was never saved', t =>
   withLog(t, { members: 3 }, async c => {
     await putBoth(c)(1)
@@ -342,6 +392,7 @@ for (const how of ['stop', 'kill'] as const) {
         await log.catchUp(c)
         t.same(await log.rows(), { a: `${downMs}`, z: `${downMs}` })
         t.notOk((await taskOf(c)).isPaused)
+        t.equal((await c.pd.controlLogBackup({})).rewoundMs, undefined)
       }
     }),
   )

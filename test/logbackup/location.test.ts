@@ -14,6 +14,7 @@ import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { Bucket, plainCodec } from '../../src/sim/log-backup/bucket.js'
 import { play } from '../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { Importer } from '../txn/watch/importer.js'
 import { folder, SimLog } from './kit.js'
 
 type Files = ReadonlyMap<string, Uint8Array>
@@ -115,9 +116,11 @@ t.test('a cluster that was started from a copy leaves the location as it is, and
   })
   await withMounts(t, {}, async (c, { log }) => {
     await untilTheCopy(c, log)
-    const stores = [...c.stores.keys()]
-    for (const name of stores) c.kill(name)
+    // This stands for a checkpoint that went back with PD, and for one just after a live snapshot.
+    const [stores, from] = [[...c.stores.keys()], await c.pd.tso(1)]
+    for (const name of ['pd-1', ...stores]) c.kill(name)
     await c.sleep(60_000)
+    await c.startMember('pd-1')
     for (const [path, bytes] of original) log.bucket.files.set(path, bytes)
     const writes = log.bucket.writes.length
     await Promise.all(stores.map(name => c.startStore(name)))
@@ -126,6 +129,52 @@ t.test('a cluster that was started from a copy leaves the location as it is, and
     t.match((await c.pd.getHealth()).problems.map(({ kind }) => kind).join(), 'log-backup-failed')
     await c.sleep(20_000)
     t.same([log.bucket.writes.length, await log.rows()], [writes, { before: 'v', after: 'v' }])
+    const consumers = new Importer(c)
+    const feed = await consumers.subscribe('a', 'z', from)
+    await c.sleep(1_000)
+    t.match(feed.error, { kind: 'gap', cause: 'rewind' })
+    t.same(await consumers.watch({ from }), ['MissedIngest'])
+    t.same(await consumers.watch({ from: await c.pd.tso(1) }), [])
+  })
+})
+
+t.test('a clone that writes first takes the log over, and no point mixes the two clusters', async t => {
+  const untilTheCopy = async (c: Cluster, log: SimLog): Promise<Ts> => {
+    await log.start(c)
+    await put(c, 'before')
+    await log.catchUp(c)
+    return log.checkpoint!.checkpointTs
+  }
+  let ofClone: Bucket['writes'] = []
+  await withMounts(t, oneStore, async (c, { log }) => {
+    await untilTheCopy(c, log)
+    const known = log.bucket.writes.length
+    await c.sleep(10_000)
+    await put(c, 'of the clone')
+    await log.catchUp(c)
+    ofClone = log.bucket.writes.slice(known)
+  })
+  await withMounts(t, oneStore, async (c, mounts) => {
+    const { log } = mounts
+    const copiedTs = await untilTheCopy(c, log)
+    // The original uploads a flush, and then loses the location before it has published that.
+    mounts.beforeWrite = path => {
+      if (path.endsWith('.meta')) log.bucket.downUntilMs = Infinity
+    }
+    await put(c, 'of the original')
+    await c.sleep(5_000)
+    const backupTs = await c.pd.tso(1)
+    await c.sleep(25_000)
+    for (const { path, bytes } of ofClone) log.bucket.files.set(path, bytes)
+    mounts.beforeWrite = undefined
+    log.bucket.downUntilMs = 0
+    t.match(await failureOf(c), /has another writer/)
+    t.match((await c.pd.getHealth()).problems.map(({ kind }) => kind).join(), 'log-backup-failed')
+    const { task, rewoundMs } = await c.pd.controlLogBackup({})
+    t.ok(task!.storedTs < backupTs, 'a backup of the original from that time does not become a base')
+    t.equal(rewoundMs, undefined, 'an original that has kept running fails no feed')
+    t.same([await log.rows(copiedTs), await log.rows(backupTs)], [{ before: 'v' }, { before: 'v' }])
+    t.same(await log.rows(), { before: 'v', 'of the clone': 'v' })
   })
 })
 

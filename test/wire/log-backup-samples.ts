@@ -41,6 +41,13 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
   ],
   ControlLogBackup: [
     { task, problems: ['why'], failures: [bytes] },
-    { task: { ...task, endReason: 'why' }, problems: [], failures: [], recoveredMs: 5, tsoGapsMs: [1, 2] },
+    {
+      task: { ...task, endReason: 'why' },
+      problems: [],
+      failures: [],
+      recoveredMs: 5,
+      tsoGapsMs: [1, 2],
+      rewoundMs: 7,
+    },
   ],
 }

@@ -7,6 +7,7 @@ import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addCompact } from './ctl-compact.js'
 import { addConfig } from './ctl-config.js'
+import { addDeclareRewind } from './ctl-declare-rewind.js'
 import { addEncryption } from './ctl-encryption.js'
 import { addEvents } from './ctl-events.js'
 import { addGc } from './ctl-gc.js'
@@ -70,6 +71,7 @@ Examples:
   karst ctl member replace pd-2                     replace a lost member with an empty one of the same name
   karst ctl recover-pd --stores 10.0.0.2:20160      rebuild PD from the stores (dry run without --yes)
   karst ctl unsafe-recover --stores 4,5             recover regions that lost quorum (dry run without --yes)
+  karst ctl declare-rewind                          fail all feeds and watches after a start from a copy (dry run without --yes)
   karst ctl mvcc hello                              show the versions and the lock of a transactional key
   karst ctl lock                                    list lock waits and locks
   karst ctl slow --since 10m                        list the slowest requests with a time breakdown
@@ -105,6 +107,7 @@ export function register(program: Command): void {
   addTso(ctl)
   addOperators(ctl)
   addUnsafeRecover(ctl)
+  addDeclareRewind(ctl)
   addCommonOptions(ctl)
   addRecoverPd(ctl)
 }

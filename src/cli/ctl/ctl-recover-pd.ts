@@ -180,6 +180,7 @@ function print(
   printLine(`Stores do not keep these settings, so set them again once PD is running: ${lost.join(', ')}.`)
   if (parts.breaks.logTaskLostMs > 0)
     printLine('The log backup task is lost. Once PD is running, start a new one: see `karst backup status`')
+  printLine('GC is held for 24 hours. Once all feeds and watches have resumed, run: karst ctl gc drop recover-pd')
   printLine('Scheduling and repairs stay paused until you run: karst ctl scheduler resume all')
   printLine(
     isDone

@@ -12,6 +12,14 @@ export interface TsoGap {
   readonly toMs: number
 }
 
+/** What PD tells the stores about starts from a copy of the folders. */
+export interface Rewinds {
+  /** Those that may have happened. */
+  readonly tsoGaps: readonly TsoGap[]
+  /** One is known to have happened, and no feed or watch may continue from before this time; 0 if none is. */
+  readonly rewoundMs: number
+}
+
 const tsoGapsMax = 256
 
 /** Messages and records list the bounds: from, to, from, to … */

@@ -9,6 +9,9 @@ import { laterTs, tsZero } from '../keys/ts-codec.js'
 export const gcPauseOwners = { br: 'br-restore-point', karst: 'karst-restore-point' } as const
 export type GcPauseOwner = (typeof gcPauseOwners)[keyof typeof gcPauseOwners]
 
+/** The barrier of a rebuilt PD. It is no pause, and a restore to a point drops it, because it has to raise the safe point. */
+export const rebuildHoldOwner = 'recover-pd'
+
 interface Barrier {
   readonly owner: string
   readonly ts: Ts

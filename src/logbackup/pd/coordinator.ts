@@ -1,8 +1,9 @@
 import { ignore } from '../../common/assert.js'
 import { boundsOfGaps } from '../../common/cluster/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
+import { physicalOf } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
-import { tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { EtcdError } from '../../pd/api.js'
@@ -56,6 +57,17 @@ function problemsOf(advancer: Advancer): HealthProblem[] {
     : report('log-backup-paused', 'is paused, so new changes are not backed up')
 }
 
+/**
+ * Whether a store's report shows that this cluster was started from a copy: another cluster has continued the log, and this one has not
+ * since it was last down. An original that meets its clone's writes while it runs has lost nothing.
+ */
+function provesCopy(report: Requests['SyncLogBackup'], task: TaskRecord, { tsoGaps }: Leadership): boolean {
+  const { revision, startTs, endReason = '' } = report
+  if (endReason === '' || revision !== task.revision) return false
+  const reachedMs = physicalOf(laterTs(task.progress.checkpointTs, startTs))
+  return tsoGaps.gaps.some(({ toMs }) => toMs > reachedMs)
+}
+
 /** PD's part of log backup: it hands the task to the stores, and serves the commands. It has no timer: the stores' requests drive it. */
 export class LogCoordinator {
   readonly #node: MemberNode
@@ -78,6 +90,17 @@ export class LogCoordinator {
     if (result === undefined) throw new EtcdError({ status: 'UNAVAILABLE', message: "PD's leader has changed" })
   }
 
+  /**
+   * Begins a new history after a start from a copy of the folders. A consumer whose position was kept in the cluster has gone back with it,
+   * and has been advancing since, so the start's own time would not stop it. The bound lies ahead instead, by as long as a connected store
+   * can take to learn of it. So no consumer passes it first.
+   */
+  #recordRewind({ timestamps, config }: Leadership): Promise<void> {
+    const nowMs = Math.floor(timestamps.clockMs)
+    const rewoundMs = Math.max(this.#breaks.rewoundMs ?? 0, nowMs + config.storeDisconnectMs)
+    return this.#record({ recoveredMs: nowMs, rewoundMs })
+  }
+
   #problems(leadership: Leadership): HealthProblem[] {
     const advancer = this.#advancerOf(leadership)
     if (advancer !== undefined) return problemsOf(advancer)
@@ -94,7 +117,7 @@ export class LogCoordinator {
     if (this.#advancerOf(leadership)?.task.hasEnded !== false) await releaseGc(leadership.gc)
   }
 
-  /** @param storeHeartbeat  PD's handler, whose response gets the task's revision */
+  /** @param storeHeartbeat  PD's handler, whose response gets the task's state and the last rewind */
   handlers(storeHeartbeat: RpcHandler<'StoreHeartbeat'>) {
     return handlersOf({
       StoreHeartbeat: (request, respond, context) => {
@@ -103,8 +126,10 @@ export class LogCoordinator {
           if (!result.ok || leadership === undefined) return respond(result.ok ? err(this.#node.notLeader()) : result)
           const task = this.#advancerOf(leadership)?.task
           const hasEnded = task?.hasEnded ?? this.#breaks.logTaskLostMs > 0
-          if (hasEnded) respond(ok({ ...result.value, hasEndedLogTask: true }))
-          else respond(task === undefined ? result : ok({ ...result.value, hasLogTask: true }))
+          const { rewoundMs } = this.#breaks
+          const response = rewoundMs === undefined ? result.value : { ...result.value, rewoundMs }
+          if (hasEnded) respond(ok({ ...response, hasEndedLogTask: true }))
+          else respond(ok(task === undefined ? response : { ...response, hasLogTask: true }))
           this.#tidy(leadership).catch((error: unknown) => {
             ignore(error, 'the next heartbeat repeats it')
           })
@@ -167,7 +192,11 @@ export class LogCoordinator {
     if (this.#node.state.incarnations.get(storeId) !== request.incarnation)
       return invalid(`store ${storeId} is now run by another process`)
     const advancer = this.#advancerOf(leadership)
-    if (advancer?.task.hasEnded === false) return ok(await advancer.sync(storeId, request))
+    if (advancer?.task.hasEnded === false) {
+      // This comes first, because the store repeats its report only until the task has ended.
+      if (provesCopy(request, advancer.task, leadership)) await this.#recordRewind(leadership)
+      return ok(await advancer.sync(storeId, request))
+    }
     await releaseGc(leadership.gc)
     return ok(noTask)
   }
@@ -190,7 +219,8 @@ export class LogCoordinator {
     } else if (action === 'recover') {
       await this.#advancerOf(leadership)?.end(recovered)
       await this.#record({ recoveredMs: Math.floor(leadership.timestamps.clockMs) })
-    } else if (action !== 'status') return invalid(`there is no action "${action.slice(0, 40)}"`)
+    } else if (action === 'rewind') await this.#recordRewind(leadership)
+    else if (action !== 'status') return invalid(`there is no action "${action.slice(0, 40)}"`)
     if ((action === 'start' || action === 'stop') && this.#breaks.logTaskLostMs > 0)
       await this.#record({ logTaskLostMs: 0 })
     const advancer = this.#advancerOf(leadership)
@@ -200,6 +230,7 @@ export class LogCoordinator {
       problems: advancer?.problems ?? this.#problems(leadership).map(({ text }) => text),
       failures: advancer?.task.failures ?? [],
       recoveredMs: this.#breaks.recoveredMs,
+      rewoundMs: this.#breaks.rewoundMs,
       tsoGapsMs: boundsOfGaps(leadership.tsoGaps.gaps),
     })
   }

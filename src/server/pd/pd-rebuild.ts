@@ -1,5 +1,7 @@
 import type { Env } from '../../common/env.js'
-import { logIndex, peerId, term } from '../../common/ids.js'
+import { rebuildHoldOwner } from '../../common/files/gc-pause.js'
+import { logIndex, peerId, physicalOf, term, ts } from '../../common/ids.js'
+import { laterTs } from '../../common/keys/ts-codec.js'
 import { LogStateKind } from '../../engine/api.js'
 import { memberIdOf } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
@@ -18,6 +20,8 @@ import type { LogStorage } from '../data/storage.js'
 
 /** A store needs up to a second to check whether PD responds, and then reads its disk. */
 const surveyMsMax = 5_000
+/** As long as TiCDC and a log backup hold GC by default. */
+const gcHoldMs = 24 * 3_600_000
 
 export interface Surveyed {
   readonly surveys: readonly StoreSurvey[]
@@ -102,8 +106,23 @@ export const nextGeneration = ({ surveys }: Surveyed, { random }: Env): number =
     random,
   )
 
-export const rebuildFrom = ({ surveys }: Surveyed, { clock }: Env, generation: number): Rebuild =>
-  rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
+export function rebuildFrom({ surveys }: Surveyed, { clock }: Env, generation: number): Rebuild {
+  const rebuild = rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
+  const rewoundMs = Math.max(...surveys.map(survey => survey.rewoundMs ?? 0))
+  const { parts } = rebuild
+  return rewoundMs === 0 ? rebuild : { ...rebuild, parts: { ...parts, breaks: { ...parts.breaks, rewoundMs } } }
+}
+
+/** The lost GC barriers were all at or above the safe point. So one barrier there stands in for them, until their owners are back. */
+function holdGc({ gc }: ClusterState, { tsoBoundMs }: Rebuild['parts']): void {
+  const barrier = {
+    owner: rebuildHoldOwner,
+    ts: laterTs(gc.safePoint, ts(1n)),
+    untilMs: tsoBoundMs + gcHoldMs,
+    reason: "stands in for the barriers that were lost with PD's data",
+  }
+  gc.setBarrier(barrier, gc.safePoint === 0n ? tsoBoundMs : physicalOf(gc.safePoint))
+}
 
 /**
  * Initializes an empty folder as member `name`, with the rebuilt state and as the only voter. The other `members` join with
@@ -129,6 +148,7 @@ export async function writeRebuiltPd(
     fresh,
     members.map(member => memberIdOf(member.name)),
   )
+  holdGc(state, parts)
   const [index, at] = [logIndex(1), term(1)]
   const confState = {
     voters: [peerId(own.memberId)],

@@ -1,6 +1,6 @@
 import { validateBoundary, boundaryOf, validateTxnBoundary, txnBoundaryOf } from '../../common/keys/boundary.js'
 import { gapsOfBounds } from '../../common/cluster/tso-gaps.js'
-import type { TsoGap } from '../../common/cluster/tso-gaps.js'
+import type { Rewinds } from '../../common/cluster/tso-gaps.js'
 import { logging } from '../../common/containment.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
@@ -141,7 +141,7 @@ export class StoreAssembly {
   clusterFeatures = 0n
   /** From PD's responses to heartbeats. */
   historySinceMs: number | undefined
-  #tsoGaps: readonly TsoGap[] | undefined
+  #rewinds: Rewinds | undefined
   pdContactAtMs = Number.NEGATIVE_INFINITY
 
   /** @throws StartupError if the folder's parts do not belong to one store */
@@ -270,7 +270,7 @@ export class StoreAssembly {
       },
       isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
       historySinceMs: () => this.historySinceMs,
-      tsoGaps: () => this.#tsoGaps,
+      rewinds: () => this.#rewinds,
       watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
@@ -416,7 +416,7 @@ export class StoreAssembly {
   #onPdResponse(response: Responses['StoreHeartbeat']): void {
     // A PD that was rebuilt without this store may report an earlier time.
     this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
-    this.#tsoGaps = gapsOfBounds(response.tsoGapsMs)
+    this.#rewinds = { tsoGaps: gapsOfBounds(response.tsoGapsMs), rewoundMs: response.rewoundMs ?? 0 }
     savePdFacts(this.#place.raftLog, response)
     this.#pdSlowScore = response.slowScore ?? 0
     if (response.hasLogTask === true) this.logBackup?.onTaskExists()

@@ -107,7 +107,7 @@ export class Consumers {
   readonly #watchers: readonly RangeWatcher[]
   readonly #feeds: SimFeeds
   /** The runs as they were when a copy was put back. */
-  readonly #rewound = new Map<string, { readonly run: Run; readonly isUndetectable: boolean }>()
+  readonly #rewound = new Map<string, Run>()
   #areSomeAway = false
   /** A consumer whose position is below this timestamp may fail, because a disaster has happened since. */
   mayFailBelow = 0n
@@ -189,28 +189,23 @@ export class Consumers {
   }
 
   /**
-   * Called when a copy has replaced the disks, and the current timeline is the copy's. A store sees only a consumer's position. So
-   * it cannot fail one that has received lost changes without a resolved timestamp, or whose position the copy may have issued itself.
-   * @param blind  the timestamps that PD had reserved, but not issued, when the copy was made
+   * Called when the disks are copied.
+   * @param isKeptInPd  the first feed keeps its checkpoint in PD, as TiCDC does, so that goes back with the copy
+   * @returns a function to call when the copy has replaced the disks
    */
-  onRewind(blind: { readonly afterTs: bigint; readonly untilTs: bigint }): void {
-    const { timelines } = this
-    const kept = new Set(timelines.stored(timelines.current, 0n, blind.untilTs).map(describeVersion))
-    for (const [name, run] of this.#runs()) {
-      if (this.#rewound.get(name)?.isUndetectable === true) continue
-      const hasLost = run.mark > blind.afterTs || run.received.some(one => !kept.has(describeVersion(one)))
-      this.#rewound.set(name, { run, isUndetectable: hasLost && run.mark <= blind.untilTs })
+  onCopy(isKeptInPd: boolean): () => void {
+    const rewind = this.#feeds.consumers[0]!.copyCheckpoint()
+    return () => {
+      for (const [name, run] of this.#runs()) if (!this.#rewound.has(name)) this.#rewound.set(name, run)
+      if (isKeptInPd) rewind()
     }
   }
 
   /** @throws OracleFailure */
   check(): void {
-    for (const [name, run] of this.#runs()) {
-      const rewound = this.#rewound.get(name)
-      // Some regions may advance on a copy before another one reports the rewind.
-      const endsAtRewind = rewound !== undefined && (rewound.isUndetectable || run.hasFailed)
-      this.#checkRun(name, run.range, endsAtRewind ? rewound.run : run)
-    }
+    // A consumer may advance on a copy until the rewind is known.
+    for (const [name, run] of this.#runs())
+      this.#checkRun(name, run.range, run.hasFailed ? (this.#rewound.get(name) ?? run) : run)
   }
 
   #checkRun(name: string, range: TextRange, run: Run): void {

@@ -1,5 +1,7 @@
 /** The recovery procedures of docs/operations.md, with the code of `karst ctl`. */
-import type { StoreId } from '../../common/ids.js'
+import { composeTs } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
+import { declareRewind } from '../../server/pd/declare-rewind.js'
 import {
   nextGeneration,
   rebuildFrom,
@@ -13,6 +15,7 @@ import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { ownFeatures, spoken } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
+import { pause } from '../cluster/drill.js'
 import type { SimEnv } from '../sim-env.js'
 import type { DisasterWorld } from './world.js'
 
@@ -56,6 +59,23 @@ export async function recoverUnsafely(
     if (outcome !== 'finished') throw new RecoveryRefusedError(`${outcome}: ${obstacles.join('; ')}`)
   })
   return ranges
+}
+
+/** `karst ctl declare-rewind --yes`, until it succeeds. */
+export function declareCopy(world: DisasterWorld): Promise<void> {
+  return world.command('declare-rewind', async ({ pd }, env) => {
+    const { silent } = await declareRewind(pd, ms => pause(env, ms))
+    if (silent.length > 0) throw new RecoveryRefusedError(`stores ${silent.join()} are not connected`)
+  })
+}
+
+/** The first timestamp of the history that began after the last known rewind. @param afterMs  waits for one after this time */
+export function newHistoryTs(world: DisasterWorld, afterMs = 0): Promise<Ts> {
+  return world.command('a rewind that PD knows of', async ({ pd }) => {
+    const { rewoundMs = 0 } = await pd.controlLogBackup({})
+    if (rewoundMs < afterMs) throw new RecoveryRefusedError('PD has not noticed that the location is ahead of it')
+    return composeTs(rewoundMs, 0)
+  })
 }
 
 /** `karst ctl recover-pd --yes` on the first member's machine. All members must be stopped. @returns the stores' last survey */

@@ -5,7 +5,7 @@
  */
 import { haveMajority } from '../../common/cluster/region.js'
 import { composeTs } from '../../common/ids.js'
-import { tsMax } from '../../common/keys/ts-codec.js'
+import { laterTs, tsMax } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../verify/transactions/txn-keys.js'
 import { withKnobs } from '../cluster/plan.js'
 import { form } from '../cluster/run.js'
@@ -21,7 +21,7 @@ import { Backup } from './backup.js'
 import { Consumers } from './consumers.js'
 import { drawDisasterPlan } from './plan.js'
 import type { Disaster, DisasterPlan } from './plan.js'
-import { rebuildPd, recoverUnsafely, tombstone } from './procedures.js'
+import { declareCopy, newHistoryTs, rebuildPd, recoverUnsafely, tombstone } from './procedures.js'
 import { Timelines } from './timelines.js'
 import { readSnapshot, Workload } from './workload.js'
 import { DisasterWorld, keys, RunCut } from './world.js'
@@ -33,6 +33,7 @@ const faultsMsMax = 10_000
 
 class Drill {
   readonly #random: SimRandom
+  readonly #rewinds: SimRandom
   readonly #timelines = new Timelines()
   readonly #workload: Workload
   readonly #consumers: Consumers
@@ -43,6 +44,7 @@ class Drill {
     readonly plan: DisasterPlan,
   ) {
     this.#random = world.random.fork('drill')
+    this.#rewinds = world.random.fork('rewinds')
     for (const { disk } of world.storeHosts) disk.onPut = this.#timelines.onPut
     this.#workload = new Workload(world, this.#timelines)
     this.#consumers = new Consumers(world, this.#timelines, plan.feed)
@@ -115,6 +117,8 @@ class Drill {
       await backup.startLog()
     }
     await backup.inspect()
+    // Until the log was replaced or went on, the stores could still find it ahead of them.
+    if (disaster === 'copy') this.#consumers.mayFailBelow = laterTs(await world.now(), await newHistoryTs(world))
   }
 
   /** @returns whether the log may end */
@@ -216,7 +220,8 @@ class Drill {
     if (random.chance(0.5)) world.stop(world.nodes)
     const [copied, restores] = [timelines.copy(), world.nodes.map(node => world.diskOf(node)!.copy())]
     world.check()
-    const blind = { afterTs: composeTs(world.wallMs - 1, 0), untilTs: composeTs(world.issuedUntilMs + 1, 0) }
+    const reservedTs = composeTs(world.issuedUntilMs + 1, 0)
+    const onRewind = consumers.onCopy(this.#rewinds.chance(0.7))
     world.start(world.nodes)
     await this.#observe(random.pick([300, 5_000, 7_000])!)
     if (random.chance(0.6)) await backup.takeBase()
@@ -226,11 +231,15 @@ class Drill {
     await this.#observe(Math.max(0, world.issuedUntilMs - world.wallMs) + random.between(1, 3_000))
     timelines.branch(composeTs(world.wallMs - 1, 0), copied)
     for (const restore of restores) restore()
-    consumers.onRewind(blind)
+    onRewind()
     consumers.mayFailBelow = tsMax
+    // The operator may forget the declaration if the log is ahead of the copy, and every store reaches PD.
+    const isForgotten = this.#rewinds.chance(0.5) && world.isHealed && (await backup.storedTs()) > reservedTs
+    const startMs = world.wallMs
     world.start(world.nodes)
     this.#workload.start()
-    consumers.mayFailBelow = await world.now()
+    world.note(isForgotten ? 'rewindNoticed' : 'rewindDeclared')
+    await (isForgotten ? newHistoryTs(world, startMs) : declareCopy(world))
     return true
   }
 

@@ -113,6 +113,20 @@ export class Consumer implements StreamOwner {
     if (this.#attempt !== undefined) this.#attempt.run.mark = markOf(this.#attempt)
   }
 
+  /** Saves the checkpoint as a copy of PD does. @returns a function that continues from it, and keeps what was received since */
+  copyCheckpoint(): () => void {
+    this.saveMark()
+    const run = this.runs.at(-1)
+    const mark = run?.mark ?? 0n
+    return () => {
+      if (run === undefined || run !== this.runs.at(-1)) return
+      this.#env.node.enter(this.#env, () => {
+        if (this.#attempt !== undefined) this.#end(this.#attempt, 'pause')
+        run.mark = mark
+      })
+    }
+  }
+
   /** Calls `done` with a new timestamp. */
   timestamp(done: (ts: bigint) => void): void {
     this.#spawn(async () => {

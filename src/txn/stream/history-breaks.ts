@@ -3,18 +3,18 @@
  * log backup and exports share these checks. All functions are pure.
  */
 import { gapAt } from '../../common/cluster/tso-gaps.js'
-import type { TsoGap } from '../../common/cluster/tso-gaps.js'
+import type { Rewinds, TsoGap } from '../../common/cluster/tso-gaps.js'
 import { ingestsIn, isRecovery } from '../../common/files/ingest-history.js'
 import type { IngestHistory, Span } from '../../common/files/ingest-history.js'
-import { physicalOf } from '../../common/ids.js'
+import { composeTs, physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsNext, tsPrevious } from '../../common/keys/ts-codec.js'
 import type { StreamError } from './api.js'
 
 type Gap = StreamError & { readonly kind: 'gap' }
 
-/** PD's list of gaps; undefined until PD has responded to this process. */
-export type TsoGaps = () => readonly TsoGap[] | undefined
+/** Returns undefined until PD has responded to this process. */
+export type KnownRewinds = () => Rewinds | undefined
 
 export const justStarted = 'the store has only just started'
 const advice = 'read the data again at a new timestamp, and continue from that'
@@ -36,6 +36,15 @@ export function recoveryGap(history: IngestHistory, range: Span, position: Ts): 
  * is never sent one as a resolved timestamp, so that every position from a store can still be checked.
  */
 export const isFromClock = (ts: Ts): boolean => physicalOf(tsPrevious(ts)) !== physicalOf(tsNext(ts))
+
+/** After a known rewind, even a position that both histories share proves nothing: it may have been kept in the cluster. */
+export function knownRewindGap(rewoundMs: number, position: Ts): Gap | undefined {
+  if (physicalOf(position) >= rewoundMs) return undefined
+  const reason =
+    'this cluster was started from an older copy of its folders, and has lost the changes after that copy. Its new history begins at ' +
+    `${composeTs(rewoundMs, 0)}, and a consumer from ${position} may have rows of the old one: discard them, ${advice}`
+  return { kind: 'gap', cause: 'rewind', reason }
+}
 
 export function rewindGap(gaps: readonly TsoGap[], position: Ts): Gap | undefined {
   if (gapAt(gaps, position) === undefined) return undefined

@@ -83,6 +83,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
   readonly region: SubscribedRegion<RegionSubscription>
   readonly queue: ChangeQueue
   readonly isProgressOnly: boolean
+  readonly checkpointTs: Ts
   readonly #parts: StreamParts
   readonly #wantsOldValues: boolean
   #position: Ts
@@ -115,7 +116,7 @@ export class RegionSubscription implements Subscription<unknown>, Subscriber, Pa
     this.region = region
     this.regionId = request.regionId
     this.tag = tag
-    this.#position = request.checkpointTs
+    this.#position = this.checkpointTs = request.checkpointTs
     this.#wantsOldValues = request.wantsOldValues
     this.isProgressOnly = request.isProgressOnly === true
     this.start = request.start

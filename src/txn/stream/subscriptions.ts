@@ -29,8 +29,8 @@ import type {
 import { contextOf } from './followed-regions.js'
 import type { FollowedRegions, FollowPorts } from './followed-regions.js'
 import { lateCommitGap, upgradeGap } from './gaps.js'
-import { isFromClock, justStarted, rewindGap } from './history-breaks.js'
-import type { TsoGaps } from './history-breaks.js'
+import { isFromClock, justStarted, knownRewindGap, rewindGap } from './history-breaks.js'
+import type { KnownRewinds } from './history-breaks.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
 import { ScanQueue } from './scan-queue.js'
@@ -81,7 +81,7 @@ export interface SubscriptionPorts extends FollowPorts {
   readonly isSaturated: () => boolean
   /** Ingests before this timestamp may be missing from the regions' histories. */
   readonly recordedSince: () => Ts
-  readonly tsoGaps: TsoGaps
+  readonly rewinds: KnownRewinds
 }
 
 /**
@@ -107,6 +107,8 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   #hasRoundEnded = true
   /** The GC safe point that the subscriptions were last checked against. */
   #safePoint = tsZero
+  /** The same for the last known rewind. */
+  #rewoundMs = 0
 
   constructor(ports: SubscriptionPorts) {
     const { env, store } = ports
@@ -163,12 +165,14 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const { region } = led
     const { scansMax } = this.#settings
     if (!this.#ports.store.supports('ingestHistory')) return { kind: 'busy', reason: notUpgraded }
-    const tsoGaps = this.#ports.tsoGaps()
-    if (tsoGaps === undefined) return { kind: 'busy', reason: justStarted }
+    const rewinds = this.#ports.rewinds()
+    if (rewinds === undefined) return { kind: 'busy', reason: justStarted }
     const { checkpointTs } = request
     const gap =
       upgradeGap(checkpointTs, this.#ports.recordedSince()) ??
-      (isFromClock(checkpointTs) ? undefined : rewindGap(tsoGaps, checkpointTs))
+      // A log backup compares the cluster with its location instead.
+      (owner.kind === 'feed' ? knownRewindGap(rewinds.rewoundMs, checkpointTs) : undefined) ??
+      (isFromClock(checkpointTs) ? undefined : rewindGap(rewinds.tsoGaps, checkpointTs))
     if (gap !== undefined) return gap
     if (this.#count >= subscriptionsMax)
       return { kind: 'busy', reason: `this store has reached its limit of ${subscriptionsMax} subscriptions` }
@@ -328,6 +332,20 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       if (isStuck) session.flushSoon()
     }
     this.#safePoint = store.safePoint
+    this.#endRewoundFeeds()
+  }
+
+  /** It compares the checkpoint and not the position, which may have passed the bound if this store has learnt of it late. */
+  #endRewoundFeeds(): void {
+    const rewoundMs = this.#ports.rewinds()?.rewoundMs ?? 0
+    if (rewoundMs === this.#rewoundMs) return
+    this.#rewoundMs = rewoundMs
+    for (const { kind, subscriptions } of this.#sessions) {
+      for (const subscription of kind === 'feed' ? subscriptions : []) {
+        const gap = knownRewindGap(rewoundMs, subscription.checkpointTs)
+        if (gap !== undefined) subscription.stop(gap)
+      }
+    }
   }
 
   /** Advances each region to its safe timestamp, which took no message in the region and did not wake it. */

@@ -22,7 +22,7 @@ import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import { defaultStreamSettings } from '../stream/api.js'
 import { contextOf } from '../stream/followed-regions.js'
 import type { FollowedRegions, RegionReader } from '../stream/followed-regions.js'
-import type { TsoGaps } from '../stream/history-breaks.js'
+import type { KnownRewinds } from '../stream/history-breaks.js'
 import { IngestSearch } from '../stream/ingest-search.js'
 import type { SearchPorts, SearchRequest } from '../stream/ingest-search.js'
 import { ScanQueue } from '../stream/scan-queue.js'
@@ -75,7 +75,7 @@ export interface WatchPorts {
   readonly resolved: ResolvedTs
   readonly safe: SafeTs
   readonly followed: FollowedRegions
-  readonly tsoGaps: TsoGaps
+  readonly rewinds: KnownRewinds
   readonly memoryBytes?: number | undefined
 }
 
@@ -141,7 +141,8 @@ export class WatchHub implements RegionObserver {
     if (tooOld !== undefined) return respond(tooOld)
     const range = { start, end: endWithin(end, led.region) }
     const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
-    const missed = historyRefusal(history, this.#ports.tsoGaps(), range, position) ?? floorRefusal(history, position)
+    const { rewinds, timestamps } = this.#ports
+    const missed = historyRefusal(history, rewinds(), range, position, timestamps) ?? floorRefusal(history, position)
     if (missed !== undefined) return respond(err(missed))
     if (this.#open >= openMax) return respond(overloaded)
     this.#open++

@@ -1,14 +1,16 @@
 /** Checks a watch's cursor against the region's ingest history. All functions are pure. */
-import type { TsoGap } from '../../common/cluster/tso-gaps.js'
+import type { Rewinds } from '../../common/cluster/tso-gaps.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
+import { composeTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { ingestsIn, isMissed } from '../../common/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../common/files/ingest-history.js'
 import { laterTs, readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { afterAll, neededTs } from '../../mvcc/changes.js'
 import type { Cursor } from '../../mvcc/changes.js'
-import { justStarted, recoveryGap, rewindGap } from '../stream/history-breaks.js'
+import { justStarted, knownRewindGap, recoveryGap, rewindGap } from '../stream/history-breaks.js'
+import type { Timestamps } from '../timestamps.js'
 import type { WatchedRange } from './recent-ranges.js'
 
 /**
@@ -49,13 +51,19 @@ export function wireCursorOf({ cursor, seenTs }: Position): Cursor {
  */
 export function historyRefusal(
   history: IngestHistory,
-  tsoGaps: readonly TsoGap[] | undefined,
+  rewinds: Rewinds | undefined,
   range: WatchedRange,
   { cursor, seenTs }: Position,
+  clock: Pick<Timestamps, 'ageMs'>,
 ): ServerError | undefined {
-  if (tsoGaps === undefined) return { kind: 'ServerIsBusy', reason: justStarted, backoffMs: 100 }
+  if (rewinds === undefined) return { kind: 'ServerIsBusy', reason: justStarted, backoffMs: 100 }
+  const { tsoGaps, rewoundMs } = rewinds
+  const rewound = knownRewindGap(rewoundMs, cursor.ts)
+  // Until the new history begins, an application that reads its data again and starts a new watch would only repeat that in a loop.
+  if (rewound !== undefined && clock.ageMs(composeTs(rewoundMs, 0)) < 0)
+    return { kind: 'ServerIsBusy', reason: 'the cluster is about to begin a new history', backoffMs: 500 }
   const reachedTs = laterTs(cursor.ts, seenTs)
-  const gap = recoveryGap(history, range, reachedTs) ?? rewindGap(tsoGaps, reachedTs)
+  const gap = rewound ?? recoveryGap(history, range, reachedTs) ?? rewindGap(tsoGaps, reachedTs)
   return gap && { kind: 'InvalidArgument', code: 'MissedIngest', reason: gap.reason }
 }
 

@@ -1598,13 +1598,15 @@ export function writeControlLogBackupResponse(w: FrameWriter, v: Responses['Cont
   const t = w.table(layouts.controlLogBackupResponseLayout)
   w.absent(t, 4)
   if (v.task === undefined) w.absent(t, 6)
-  else w.link(t + 16, writeLogTask(w, v.task))
-  w.strings(t + 20, v.problems)
-  blocks.writeKeys(w, t + 24, v.failures)
+  else w.link(t + 24, writeLogTask(w, v.task))
+  w.strings(t + 28, v.problems)
+  blocks.writeKeys(w, t + 32, v.failures)
   if (v.recoveredMs === undefined) w.absent(t, 12)
   else w.setU64(t + 4, v.recoveredMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 14)
-  else w.u64s(t + 28, v.tsoGapsMs)
+  else w.u64s(t + 36, v.tsoGapsMs)
+  if (v.rewoundMs === undefined) w.absent(t, 16)
+  else w.setU64(t + 12, v.rewoundMs)
   return t
 }
 
@@ -1616,6 +1618,7 @@ export function readControlLogBackupResponse(r: BodyReader, t: number): Response
     failures: blocks.readKeys(r, r.target(t, vt, 10))!,
     recoveredMs: r.fieldU64OrNone(t, vt, 12) as never,
     tsoGapsMs: r.u64sOrNone(t, vt, 14) as never,
+    rewoundMs: r.fieldU64OrNone(t, vt, 16) as never,
   }
 }
 
@@ -2211,34 +2214,36 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   const t = w.table(layouts.storeHeartbeatResponseLayout)
   w.absent(t, 4)
   {
-    const list = w.offsetVector(t + 40, v.stores.length)
+    const list = w.offsetVector(t + 48, v.stores.length)
     for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.stores[i]!))
   }
-  w.u64s(t + 44, v.fullStoreIds)
-  w.u64s(t + 48, v.lowStoreIds)
+  w.u64s(t + 52, v.fullStoreIds)
+  w.u64s(t + 56, v.lowStoreIds)
   w.setBig(t + 4, v.features)
   w.setU64(t + 12, v.tsoBoundMs)
   w.setBig(t + 20, v.safePoint)
-  w.setU32(t + 52, v.pollMs)
+  w.setU32(t + 60, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
-  else w.link(t + 56, writePdPosition(w, v.position))
-  w.setU8(t + 80, v.hasV1Transactions ? 1 : 0)
+  else w.link(t + 64, writePdPosition(w, v.position))
+  w.setU8(t + 88, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
-  else w.setU32(t + 60, v.placementDigest)
+  else w.setU32(t + 68, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
-  else w.u64s(t + 64, v.barredStoreIds)
+  else w.u64s(t + 72, v.barredStoreIds)
   if (v.hostParents === undefined) w.absent(t, 28)
-  else w.strings(t + 68, v.hostParents)
+  else w.strings(t + 76, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 81, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 89, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
-  else w.u64s(t + 72, v.tsoGapsMs)
+  else w.u64s(t + 80, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 82, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 90, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
-  else w.setU32(t + 76, v.slowScore)
+  else w.setU32(t + 84, v.slowScore)
+  if (v.rewoundMs === undefined) w.absent(t, 40)
+  else w.setU64(t + 36, v.rewoundMs)
   return t
 }
 
@@ -2262,6 +2267,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     tsoGapsMs: r.u64sOrNone(t, vt, 34) as never,
     hasEndedLogTask: r.fieldU8(t, vt, 36) !== 0,
     slowScore: r.fieldU32OrNone(t, vt, 38),
+    rewoundMs: r.fieldU64OrNone(t, vt, 40) as never,
   }
 }
 
@@ -3783,28 +3789,30 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   const t = w.table(layouts.surveyStoreResponseLayout)
   w.absent(t, 4)
   w.setBig(t + 4, v.clusterId)
-  w.link(t + 80, writeStoreMeta(w, v.store))
+  w.link(t + 88, writeStoreMeta(w, v.store))
   w.setU64(t + 12, v.incarnation)
   w.setU64(t + 20, v.generation)
-  w.strings(t + 84, v.pdAnswers)
+  w.strings(t + 92, v.pdAnswers)
   {
-    const list = w.offsetVector(t + 88, v.knownStores.length)
+    const list = w.offsetVector(t + 96, v.knownStores.length)
     for (let i = 0; i < v.knownStores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.knownStores[i]!))
   }
   w.setU64(t + 28, v.idMax)
   w.setU64(t + 36, v.timestampMs)
-  blocks.writeRegions(w, t + 92, v.regions)
-  w.setU8(t + 100, v.more ? 1 : 0)
+  blocks.writeRegions(w, t + 100, v.regions)
+  w.setU8(t + 108, v.more ? 1 : 0)
   w.setBig(t + 44, v.features)
   w.setBig(t + 52, v.safePoint)
   if (v.historySinceMs === undefined) w.absent(t, 30)
   else w.setU64(t + 60, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 32)
-  else w.u64s(t + 96, v.tsoGapsMs)
+  else w.u64s(t + 104, v.tsoGapsMs)
   if (v.hadLogTask === undefined) w.absent(t, 34)
-  else w.setU8(t + 101, v.hadLogTask ? 1 : 0)
+  else w.setU8(t + 109, v.hadLogTask ? 1 : 0)
   if (v.tsoBoundMs === undefined) w.absent(t, 36)
   else w.setU64(t + 68, v.tsoBoundMs)
+  if (v.rewoundMs === undefined) w.absent(t, 38)
+  else w.setU64(t + 76, v.rewoundMs)
   return t
 }
 
@@ -3827,6 +3835,7 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     tsoGapsMs: r.u64sOrNone(t, vt, 32) as never,
     hadLogTask: r.fieldU8(t, vt, 34) !== 0,
     tsoBoundMs: r.fieldU64OrNone(t, vt, 36) as never,
+    rewoundMs: r.fieldU64OrNone(t, vt, 38) as never,
   }
 }
 

@@ -998,7 +998,7 @@ export const controlLogBackupRequestLayout: Layout = {
 }
 
 export const controlLogBackupResponseLayout: Layout = {
-  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 24, 4, 28],
+  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 40, vtable: [18, 40, 20, 24, 28, 32, 4, 36, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'task', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logTaskLayout },
@@ -1006,6 +1006,7 @@ export const controlLogBackupResponseLayout: Layout = {
     { path: 'failures', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'recoveredMs', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoGapsMs', slot: 14, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rewoundMs', slot: 16, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1284,7 +1285,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 84, vtable: [40, 84, 36, 40, 44, 48, 4, 12, 20, 52, 56, 80, 60, 64, 68, 81, 28, 72, 82, 76],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 92, vtable: [42, 92, 44, 48, 52, 56, 4, 12, 20, 60, 64, 88, 68, 72, 76, 89, 28, 80, 90, 84, 36],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1304,6 +1305,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'tsoGapsMs', slot: 34, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'hasEndedLogTask', slot: 36, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'slowScore', slot: 38, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rewoundMs', slot: 40, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2056,7 +2058,7 @@ export const surveyStoreRequestLayout: Layout = {
 }
 
 export const surveyStoreResponseLayout: Layout = {
-  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 104, vtable: [38, 104, 76, 4, 80, 12, 20, 84, 88, 28, 36, 92, 100, 44, 52, 60, 96, 101, 68],
+  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 112, vtable: [40, 112, 84, 4, 88, 12, 20, 92, 96, 28, 36, 100, 108, 44, 52, 60, 104, 109, 68, 76],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2075,6 +2077,7 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'tsoGapsMs', slot: 32, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'hadLogTask', slot: 34, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoBoundMs', slot: 36, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'rewoundMs', slot: 38, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -615,6 +615,7 @@ export interface ControlLogBackupResponse {
   readonly failures: readonly Uint8Array[]
   readonly recoveredMs?: number | undefined
   readonly tsoGapsMs?: readonly number[] | undefined
+  readonly rewoundMs?: number | undefined
 }
 export interface ReportedCondition {
   readonly kind: string
@@ -669,6 +670,7 @@ export interface StoreHeartbeatResponse {
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly hasEndedLogTask?: boolean | undefined
   readonly slowScore?: number | undefined
+  readonly rewoundMs?: number | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -973,6 +975,7 @@ export interface SurveyStoreResponse {
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly hadLogTask?: boolean | undefined
   readonly tsoBoundMs?: number | undefined
+  readonly rewoundMs?: number | undefined
 }
 export interface KvGetRequest {
   readonly context: RequestContext

@@ -13,12 +13,12 @@ import { checkMigrationPage } from '../manual/migration-page.js'
 import { runProgram } from '../programs.js'
 import { compareAtEnd, compareAtSyncPoints } from '../ticdc/compare.js'
 import { startMovingCluster, withDisruption } from '../ticdc/disruption.js'
-import { checkImport, checkIndexBuild, checkSafePoint, currentTs } from '../ticdc/gaps.js'
+import { checkImport, checkIndexBuild, checkRewind, checkSafePoint, currentTs } from '../ticdc/gaps.js'
 import { TicdcServer } from '../ticdc/server.js'
 import { createTables, syncPointSeconds, Workload } from '../ticdc/workload.js'
 
 /** These share a cluster and a TiCDC server. */
-const sharedParts = ['replicate', 'import', 'gc']
+const sharedParts = ['replicate', 'import', 'gc', 'rewind']
 const parts = [...sharedParts, 'index', 'manual', 'migration']
 const changefeed = 'standby'
 
@@ -105,6 +105,7 @@ export const check: Check = {
           if (chosen.includes('replicate')) await replicate(testbed, ticdc, tidb, seconds)
           if (chosen.includes('import')) await checkImport(testbed, ticdc, sql)
           if (chosen.includes('gc')) await checkSafePoint(testbed, ticdc, sql)
+          if (chosen.includes('rewind')) await checkRewind(testbed, ticdc, sql)
         })
       })
     }

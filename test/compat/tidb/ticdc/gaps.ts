@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ts } from '../../../../src/common/ids.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
+import { karstProcess } from '../../../cli/kit.js'
 import { rows, scalar } from '../kit.js'
 import type { Sql, Testbed } from '../kit.js'
 import type { ChangefeedStatus, TicdcServer } from './server.js'
@@ -105,4 +106,23 @@ export async function checkSafePoint(testbed: Testbed, ticdc: TicdcServer, sql: 
   console.log(`# a checkpoint below the GC safe point: ${status.state}, ${status.error}`)
   assert.match(status.error, /GC/)
   assert.equal(status.checkpointTs, checkpointTs)
+}
+
+/** After a copy was put back, a changefeed runs on from the checkpoint in PD. To the cluster, that is any running changefeed. */
+export async function checkRewind(testbed: Testbed, ticdc: TicdcServer, sql: Sql): Promise<void> {
+  const id = 'rewound'
+  await follow(ticdc, sql, id)
+  const pd = testbed.cluster!.pdAddresses.join()
+  const { code, out, err } = await karstProcess(['ctl', 'declare-rewind', '--yes', '--json', '--pd', pd])
+  assert.equal(code, 0, err)
+  const newTs = BigInt((JSON.parse(out) as { ts: string }).ts)
+  const { state, error } = await ticdc.until(
+    id,
+    'an error about the copy',
+    one => hasError(one) || one.checkpointTs > newTs,
+  )
+  console.log(`# a declared rewind: ${state}, ${error}`)
+  assert.match(error, /older copy of its folders/)
+  await follow(ticdc, sql, 'renewed')
+  for (const one of [id, 'renewed']) await ticdc.changefeed('remove', one)
 }
