@@ -8,4 +8,5 @@ export const {
   openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
   InvalidValueError, codecs,
   IndexBuildError, TableChangedError, TableDroppedError, dropTable,
+  LockBusyError, LockLostError,
 } = requireEntry('index')

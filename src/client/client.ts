@@ -12,6 +12,9 @@ import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.
 import type { DestroyOptions, EngineRange } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './gate.js'
+import { Election } from './lock/election.js'
+import type { Lock } from './lock/lock.js'
+import type { AcquireOptions, TryLockOptions } from './lock/locks.js'
 import { pdUntil } from './pd-until.js'
 import { RawClient } from './raw-client.js'
 import type { ReadOptions } from './raw-client.js'
@@ -183,6 +186,32 @@ export class KarstClient {
   watch(options: WatchOptions): Watch
   watch(options: object): unknown {
     return this.#txn.watch(options)
+  }
+
+  /**
+   * Acquires a distributed lock. Waiters are served in order. The client renews the lock until it is released, and it expires if this
+   * process dies. It is not reentrant. Rejects with LockBusyError after `waitMs`.
+   */
+  lock(name: string, options?: AcquireOptions): Promise<Lock> {
+    return this.#txn.locks.lock(name, options)
+  }
+
+  /**
+   * Like `lock`, but resolves with undefined if the lock has a holder or a waiter. If those have missed their renewals, it first waits
+   * until one renews or all expire, for at most their `ttlMs`.
+   */
+  tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined> {
+    return this.#txn.locks.tryLock(name, options)
+  }
+
+  /** Acquires a lock, runs `body` once, and releases the lock. A lost lock does not stop `body`: use `lock.signal` and `fence`. */
+  withLock<T>(name: string, body: (lock: Lock) => Promise<T> | T, options?: AcquireOptions): Promise<T> {
+    return this.#txn.locks.withLock(name, body, options)
+  }
+
+  /** Returns the leader election of this name, to campaign in it or to observe it. It sends no request. */
+  election(name: string): Election {
+    return new Election(this.#txn.locks, name)
   }
 
   /**

@@ -30,6 +30,8 @@ export type KarstErrorCode =
   | 'KeyExists'
   | 'TxnLost'
   | 'TxnEnded'
+  | 'LockLost'
+  | 'LockBusy'
   | 'TableChanged'
   | 'TableDropped'
   | 'IndexBuild'

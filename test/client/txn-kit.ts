@@ -1,4 +1,5 @@
 import { KarstClient } from '../../src/client/client.js'
+import type { ClientOptions } from '../../src/client/client.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Env } from '../../src/common/env.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
@@ -97,13 +98,16 @@ export class TxnWorld {
     return new TxnWorld(await SimCluster.start(options))
   }
 
-  client(meddle: Meddle = () => 'served', log: LogSink = noLog): KarstClient {
+  client(meddle: Meddle = () => 'served', log: LogSink = noLog, options?: ClientOptions): KarstClient {
     const env = this.cluster.machine()
     env.log = (level, event, fields) => {
       log(env.name, level, event, fields)
     }
     const { pd, channel } = this.cluster.connection(env)
-    return new KarstClient({ env, pd, openChannel: address => new MeddlingChannel(env, channel(address), meddle) })
+    return new KarstClient(
+      { env, pd, openChannel: address => new MeddlingChannel(env, channel(address), meddle) },
+      options,
+    )
   }
 
   /** @param key  a transactional key, or an engine key */

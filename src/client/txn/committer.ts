@@ -145,7 +145,10 @@ export class Committer {
       throw error
     }
     if (this.#onePcCommitTs !== tsZero) return this.#onePcCommitTs
-    if (this.#locking.length === 0) return this.#plan.startTs
+    if (this.#locking.length === 0) {
+      await this.#plan.checkAt?.(await this.#calls.timestamp(deadline))
+      return this.#plan.startTs
+    }
     if (!this.#isAsync) return (await this.#committedInOnePhase(deadline)) ?? (await this.#commitPrimary(deadline))
     await this.#commitLater(this.#locking, this.#asyncCommitTs)
     return this.#asyncCommitTs

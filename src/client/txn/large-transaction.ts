@@ -9,6 +9,8 @@ import { checkList, toBytes } from '../arguments.js'
 import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { ClosedError, KarstError } from '../errors.js'
+import { checkFenceAt } from '../lock/fence.js'
+import type { FenceOption } from '../lock/fence.js'
 import type { ReadOptions } from '../raw-client.js'
 import { outcomeError } from '../raw-scan.js'
 import type { OnTxnEnd } from '../tracing.js'
@@ -35,7 +37,7 @@ import { txnNames } from './txn-options.js'
 import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
-export interface LargeTxnOptions extends ReadOptions {
+export interface LargeTxnOptions extends ReadOptions, FenceOption {
   /** How long its locks remain if this process dies. Default 20 s, minimum 1 s. */
   readonly lockTtlMs?: number
   /** After this long without use, the transaction is rolled back with a warning. Default 60 s. */
@@ -426,6 +428,8 @@ export class LargeTransaction {
       }
       if (this.#left !== undefined) this.#check()
       const last = isBounded ? deadline : calls.deadline(deadline.timeoutMs, deadline.signal)
+      const { fence } = this.#options
+      if (fence !== undefined && this.#kept === undefined) await checkFenceAt(this.#services, fence, last)
       const commitTs = this.#kept === undefined ? tsZero : await this.#commitPrimary(this.#kept, last)
       void this.#leave('committed', commitTs)
       return commitTs
@@ -448,6 +452,7 @@ export class LargeTransaction {
     const { calls } = this.#services
     for (;;) {
       const commitTs = await calls.timestamp(deadline)
+      if (this.#options.fence !== undefined) await checkFenceAt(this.#services, this.#options.fence, deadline, commitTs)
       const toCommit = (context: RequestContext) => ({ context, keys: [primary], startTs, commitTs })
       const {
         errors: [error],

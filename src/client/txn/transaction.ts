@@ -10,6 +10,7 @@ import { withCallerStack } from '../caller-stack.js'
 import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'
 import type { Explained, ExplainOption } from '../explain.js'
+import { checkFenceAt, fenceCheck } from '../lock/fence.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../typed-values.js'
 import { familyOfRange } from '../value-keys.js'
@@ -115,6 +116,7 @@ export class Transaction {
     this.attempt = attempt.count
     this.#services = services
     this.#options = options
+    if (options.fence !== undefined) this.#commitChecks = [fenceCheck(services.keyspace, options.fence)]
     this.#isPessimistic = options.pessimistic ?? false
     this.#activity = new Activity(services.calls)
     this.#work = new PendingWork(services.calls, services.isClosed)
@@ -551,6 +553,7 @@ export class Transaction {
       const written = this.#buffer.all().filter(entry => entry.op !== undefined)
       if (written.every(({ op }) => op === 'Lock')) {
         await this.#confirmLocks(written, deadline)
+        if (this.#options.fence !== undefined) await checkFenceAt(this.#services, this.#options.fence, deadline)
         this.#attempt.commitTs = this.#timestamps.startTs ?? tsZero
         void this.#leave('committed')
         return this.#timestamps.startTs ?? tsZero

@@ -6,6 +6,8 @@ import { checkOptions, toReadFrom, toTimeoutMs } from '../arguments.js'
 import type { TxnKeyInput } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { InvalidArgumentError, TooOldError } from '../errors.js'
+import { withFences } from '../lock/fence.js'
+import { Locks } from '../lock/locks.js'
 import type { ReadOptions } from '../raw-client.js'
 import { traceBegin, tracePromise } from '../tracing.js'
 import type { TransactionMessage } from '../tracing.js'
@@ -44,6 +46,7 @@ const largeNames = optionNames<LargeTxnOptions>('beginLarge', {
   lockTtlMs: true,
   idleMs: true,
   flushBytes: true,
+  fence: true,
 })
 const snapshotNames = optionNames<SnapshotOptions>('snapshot', { readFrom: true, agoMs: true })
 const watchNames = optionNames<WatchOptions>('watch', watchFields)
@@ -53,6 +56,7 @@ const closeTimeoutMs = 1_000
 
 /** Creates a client's transactions, snapshots and watches, and holds what they share. */
 export class TxnClient {
+  readonly locks: Locks
   readonly #services: TxnServices
   readonly #env: Env
   readonly #feeds: WatchFeeds
@@ -77,6 +81,7 @@ export class TxnClient {
       isClosed: () => this.#isClosed,
     }
     this.#feeds = new WatchFeeds(this.#services, new WatchBarrier(parts.env, parts.pd))
+    this.locks = new Locks(this.#services, this.#feeds)
   }
 
   begin(options: TxnOptions = {}): Transaction {
@@ -96,10 +101,11 @@ export class TxnClient {
     if (flushBytes !== undefined && (!Number.isInteger(flushBytes) || flushBytes < 1 || flushBytes > flushBytesMax)) {
       throw new InvalidArgumentError(`flushBytes must be a whole number from 1 to ${flushBytesMax}`)
     }
+    const own = withFences(options)
     return traceBegin(
       this.#services.calls.router.tracing,
       'beginLarge',
-      onEnd => new LargeTransaction(this.#services, { ...options }, onEnd),
+      onEnd => new LargeTransaction(this.#services, own, onEnd),
     )
   }
 
@@ -174,6 +180,7 @@ export class TxnClient {
     const { background, keeper } = this.#services
     this.#isClosed = true
     this.#feeds.closeAll()
+    this.locks.close()
     keeper.close()
     background.interrupt()
     if (background.isIdle) return undefined

@@ -3,6 +3,8 @@ import { checkOptions, checkPriority, checkSignal, timeoutMsMax, toReadFrom, toT
 import type { Priority, ReadFrom } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ExplainOption } from '../explain.js'
+import { withFences } from '../lock/fence.js'
+import type { FenceOption } from '../lock/fence.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
 import { optionNames } from '../warnings.js'
@@ -10,7 +12,7 @@ import type { FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
 import type { CommitTsOption } from './get-options.js'
 
-export interface TxnOptions {
+export interface TxnOptions extends FenceOption {
   /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
   readonly pessimistic?: boolean
   /** `snapshot` (the default): all reads use one timestamp. `committed`: each read uses a new one (read committed). */
@@ -71,6 +73,7 @@ const txnFields: FieldsOf<TxnOptions> = {
   signal: true,
   lockTtlMs: true,
   idleMs: true,
+  fence: true,
 }
 export const transactFields: FieldsOf<TransactOptions> = { ...txnFields, onRetry: true }
 export const lockFields: FieldsOf<LockOptions> = { ...readFields, waitMs: true }
@@ -124,7 +127,7 @@ export function toTxnOptions<T extends TxnOptions>(options: T, clientLabels: Lab
   if (isolation !== undefined && isolation !== 'snapshot' && (isolation as string) !== 'committed') {
     throw new InvalidArgumentError('isolation must be snapshot or committed')
   }
-  return { ...options }
+  return withFences(options)
 }
 
 /** Adds a call's `waitMs` to its default timeout. */

@@ -1,6 +1,7 @@
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
+import { rejection } from '../caller-stack.js'
 import type { Batch, Change } from './watch-feed.js'
 import type { Position } from './watch-position.js'
 import { Listener } from './watch-shared.js'
@@ -9,10 +10,7 @@ import { Listener } from './watch-shared.js'
 export type Batches = AsyncGenerator<Batch | Listener, void, undefined>
 
 type Next = IteratorResult<Change, undefined>
-interface PendingNext {
-  readonly resolve: (next: Next) => void
-  readonly reject: (error: unknown) => void
-}
+type PendingNext = (next: Next | Promise<Next>) => void
 
 const over: Next = { value: undefined, done: true }
 
@@ -70,8 +68,8 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   next(): Promise<Next> {
     if (this.#at < this.#batch.changes.length) return Promise.resolve(this.#take())
     if (this.#isOver) return Promise.resolve(over)
-    return new Promise((resolve, reject) => {
-      this.#pending.push({ resolve, reject })
+    return new Promise(resolve => {
+      this.#pending.push(resolve)
       this.#serve()
     })
   }
@@ -92,7 +90,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #serve = (): void => {
     while (this.#pending.length > 0 && !this.#isFetching) {
       if (this.#at < this.#batch.changes.length) {
-        this.#pending.shift()!.resolve(this.#take())
+        this.#pending.shift()!(this.#take())
         continue
       }
       this.#taken(this.#batch.resolvedTs)
@@ -120,7 +118,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
         value.onNews = this.#serve
       } else this.#begin(value)
     } catch (error) {
-      this.#pending.shift()?.reject(error)
+      this.#pending.shift()?.(rejection(error))
       this.#finish()
     }
     this.#isFetching = false
@@ -131,7 +129,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#isOver = true
     this.#listener = undefined
     this.#begin({ changes: [], resolvedTs: tsZero })
-    for (const { resolve } of this.#pending.splice(0)) resolve(over)
+    for (const resolve of this.#pending.splice(0)) resolve(over)
     this.#stop()
   }
 }

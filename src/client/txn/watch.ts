@@ -5,6 +5,7 @@ import { tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal } from '../arguments.js'
 import type { TxnKey, TxnKeyInput } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { AbortedError, ClosedError, InvalidArgumentError } from '../errors.js'
 import { isPromise } from '../value-codecs.js'
 import { familyOfRange } from '../value-keys.js'
@@ -278,7 +279,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
         items.next().catch((error: unknown) => {
           if (this.#isClosed) return over
           this.#end(error as Error)
-          throw this.#reason!
+          throw withCallerStack(this.#reason!)
         }),
       return: () => {
         this.close()

@@ -120,7 +120,7 @@ const lifetime = {
   idleMs: rarely(pick(1_000), 2),
   timeoutMs: rarely(pick(300), 4),
 }
-const txnOptions = optionsOf<Omit<TransactOptions, 'signal' | 'onRetry'>>({
+const txnOptions = optionsOf<Omit<TransactOptions, 'signal' | 'onRetry' | 'fence'>>({
   ...lifetime,
   readFrom,
   pessimistic: rarely(pick(true), 2),
@@ -131,7 +131,10 @@ const txnOptions = optionsOf<Omit<TransactOptions, 'signal' | 'onRetry'>>({
   priority: rarely(pick('low', 'normal', 'high'), 4),
   withinMs: rarely(pick(1_000, 5_000), 4),
 })
-const largeOptions = optionsOf<Omit<LargeTxnOptions, 'signal'>>({ ...lifetime, flushBytes: pick(undefined, 1, 150) })
+const largeOptions = optionsOf<Omit<LargeTxnOptions, 'signal' | 'fence'>>({
+  ...lifetime,
+  flushBytes: pick(undefined, 1, 150),
+})
 
 const putOptions = optionsOf<Own<PutOptions & CasOptions>>({
   ttlSeconds: rarely(pick(0, 3_600), 2),

@@ -102,6 +102,7 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
       )
       assert.deepEqual(outcome.value.slice(state.length), changes)
       assert.equal(typeof watches[at]!.resolvedTs, 'bigint')
+      if (changes.length > 0) assert.match(watches[at]!.position!, new RegExp(`^ts:${changes.at(-1)!.commitTs}`))
     }
   }
   if (step.exit === 'abort' || step.exit === 'close') {
@@ -110,5 +111,11 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
     session[step.exit]()
     for (const outcome of await Promise.all(waiting))
       assert.ok(outcome.kind !== 'resolved' || !outcome.value, 'a watch delivers an extra change')
-  } else for (const iterator of iterators) await session.call(undefined, () => iterator.return?.())
+  } else {
+    if (step.exit === 'return') watches[0]!.close()
+    else watches[0]![Symbol.dispose]()
+    assert.equal((await iterators[0]!.next()).done, true)
+    assert.throws(() => watches[0]!.transactions(), /only once/)
+    await session.call(undefined, () => iterators[1]!.return?.())
+  }
 }

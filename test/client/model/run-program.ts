@@ -11,6 +11,7 @@ import type { Version } from './history.js'
 import { keys } from './programs.js'
 import type { Interlude, Program, Step, TxnStep } from './programs.js'
 import { runRaw } from './raw-steps.js'
+import { runLocks } from './lock-steps.js'
 import { runSnapshot, runWatch, versionOf } from './read-steps.js'
 import { Session, take } from './session.js'
 import type { Coverage, Model } from './session.js'
@@ -119,6 +120,7 @@ class Run implements Model {
     else if (step.step === 'add') await runAdd(session, step.key)
     else if (step.step === 'warmUp') {
       await session.client.warmUp()
+      await runLocks(this.cluster, this.coverage)
       assert.ok(Object.values(session.client.metrics()).every(Number.isFinite))
     } else await runTxn(session, step)
     if (!('end' in step)) await session.checkReleased()

@@ -1,0 +1,83 @@
+/**
+ * What one client knows of a lock, and since when.
+ *
+ * Machines share no clock, and PD's timestamps follow a wall clock. So an entry carries no expiry time. It has expired when this client
+ * has seen the same version of it for its TTL, on the client's monotonic clock.
+ */
+import { physicalOf, ts as toTs, tsLogicalBits } from '../../common/ids.js'
+import type { Entry, Holder } from './records.js'
+
+/** A lock's records in one snapshot. */
+export interface QueueState {
+  readonly ts: bigint
+  readonly holder: Holder | undefined
+  readonly entries: ReadonlyMap<bigint, Entry>
+}
+
+interface Sighting extends Entry {
+  readonly expiresAtMs: number
+}
+
+/** A contender normally writes its entry within this time after it got its ticket. */
+const joinTs = 5_000n << tsLogicalBits
+
+export class QueueView {
+  /** The view includes the commits up to this timestamp. 0: nothing was read yet. */
+  ts = 0n
+  holder: Holder | undefined
+  #entries = new Map<bigint, Sighting>()
+
+  get tickets(): Iterable<bigint> {
+    return this.#entries.keys()
+  }
+
+  /**
+   * The ticket at which a scan can begin. Below it lie the deleted entries of earlier contenders, which stay until GC. An entry that
+   * appears there later is overtaken until a watch reports it, which affects only the order.
+   */
+  get floor(): bigint {
+    let floor = this.ts > joinTs ? this.ts - joinTs : 1n
+    for (const ticket of this.tickets) if (ticket < floor) floor = ticket
+    return floor
+  }
+
+  /** When the next entry expires, in monotonic time. A holder without an entry has expired. */
+  get expiresAtMs(): number {
+    if (this.holder !== undefined && !this.#entries.has(this.holder.ticket)) return -Infinity
+    let atMs = Infinity
+    for (const { expiresAtMs } of this.#entries.values()) atMs = Math.min(atMs, expiresAtMs)
+    return atMs
+  }
+
+  load({ ts, holder, entries }: QueueState, nowMs: number): void {
+    this.ts = ts
+    this.holder = holder
+    this.#entries = new Map([...entries].map(([ticket, entry]) => [ticket, this.#sighting(ticket, entry, nowMs)]))
+  }
+
+  set(ticket: bigint, entry: Entry | undefined, nowMs: number): void {
+    if (entry === undefined) this.#entries.delete(ticket)
+    else this.#entries.set(ticket, this.#sighting(ticket, entry, nowMs))
+  }
+
+  #sighting(ticket: bigint, entry: Entry, nowMs: number): Sighting {
+    const known = this.#entries.get(ticket)
+    return known?.beat === entry.beat ? known : { ...entry, expiresAtMs: nowMs + entry.ttlMs }
+  }
+
+  /** Whether this version of an entry may be deleted. */
+  hasExpired(ticket: bigint, { beat }: Entry, nowMs: number): boolean {
+    const known = this.#entries.get(ticket)
+    return known?.beat === beat && nowMs >= known.expiresAtMs
+  }
+
+  /**
+   * Whether an entry is probably dead. This is the only use of PD's time. It makes a caller stay to find out, and never expires anything.
+   * @param aboutTs  an estimate of PD's time
+   */
+  isOverdue(ticket: bigint, nowMs: number, aboutTs: bigint): boolean {
+    const known = this.#entries.get(ticket)
+    if (known === undefined || nowMs >= known.expiresAtMs) return true
+    return physicalOf(toTs(aboutTs)) - physicalOf(toTs(known.beat)) > known.ttlMs
+  }
+}
