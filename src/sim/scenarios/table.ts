@@ -1,5 +1,6 @@
 import type { BuiltInScenario } from './api.js'
 import { indexes } from './indexes.js'
+import { locks } from './locks.js'
 
 /** Hides the type of a scenario's state. */
 export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> => scenario as BuiltInScenario<unknown>
@@ -8,4 +9,5 @@ export const row = <S>(scenario: BuiltInScenario<S>): BuiltInScenario<unknown> =
 export const scenarios: Readonly<Record<string, BuiltInScenario<unknown>>> = {
   // One row for each scenario.
   indexes: row(indexes),
+  locks: row(locks),
 }
