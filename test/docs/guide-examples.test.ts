@@ -12,7 +12,15 @@ const exampleMsMax = 180_000
 /** An example ends before optimized code or a collection of young objects would pay off. */
 const nodeFlags = ['--no-opt', '--min-semi-space-size=16']
 
-for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md', 'docs/values.md', 'docs/tables.md']) {
+for (const page of [
+  'README.md',
+  'docs/client.md',
+  'docs/transactions.md',
+  'docs/values.md',
+  'docs/watches.md',
+  'docs/locks.md',
+  'docs/tables.md',
+]) {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)
     t.same(
