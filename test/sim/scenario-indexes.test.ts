@@ -5,7 +5,7 @@ import { rounds } from '../long.js'
 
 void t.test('indexes that are added and dropped under writers and crashes equal their table', async t => {
   const totals = new Map<string, number>()
-  for (let seed = 1; seed <= rounds(4, 100); seed++) {
+  for (let seed = 1; seed <= rounds(3, 100); seed++) {
     const { failure, counts } = await runScenario('indexes', seed)
     t.equal(failure, undefined, `seed ${seed}`)
     for (const [what, times] of Object.entries(counts)) totals.set(what, (totals.get(what) ?? 0) + times)

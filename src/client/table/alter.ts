@@ -63,7 +63,6 @@ async function deleteDropped(batches: Batches, schema: Schema, { droppedIndexIds
 export async function addIndex(batches: Batches, versions: TableVersions, wanted: DeclaredIndex): Promise<void> {
   const { opened } = versions
   const [name, columns, isUnique] = wanted
-  await deleteDropped(batches, opened, await changeRecord(batches, opened, table => table))
   const started = await changeRecord(batches, opened, table => {
     if (table.indexes.some(one => one.name === name)) return table
     const added = { name, id: table.lastIndexId + 1, columns, isUnique, isReady: false }
@@ -75,6 +74,7 @@ export async function addIndex(batches: Batches, versions: TableVersions, wanted
       `table ${opened.name} already has the index ${indexText(index)}: choose another name, or drop that index first`,
     )
   }
+  await deleteDropped(batches, opened, started)
   if (index.isReady) return
   const failure = await backfill(batches, versions, index)
   const ended = await changeRecord(batches, opened, table => {

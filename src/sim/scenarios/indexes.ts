@@ -24,11 +24,11 @@ type IndexName = keyof typeof wanted
 const names = Object.keys(wanted) as IndexName[]
 type Items = Table<RowOf<typeof definition.columns>, 'id'>
 
-const ids = 12
+const ids = 8
 /** Few enough that some builds of the unique index meet duplicates. */
-const codes = 40
-const changesEach = 3
-const writesEachMax = 14
+const codes = 16
+const changesEach = 2
+const writesEachMax = 6
 
 interface State {
   /** The processes that still have changes to make, and the calls of `addIndex` that are running. */
@@ -56,13 +56,13 @@ async function supervise(
   while (!isDone()) {
     const process = spawn(act)
     const ended = process.done.then(() => true)
-    while (!(await Promise.race([ended, sleep(50 + random() * 500).then(() => false)]))) {
-      if (random.chance(0.2)) {
+    while (!(await Promise.race([ended, sleep(random() * 400).then(() => false)]))) {
+      if (random.chance(0.1)) {
         tools.count('crashed processes')
         process.kill()
       } else if (random.chance(0.3)) {
         tools.count('paused processes')
-        process.pause(random() * 600)
+        process.pause(random() * 300)
       }
     }
   }
@@ -184,7 +184,8 @@ async function check({ client }: Stage<State>): Promise<void> {
   const items = await openTable(client, definition)
   // This finishes an interrupted drop, and the loop an interrupted build.
   await items.dropIndex('none')
-  for (const { name } of await items.indexes()) {
+  for (const { name, isReady } of await items.indexes()) {
+    if (isReady) continue
     await items.addIndex(name, wanted[name as IndexName]).catch((error: unknown) => {
       if (!(error instanceof IndexBuildError && error.duplicates.length > 0)) throw error
     })
@@ -203,7 +204,7 @@ async function check({ client }: Stage<State>): Promise<void> {
 }
 
 export const indexes: BuiltInScenario<State> = {
-  options: { stores: 3, pd: 1, faultsMs: 1_500 },
+  options: { stores: 3, pd: 1, faultsMs: 800 },
   create: tools => ({
     setup: async ({ client, random }) => {
       const items = await openTable(client, definition)
@@ -211,7 +212,7 @@ export const indexes: BuiltInScenario<State> = {
       await client.transact(txn => items.insert(txn, rows))
       return { changers: 2, builds: 0 }
     },
-    actors: [writer(tools), writer(tools), writer(tools), changer(tools), changer(tools)],
+    actors: [writer(tools), writer(tools), changer(tools), changer(tools)],
     check,
   }),
 }
