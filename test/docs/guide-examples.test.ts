@@ -20,6 +20,7 @@ for (const page of [
   'docs/watches.md',
   'docs/locks.md',
   'docs/tables.md',
+  'docs/altering-tables.md',
 ]) {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)

@@ -1,6 +1,7 @@
 /** Runs a statement: reads the partial results, merges them, and delivers typed rows. */
 import type { ResultChunk } from '../../wire/query-messages.js'
 import { checkOptions, checkSignal } from '../arguments.js'
+import { withCallerStack } from '../caller-stack.js'
 import { AbortedError } from '../errors.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
@@ -82,6 +83,8 @@ export async function* execute(
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page
     }
+  } catch (error) {
+    throw withCallerStack(error)
   } finally {
     left.abort()
   }

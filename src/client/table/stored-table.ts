@@ -7,7 +7,7 @@
  * column, whose type explains the refusal, and keeps the real definition in a field that they ignore.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
-import { UnsupportedError } from '../errors.js'
+import { KarstError } from '../errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { catalogKey } from './keys.js'
 import { bytesOf } from './values.js'
@@ -64,12 +64,15 @@ export const newTable = ({ id, columns, primaryKey, indexes }: FirstFormat, isAl
   isDropped: false,
 })
 
-/** @throws UnsupportedError */
+/** @throws KarstError with the code Unsupported */
 export function decodeTable(name: string, record: Uint8Array): StoredTable {
   const found = JSON.parse(fromUtf8(record)) as FirstFormat | { readonly format: number; readonly table: StoredTable }
   if (found.format === undefined) return newTable(found, false)
   if (found.format === format) return found.table
-  throw new UnsupportedError(`table ${name}, which has format ${found.format}: upgrade this client`)
+  throw new KarstError(
+    'Unsupported',
+    `table ${name} has format ${found.format}, and this client knows ${format}: upgrade it`,
+  )
 }
 
 export function encodeTable(table: StoredTable): string {

@@ -1,5 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
+import { catalogKey } from '../../../src/client/table/keys.js'
+import { bytesOf, latin1Of } from '../../../src/client/table/values.js'
 import { count, DuplicateRowError, openTable, startCluster } from '../../../src/index.js'
 import type { Condition } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -369,4 +371,25 @@ void t.test('wide rows end a batch early, and a value that is too long for a key
     message: /row with id 3 would have \d+ bytes.*8192/,
   })
   t.match(await parts.indexes(), { length: 1 })
+})
+
+void t.test('the catalog has the record of 0.5.0, or one with a required column that 0.5.0 refuses', async t => {
+  const recordOf = async (name: string): Promise<string> =>
+    latin1Of((await client.snapshot().get(bytesOf(catalogKey(name))))!).replace(/^\{"id":\d+,/, '')
+  const first = { name: 'released', columns: { id: 'integer', a: 'text?' }, primaryKey: ['id'] } as const
+  const indexes = { z: { columns: ['a'], unique: true }, y: { columns: ['a', 'id'] } } as const
+  await openTable(client, { ...first, indexes })
+  t.equal(
+    await recordOf('released'),
+    '"columns":[["id","integer"],["a","text?"]],"primaryKey":["id"],"indexes":[["y",["a","id"],false],["z",["a"],true]]}',
+  )
+  await openTable(client, { ...first, indexes, columns: { ...first.columns, added: 'json?' } })
+  await openTable(client, { ...first, name: 'dated', columns: { id: 'timestamp' } })
+  await openTable(client, { ...first, name: 'alterable', alterable: true })
+  for (const name of ['released', 'dated', 'alterable'])
+    t.match(await recordOf(name), /^"columns":\[\["\(format\)","2, which needs [^"]*later"\]\]/)
+  await client.transact(txn => {
+    txn.put(bytesOf(catalogKey('future')), '{"format":3}')
+  })
+  await t.rejects(openTable(client, { ...first, name: 'future' }), { code: 'Unsupported', message: /format 3/ })
 })
