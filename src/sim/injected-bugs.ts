@@ -40,6 +40,12 @@ export function addBugOption(sim: Command): void {
   )
 }
 
+/** For a subcommand that would otherwise ignore the option, and pass. @throws CommanderError */
+export function refuseBugOption(sim: Command): void {
+  const { plant } = sim.opts<{ plant?: string }>()
+  if (plant !== undefined) sim.error(`error: this command takes no --plant; run npm test -- --plants ${plant}`)
+}
+
 async function loadTools(): Promise<BugTools | undefined> {
   if (!existsSync(join(root, 'test/plants'))) return undefined
   try {

@@ -1,5 +1,6 @@
 import { Argument } from 'commander'
 import type { Command } from 'commander'
+import { refuseBugOption } from '../injected-bugs.js'
 import { runScenario } from './run.js'
 import { scenarios } from './table.js'
 
@@ -9,7 +10,6 @@ interface Flags {
   readonly from: number
   readonly log?: 'full'
   readonly json?: boolean
-  readonly plant?: string
 }
 
 const print = (text: string): void => {
@@ -23,10 +23,8 @@ export function addScenarios(sim: Command): void {
     .description('test a feature of the client under faults; accepts --seed, --seeds, --from, --log and --json')
     .addArgument(new Argument('<name>', 'the scenario to run').choices(Object.keys(scenarios)))
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const flags = command.optsWithGlobals<Flags>()
-      if (flags.plant !== undefined)
-        command.error(`error: a scenario takes no --plant; run npm test -- --plants ${flags.plant}`)
-      process.exitCode = await runSeeds(name, flags)
+      refuseBugOption(sim)
+      process.exitCode = await runSeeds(name, command.optsWithGlobals<Flags>())
     })
 }
 

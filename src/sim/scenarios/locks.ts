@@ -1,9 +1,9 @@
 /**
  * Processes compete for one lock and write under its fence, while they are paused or killed and PD's clock jumps.
  *
- * A holder pauses at a random point of its commits, mostly until another has taken over, and then goes on as if nothing had happened. Its fence is
- * only the name and the token, so the client cannot know that the lease is over. Each write has a key of its own, so nothing but the fence
- * can refuse it. At the end all commits are replayed in their order, from a watch.
+ * A holder pauses at a random point of its commits, mostly until another has taken over, and then goes on as if nothing had happened. Its
+ * fence is only the name and the token, so the client cannot know that the lease is over. Each write has a key of its own, so nothing but
+ * the fence can refuse it. At the end all commits are replayed in their order, from a watch.
  */
 import assert from 'node:assert/strict'
 import { KarstError } from '../../client/errors.js'

@@ -1,0 +1,44 @@
+/**
+ * Makes a transaction commit only while a lock is held with a given token.
+ *
+ * Reading the holder's record in the snapshot would not do: under snapshot isolation a takeover could commit between that read and this
+ * commit. Writing or locking the record would, but then the holder's own transactions would conflict with each other. So the record is
+ * read at the commit timestamp, after the prewrite. A takeover at or below that timestamp is seen, and the read forces any other one
+ * above it. README.md has the whole argument.
+ */
+import type { Ts } from '../../common/ids.js'
+import type { Deadline } from '../txn/calls.js'
+import { toTxnKey } from '../txn/keys.js'
+import type { TxnContext } from '../txn/snapshot.js'
+import { SnapshotReads } from '../txn/snapshot-reads.js'
+import type { CommitCheck } from '../txn/snapshot-reads.js'
+import { LockLostError } from './errors.js'
+import type { CheckedFence, FenceOption } from './fence.js'
+import { holderKey, toHolder } from './records.js'
+
+/** The check for a transaction's commit, which throws LockLostError. @param fence  from `withFences` */
+export const fenceCheck =
+  (keyspace: number, fence: NonNullable<FenceOption['fence']>): CommitCheck =>
+  async (reads, deadline) => {
+    const check = async ({ name, token, signal }: CheckedFence): Promise<void> => {
+      const key = holderKey(name)
+      const holder = toHolder(key, (await reads.get(toTxnKey(keyspace, key), deadline)).value)
+      if (holder?.token !== token) throw new LockLostError(name, token, successorText(holder?.token))
+      if (signal?.reason instanceof LockLostError) throw signal.reason
+    }
+    await Promise.all((fence as readonly CheckedFence[]).map(check))
+  }
+
+/** Checks the fence at `ts`. Default: at a new timestamp, for a transaction that writes nothing. */
+export async function checkFenceAt(
+  { calls, resolver, keyspace }: TxnContext,
+  fence: NonNullable<FenceOption['fence']>,
+  deadline: Deadline,
+  ts?: Ts,
+): Promise<void> {
+  const reads = new SnapshotReads(calls, resolver, ts ?? (await calls.timestamp(deadline)))
+  await fenceCheck(keyspace, fence)(reads, deadline)
+}
+
+export const successorText = (token: bigint | undefined): string =>
+  token === undefined ? 'it was released or has expired' : `it is now held with token ${token}`
