@@ -436,3 +436,20 @@ await t.test('a download and its conversion keep to the free space', async t => 
   opened.value.discard()
   t.match(opened.value.touch(), /write it again/)
 })
+
+await t.test('a follower that has missed many ingests does not need a heartbeat for each', async t => {
+  const stores = new Importing({ ingestIdleMs: 20_000, logGcCountLimit: 10_000 })
+  const keys = Array.from({ length: 60 }, (_, at) => `k${at}`)
+  stores.isolate(3)
+  for (const key of keys) t.ok(stores.ingest(rowsOf('v', key)).ok)
+  const snapshots = stores.snapshots
+  let appends = 0
+  stores.onSend = ({ to, message }) => {
+    if (to.storeId === 3 && message.entries.length > 0) appends++
+  }
+  stores.cut.clear()
+  stores.must('the last ingest', () => stores.row(stores.on(3), keys.at(-1)!) === 'v')
+  t.equal(stores.snapshots, snapshots, 'it has caught up from the log')
+  t.ok(appends <= 6, `${appends} appends`)
+  stores.mustHave(t, Object.fromEntries(keys.map(key => [key, 'v'])))
+})

@@ -8,6 +8,7 @@ import type { RaftEnvelope } from '../../wire/messages.js'
 import { readEntryHeader } from '../apply/entry.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
+import { FetchAhead } from './fetch-ahead.js'
 import type { IngestApplyPorts } from './ingest-apply.js'
 import { decodeIngest, isIngest } from './ingest-entry.js'
 import { ingestLimits } from './limits.js'
@@ -22,6 +23,7 @@ interface Ports extends Pick<IngestApplyPorts, 'files' | 'fetches' | 'snapshots'
  */
 export class AppendGate {
   readonly #ports: Ports
+  readonly #ahead: FetchAhead
   /** The followers that are fetching files, or pausing after a failure. */
   readonly #fetching = new WeakSet<Peer>()
   /** The entry for which each follower has logged a missing file. */
@@ -29,6 +31,7 @@ export class AppendGate {
 
   constructor(ports: Ports) {
     this.#ports = ports
+    this.#ahead = new FetchAhead(ports.fetches, ports.shared.env.knobs)
   }
 
   /**
@@ -40,7 +43,12 @@ export class AppendGate {
     const { message } = envelope
     const { entries } = message
     for (let at = 0; at < entries.length; at++) {
-      if (!isIngest(entries[at]!) || this.#accepts(envelope, entries[at]!)) continue
+      if (!isIngest(entries[at]!)) continue
+      if (this.#accepts(envelope, entries[at]!)) {
+        this.#fetchAhead(envelope, entries[at]!)
+        continue
+      }
+      for (const later of entries.slice(at + 1)) if (isIngest(later)) this.#fetchAhead(envelope, later)
       return at === 0 ? undefined : { ...envelope, message: { ...message, entries: entries.slice(0, at) } }
     }
     return envelope
@@ -69,6 +77,19 @@ export class AppendGate {
     if (held.length === ingest.names.length) return true
     if (!this.#fetching.has(peer)) this.#fetch(peer, from.storeId, entry.index, ingest)
     return false
+  }
+
+  /** While a follower fetches for one entry, the leader's later appends show which files it will need next. */
+  #fetchAhead({ regionId, from, message: { to, term } }: RaftEnvelope, entry: Entry): void {
+    const peer = this.#ports.shared.peers.get(regionId)
+    if (peer?.state === undefined || peer.peerId !== to || !this.#fetching.has(peer)) return
+    const { index } = entry
+    if (term < peer.node.term || index <= peer.node.lastIndex || !this.#ahead.wants(peer, term, index)) return
+    const ingest = decoded(entry)
+    if (ingest === undefined || epochIsStale(ingest.epoch, peer.state.region.epoch)) return
+    const target = { regionId, version: ingest.epoch.version }
+    const fetch = { names: ingest.names, target, sources: [from.storeId], isCommitted: false }
+    this.#ahead.add({ peer, term, index, fetch })
   }
 
   #fetch(peer: Peer, leader: StoreId, index: number, { names, epoch: { version } }: Ingest): void {
