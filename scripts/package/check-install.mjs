@@ -3,6 +3,7 @@
 // Installs karst outside the checkout in each supported way, then runs the playground, `karst kv`, the library and `karst/sim` from it.
 // Tarballs are packed from the working tree; git URLs name the last commit. Run as root, it uses the account `nobody` as the
 // unprivileged user; otherwise the current user, with the installation made read-only where root would have installed it.
+// The case `client` installs only `karst-client`, and runs it against a playground of this checkout. It is part of the case `tarball`.
 // --dir keeps the npm cache and the compiled addon for the next run. --reuse-addon puts the checkout's addon into the user's cache, where a
 // package finds it only if its C++ sources are the same.
 import assert from 'node:assert/strict'
@@ -11,8 +12,9 @@ import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmS
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { buildSync } from 'esbuild'
 import { addonName, addonPath } from '../install/first-use.mjs'
-import { manifest, packageRoot } from '../install/package-root.mjs'
+import { manifest, packageRoot, programPath } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { runScript, withProgress } from '../install/steps.mjs'
 import { withPlayground } from './playground.mjs'
@@ -112,9 +114,9 @@ function install({ source, isGlobal, ignoresScripts, isReadOnly }, folder) {
   return { project, installed, karst: isGlobal ? join(prefix, 'bin/karst') : join(project, 'node_modules/.bin/karst') }
 }
 
-/** With the compiler's default libraries and no @types/node. @param {string} project @param {string} file */
-const checkTypes = (project, file) => must(ownShell(project), process.execPath, createRequire(import.meta.url).resolve('typescript/bin/tsc'),
-  '--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022', file)
+/** With the compiler's default libraries and no @types/node. @param {string} project @param {...string} files */
+const checkTypes = (project, ...files) => must(ownShell(project), process.execPath, createRequire(import.meta.url).resolve('typescript/bin/tsc'),
+  '--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022', ...files)
 
 /** @param {string} folder @param {string} pd */
 function checkClientPackage(folder, pd) {
@@ -125,8 +127,22 @@ function checkClientPackage(folder, pd) {
   assert.ok(bytes < clientBytesMax, `karst-client takes ${bytes} bytes on disk; the limit is ${clientBytesMax}`)
   assert.deepEqual(readdirSync(join(folder, 'node_modules'), { recursive: true }).filter(path => /\.(node|gyp|cc)$/.test(String(path))), [])
   must(userShell(folder), process.execPath, 'connect.cjs', 'karst-client', pd)
-  checkTypes(folder, 'client-types.mts')
+  checkTypes(folder, 'client-types.mts', 'client-calls.mts')
+  const bundle = { absWorkingDir: folder, entryPoints: ['client-calls.mts'], bundle: true, target: 'node20', outfile: 'calls.cjs' }
+  assert.deepEqual(buildSync({ ...bundle, platform: 'node', format: 'cjs' }).warnings, [])
+  rmSync(join(folder, 'node_modules'), { recursive: true })
+  assert.equal(must(userShell(folder), process.execPath, 'calls.cjs', pd), 'ok values\nok locks\nok watches\nok tables')
   console.log(`karst-client takes ${(bytes / 1e6).toFixed(1)} MB on disk`)
+}
+
+/** @param {string} folder */
+async function checkClientOnly(folder) {
+  mkdirSync(folder)
+  tarballs.set('karst-client', must(ownShell(packageRoot), process.execPath, 'scripts/package/client.mjs', top))
+  const command = [process.execPath, programPath, 'playground', '--stores', '1', '--data-dir', join(folder, 'data')]
+  await withPlayground(command, { env: { ...process.env, HOME: folder } }, async ({ endpoints }) => {
+    checkClientPackage(join(folder, 'client'), endpoints.join(','))
+  })
 }
 
 /** @param {Case} how @param {string} folder */
@@ -162,16 +178,17 @@ async function check(how, folder) {
 
 await runScript(async () => {
   if (values.dir === undefined) process.on('exit', () => { remove(top) })
-  const unknown = positionals.find(name => !Object.hasOwn(cases, name))
-  if (unknown !== undefined) throw new SetupError(`there is no case "${unknown}"; choose from ${Object.keys(cases).join(', ')}`)
+  const unknown = positionals.find(name => name !== 'client' && !Object.hasOwn(cases, name))
+  if (unknown !== undefined) throw new SetupError(`there is no case "${unknown}"; choose from client, ${Object.keys(cases).join(', ')}`)
   process.umask(0o022)
   if (values['reuse-addon']) cpSync(addonPath(), join(top, 'home/.cache/karst', addonName()))
   giveToUser(join(top, 'home'))
   chmodSync(top, 0o755)
-  for (const [name, how] of Object.entries(cases).filter(([name]) => positionals.length === 0 || positionals.includes(name))) {
+  for (const name of positionals.length === 0 ? Object.keys(cases) : positionals) {
+    const how = cases[name]
     remove(join(top, name))
     try {
-      await withProgress(`checking ${name}`, () => check(how, join(top, name)))
+      await withProgress(`checking ${name}`, () => how === undefined ? checkClientOnly(join(top, name)) : check(how, join(top, name)))
       console.log(`ok      ${name}`)
       remove(join(top, name))
     } catch (error) {
