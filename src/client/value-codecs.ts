@@ -38,7 +38,7 @@ export class SchemaError extends Error {
   readonly issues: readonly ValueIssue[]
 
   constructor(found: readonly SchemaIssue[]) {
-    const issues = found.map(({ message, path = [] }) => ({
+    const issues = Array.from(found, ({ message, path = [] }) => ({
       message,
       path: Array.from(path, step => (typeof step === 'object' ? step.key : step)),
     }))

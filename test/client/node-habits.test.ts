@@ -56,7 +56,10 @@ t.test('a signal aborts connect, and not the client', async t => {
 })
 
 t.test('a wrong port says what responded there', async t => {
+  using client = await connect(pd, options)
+  const [member] = await client.pd.getMembers()
   const cases = [
+    [new URL(member!.peerUrls[0]!).host, /a peer port of PD/],
     [cluster.stores[0]!.address, /it is a karst store/],
     [cluster.pdStatusAddresses[0]!, /an HTTP server.* responded with status \d+; it may be a status port/],
     [await otherServer(t, 'J\0\0\0\n8.0.11-TiDB\0'), /the server sent "J 8.0.11-TiDB"/],

@@ -61,11 +61,11 @@ async function watches(client: KarstClient): Promise<void> {
   using watch = client.watch({ ...users.range(), withState: true })
   const events: [string, (string | undefined)[]][] = []
   for await (const event of watch.transactions()) {
-    events.push([event.kind, 'changes' in event ? event.changes.map(change => change.value?.name) : []])
-    if (event.kind === 'transaction') break
-    if (event.kind === 'ready') await client.transact(txn => { for (const id of [2, 3]) txn.put(users.key(id), { name: `u${id}` }) })
+    events.push([event.type, event.changes.map(change => change.value?.name)])
+    if (event.type === 'commit') break
+    if (event.type === 'ready') await client.transact(txn => { for (const id of [2, 3]) txn.put(users.key(id), { name: `u${id}` }) })
   }
-  expect(events.at(-1), ['transaction', ['u2', 'u3']])
+  expect(events, [['state', ['ada']], ['ready', []], ['commit', ['u2', 'u3']]])
   await client.transact(txn => { txn.put(users.key(4), { name: 'later' }) })
   for await (const { value } of client.watch({ ...users.range(), from: JSON.parse(JSON.stringify(watch.position)) as string })) {
     return expect(value?.name, 'later')
