@@ -29,7 +29,7 @@ import type { Snapshot, SnapshotOptions } from './txn/snapshot.js'
 import type { Transaction, TxnOptions } from './txn/transaction.js'
 import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/watch.js'
 import { TxnClient } from './txn/txn-client.js'
-import type { TransactOptions, TxnFate } from './txn/txn-client.js'
+import type { AddOptions, TransactOptions, TxnFate } from './txn/txn-client.js'
 import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
 import type { Plain, ValueKey } from './value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
@@ -167,9 +167,9 @@ export class KarstClient {
    * Adds to a counter in a transaction of its own, and returns the new value. See `Transaction.add`. After CommitUndeterminedError,
    * `fateOf` tells whether the amount was added.
    */
-  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: ReadOptions): Promise<number>
-  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: ReadOptions): Promise<bigint>
-  add(key: TxnKeyInput, amount: unknown, options?: ReadOptions): Promise<unknown> {
+  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: AddOptions): Promise<number>
+  add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: AddOptions): Promise<bigint>
+  add(key: TxnKeyInput, amount: unknown, options?: AddOptions): Promise<unknown> {
     return this.#txn.add(key, amount, options)
   }
 

@@ -73,7 +73,7 @@ export type { LockOptions, Transaction, TxnOptions } from '../client/txn/transac
 export type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from '../client/txn/watch.js'
 export type { WatchEvent, WatchTransactionsOptions } from '../client/txn/watch-transactions.js'
 export type { Change } from '../client/txn/watch-feed.js'
-export type { TransactOptions, TxnFate } from '../client/txn/txn-client.js'
+export type { AddOptions, TransactOptions, TxnFate } from '../client/txn/txn-client.js'
 export * from '../client/table/index.js'
 export { limits } from '../common/flow/limits.js'
 export type { Election, Leader, Leadership, LeaderWatch, ObserveOptions } from '../client/lock/election.js'

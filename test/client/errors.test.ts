@@ -3,7 +3,7 @@ import t from 'tap'
 import { keyText } from '../../src/client/errors.js'
 import { PdRefusedError } from '../../src/pd/api.js'
 import { AbortedError, bigInteger, boolean, bytes, codecs, double, integer, KarstError } from '../../src/index.js'
-import { LimitExceededError, rawKeys, text, txnKeys, WriteConflictError } from '../../src/index.js'
+import { LimitExceededError, openTable, rawKeys, text, txnKeys, WriteConflictError } from '../../src/index.js'
 import type { Transaction, TxnTicketJson } from '../../src/index.js'
 import { ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'
@@ -64,7 +64,7 @@ cluster.test('the stack of an error names the function that awaited the call', a
   const observed = new ObservedClient(cluster, { timeoutMs: 200 })
   const { client } = observed
   const { raw } = client
-  await client.warmUp()
+  const table = await openTable(client, { name: 't', columns: { id: 'integer' }, primaryKey: ['id'], alterable: true })
   observed.deliver = () => 'broken'
   const typed = rawKeys('k').withValues(codecs.text).key()
   const written = (): Transaction => {
@@ -98,6 +98,18 @@ cluster.test('the stack of an error names the function that awaited the call', a
     commit: () => written().commit(),
     largeCommit: () => large.commit(),
     transact: () => client.transact(txn => txn.get('k'), { withinMs: 5_000 }),
+    query: () => table.query().toArray(),
+    rowGet: () => table.get(client.snapshot(), { id: 1 }),
+    rowInsert: () => table.insert(client.begin(), { id: 1 }),
+    addIndex: () => table.addIndex('i', { columns: ['id'] }),
+    check: () => table.check(),
+    tryLock: () => client.tryLock('l'),
+    leader: () => client.election('l').leader(),
+    watch: () =>
+      client
+        .watch({ signal: cluster.timeout(100) })
+        [Symbol.asyncIterator]()
+        .next(),
     add: () => client.add('k', 1),
     fateOf: () => client.fateOf({ startTs: 1n, primary: Buffer.from('k') }),
   }

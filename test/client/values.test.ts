@@ -318,3 +318,11 @@ cluster.test('an add refuses what is not a whole number, and writes nothing', as
   await holder.commit()
   t.equal(await client.add('held', 0), 1)
 })
+
+cluster.test('an add with a fence needs its lock', async t => {
+  const fence = await client.lock('adder')
+  t.equal(await client.add('fenced', 1, { fence }), 1)
+  await fence.release()
+  await t.rejects(client.add('fenced', 1, { fence }), { code: 'LockLost' })
+  t.equal(await client.add('fenced', 0), 1)
+})

@@ -31,12 +31,12 @@ import { transact } from './transact.js'
 import { Transaction } from './transaction.js'
 import type { TxnServices } from './transaction.js'
 import { checkLifetime, toTxnOptions, txnNames } from './txn-options.js'
-import type { TransactOptions, TxnOptions } from './txn-options.js'
+import type { AddOptions, TransactOptions, TxnOptions } from './txn-options.js'
 import { WatchBarrier } from './watch-barrier.js'
 import { Watch, WatchFeeds, watchFields } from './watch.js'
 import type { WatchOptions } from './watch.js'
 
-export type { TransactOptions } from './txn-options.js'
+export type { AddOptions, TransactOptions } from './txn-options.js'
 
 export type TxnFate = { readonly isCommitted: true; readonly commitTs: bigint } | { readonly isCommitted: false }
 
@@ -126,10 +126,10 @@ export class TxnClient {
     }
   }
 
-  async add(key: TxnKeyInput, amount: unknown, options: ReadOptions = {}): Promise<unknown> {
+  async add(key: TxnKeyInput, amount: unknown, options: AddOptions = {}): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.add, options)
     checkOptions(options)
-    const { signal } = options
+    const { signal, fence } = options
     const timeoutMs = toTimeoutMs(options.timeoutMs ?? this.#services.timeoutMs)
     // A retry must not see what the caller has done to its key since.
     const copy = userKey(toTxnKey(this.#services.keyspace, key))
@@ -138,6 +138,7 @@ export class TxnClient {
       timeoutMs,
       withinMs: timeoutMs,
       ...(signal !== undefined && { signal }),
+      ...(fence !== undefined && { fence }),
     })
   }
 

@@ -60,6 +60,9 @@ export interface TransactOptions extends TxnOptions {
   readonly onRetry?: (error: RetryableTxnError, attempts: number) => void
 }
 
+/** The options of `client.add`. */
+export type AddOptions = ReadOptions & Pick<TxnOptions, 'fence'>
+
 const txnFields: FieldsOf<TxnOptions> = {
   pessimistic: true,
   isolation: true,
@@ -82,7 +85,7 @@ export const lockFields: FieldsOf<LockOptions> = { ...readFields, waitMs: true }
 export const txnNames = {
   begin: optionNames<TxnOptions>('begin', txnFields),
   transact: optionNames<TransactOptions & CommitTsOption>('transact', { ...transactFields, withCommitTs: true }),
-  add: optionNames<ReadOptions>('add', readFields),
+  add: optionNames<AddOptions>('add', { ...readFields, fence: true }),
   txnAdd: optionNames<LockOptions>('txn.add', lockFields),
   fateOf: optionNames<ReadOptions>('fateOf', readFields),
   get: optionNames<ReadOptions & ExplainOption & CommitTsOption>('get', {
