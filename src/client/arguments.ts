@@ -24,7 +24,7 @@ export type TxnKeyInput = string | (Uint8Array & { readonly [owner]?: 'txn' })
  * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`. The overload that a
  * method had before typed values comes last, because `bind` and `Parameters` see only that one.
  */
-export type UntypedKey = Plain<string | (Uint8Array & { readonly [owner]?: undefined })>
+export type UntypedKey = Plain<string | (Uint8Array & { readonly [owner]?: never })>
 
 /** The range [start, end), or all keys with a prefix. A missing or empty bound leaves that side unbounded. */
 export type KeyRangeInput<K extends Bytes = Bytes> =

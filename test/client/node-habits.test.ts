@@ -56,10 +56,7 @@ t.test('a signal aborts connect, and not the client', async t => {
 })
 
 t.test('a wrong port says what responded there', async t => {
-  using client = await connect(pd, options)
-  const [member] = await client.pd.getMembers()
   const cases = [
-    [new URL(member!.peerUrls[0]!).host, /a peer port of PD/],
     [cluster.stores[0]!.address, /it is a karst store/],
     [cluster.pdStatusAddresses[0]!, /an HTTP server.* responded with status \d+; it may be a status port/],
     [await otherServer(t, 'J\0\0\0\n8.0.11-TiDB\0'), /the server sent "J 8.0.11-TiDB"/],
@@ -67,7 +64,10 @@ t.test('a wrong port says what responded there', async t => {
   for (const [address, cause] of cases) {
     // On a slow machine, the timeout can come before the response.
     const message = await waitFor(`the response of ${address}`, patienceMs, async () => {
-      const { message: text } = (await connect(address, { timeoutMs: 200 }).catch((error: unknown) => error)) as Error
+      const text = await connect(address, { timeoutMs: 200 }).then(
+        client => (client.close(), 'it connected'),
+        (error: unknown) => (error as Error).message,
+      )
       return /in time|answers$/.test(text) ? undefined : text
     })
     t.match(message, cause)

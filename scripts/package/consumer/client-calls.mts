@@ -100,9 +100,9 @@ async function tables(client: KarstClient): Promise<void> {
 
 async function main(): Promise<void> {
   await using client = await connect(process.argv[2] ?? '', { timeoutMs: 60_000, signal: new AbortController().signal })
-  for (const part of [values, locks, watches, tables]) {
+  for (const [name, part] of Object.entries({ values, locks, watches, tables })) {
     await part(client)
-    console.log(`ok ${part.name}`)
+    console.log(`ok ${name}`)
   }
 }
 

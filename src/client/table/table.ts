@@ -1,3 +1,4 @@
+import { inCaller } from '../caller-stack.js'
 import type { KarstClient } from '../client.js'
 import { InvalidArgumentError } from '../errors.js'
 import { readFields } from '../raw-client.js'
@@ -280,7 +281,7 @@ export class Table<Row, Key extends keyof Row> {
 
   /** Compares the rows with the complete indexes, in both directions. It changes nothing, and writers may continue. */
   async check(options?: BatchOptions): Promise<TableCheck> {
-    return await new TableChecker(new Batches(this.#client, 'table.check', options), this.#versions).run()
+    return await inCaller(new TableChecker(new Batches(this.#client, 'table.check', options), this.#versions).run())
   }
 
   /**
