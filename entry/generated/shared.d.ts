@@ -32,6 +32,237 @@ declare class PackedKeys {
     };
 }
 
+/**
+ * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
+ *
+ * - false: the write was not applied and never will be. (PartialWriteError says how much of a batch was applied.)
+ * - true: the write may have been applied, or may still be. Read the key to find out.
+ */
+type KarstErrorCode = 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'InvalidValue' | 'PartialWrite' | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed' | 'TooOld' | 'MissedIngest' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded' | 'LockLost' | 'LockBusy' | 'TableChanged' | 'TableDropped' | 'IndexBuild';
+/** The base class of the errors that the client throws. */
+declare class KarstError extends Error {
+    readonly code: KarstErrorCode;
+    readonly name: string;
+    readonly isUndetermined: boolean;
+    constructor(code: KarstErrorCode, message: string, options?: ErrorOptions);
+    /** For `JSON.stringify`: the name, message, stack, cause and fields. A bigint becomes a string, and bytes become `{ hex }`. */
+    toJSON(): Record<string, unknown>;
+}
+/** A write was sent, but its outcome is unknown. The client does not retry it unless `retryUndetermined` is set. */
+declare class UndeterminedError$1 extends KarstError {
+    readonly name: string;
+    readonly isUndetermined = true;
+    constructor(reason: string, options?: ErrorOptions);
+}
+/** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
+declare class TimeoutError extends KarstError {
+    readonly timeoutMs: number;
+    readonly waitedFor: string;
+    readonly name = "TimeoutError";
+    constructor(timeoutMs: number, waitedFor: string);
+}
+/** A time limit. `givenMs` is the limit that the caller set, if `timeoutMs` is only a part of it or is cut short by it. */
+interface TimeLimit {
+    readonly timeoutMs: number;
+    readonly givenMs?: number | undefined;
+}
+/** The caller's signal was aborted. A write that fails with this error was not applied. */
+declare class AbortedError extends KarstError {
+    readonly name = "AbortedError";
+    constructor(options?: ErrorOptions);
+}
+/** A size or count exceeds a limit. `limit` is the limit's name, such as `keyBytesMax` (see `limits`). */
+declare class LimitExceededError extends KarstError {
+    readonly limit: string;
+    readonly actual: number;
+    readonly max: number;
+    readonly name = "LimitExceededError";
+    /** @param key  the key that is too long or whose value is too large; the message shows its beginning */
+    constructor(limit: string, actual: number, max: number, key?: Uint8Array);
+}
+/** An argument is invalid. Nothing was written. */
+declare class InvalidArgumentError extends KarstError {
+    readonly name = "InvalidArgumentError";
+    constructor(reason: string, options?: ErrorOptions);
+}
+/** What a schema found wrong with a value. `path` leads to the field. */
+interface ValueIssue {
+    readonly message: string;
+    readonly path: readonly PropertyKey[];
+}
+/** The codec of a typed key has rejected a stored value, or a value that was to be written. Nothing was written. */
+declare class InvalidValueError extends KarstError {
+    readonly key: Uint8Array;
+    readonly issues: readonly ValueIssue[];
+    readonly name = "InvalidValueError";
+    /** @param issues  empty unless a schema rejected the value */
+    constructor(key: Uint8Array, during: 'read' | 'write', reason: string, issues?: readonly ValueIssue[], options?: ErrorOptions);
+}
+/**
+ * A watch cannot continue, because an import or a restore added versions to its range that it may have missed. Read the range again,
+ * for example with a new watch that has `withState`.
+ */
+declare class MissedIngestError extends KarstError {
+    readonly name = "MissedIngestError";
+    constructor(reason: string);
+}
+/** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
+declare class PartialWriteError extends KarstError {
+    readonly written: number;
+    readonly failed: number;
+    readonly unit: 'keys' | 'regions';
+    readonly name = "PartialWriteError";
+    constructor(written: number, failed: number, unit: 'keys' | 'regions', options: ErrorOptions);
+}
+/** PD did not respond in time to a request for a region, a timestamp or the list of stores. */
+declare class PdUnreachableError extends KarstError {
+    readonly name = "PdUnreachableError";
+    constructor(reason: string, options?: ErrorOptions);
+}
+/** The timestamp is below the GC safe point, so its versions may have been deleted. Reads at `safeTs` or later are possible. */
+declare class TooOldError extends KarstError {
+    readonly safeTs: bigint;
+    readonly name = "TooOldError";
+    constructor(safeTs: bigint);
+}
+/** The server at this address belongs to a different cluster. */
+declare class ClusterMismatchError extends KarstError {
+    readonly requested: string;
+    readonly actual: string;
+    readonly name = "ClusterMismatchError";
+    constructor(requested: string, actual: string);
+}
+/** The server is older than the client and does not support this request. */
+declare class UnsupportedError extends KarstError {
+    readonly name = "UnsupportedError";
+    constructor(what: string);
+}
+/** The client is not allowed to make this request. */
+declare class PermissionDeniedError extends KarstError {
+    readonly name = "PermissionDeniedError";
+    constructor(reason: string);
+}
+/** The request failed on the server and changed nothing. Also stands for errors of a newer server that this client does not know. */
+declare class RefusedError extends KarstError {
+    readonly name = "RefusedError";
+    constructor(reason: string);
+}
+/** The client was closed. A write that fails with this error was not applied. */
+declare class ClosedError extends KarstError {
+    readonly name = "ClosedError";
+    constructor();
+}
+
+/**
+ * Converts the values of typed keys to bytes and back: `txnKeys('user', integer).withValues(codec)`. An exception from either function
+ * reaches the caller as InvalidValueError.
+ * @typeParam V  what reads return
+ * @typeParam In  what writes take
+ */
+interface ValueCodec<V, In = V> {
+    readonly encode: (value: In) => string | Uint8Array;
+    readonly decode: (bytes: Uint8Array) => V | Promise<V>;
+    /** The client decodes each value before it writes it, and refuses one that it could not read back. Default false. */
+    readonly checksWrites?: boolean;
+}
+/** A validator that implements [Standard Schema](https://standardschema.dev), such as a schema of Zod, Valibot or ArkType. */
+interface StandardSchema<In = unknown, Out = In> {
+    readonly '~standard': {
+        readonly version: 1;
+        readonly validate: (value: unknown) => SchemaResult<Out> | Promise<SchemaResult<Out>>;
+        readonly types?: {
+            readonly input: In;
+            readonly output: Out;
+        } | undefined;
+    };
+}
+type SchemaResult<Out> = {
+    readonly value: Out;
+    readonly issues?: undefined;
+} | {
+    readonly issues: readonly SchemaIssue[];
+};
+interface SchemaIssue {
+    readonly message: string;
+    readonly path?: readonly (PropertyKey | {
+        readonly key: PropertyKey;
+    })[] | undefined;
+}
+declare function json<V = unknown>(): ValueCodec<V>;
+declare function json<In, V>(schema: StandardSchema<In, V>): ValueCodec<V, In>;
+/** What is stored is the schema's input, so a schema that transforms its input does so once, on each read. */
+declare function validated<Stored, In extends Stored, V>(codec: Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>, schema: StandardSchema<In, V>): ValueCodec<V, In>;
+/** The built-in codecs for `withValues`. All of them store UTF-8 text, which `karst kv` and other languages can read. */
+declare const codecs: {
+    /** A string. */
+    readonly text: ValueCodec<string, string>;
+    /** An integer from -(2^53 - 1) to 2^53 - 1, in decimal digits. */
+    readonly integer: ValueCodec<number, number>;
+    /** A bigint of up to 100 decimal digits. It reads what `integer` has written. */
+    readonly bigInteger: ValueCodec<bigint, bigint>;
+    /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema)` validates each value that is written or read. */
+    readonly json: typeof json;
+    /** Adds a Standard Schema validator to any codec. */
+    readonly validated: typeof validated;
+};
+
+/** A registered symbol, so that keys which were defined with `karst-client` also work with the client of `karst/sim`. */
+declare const family: unique symbol;
+/** A key of a family that was defined with `withValues`. Reads of it return a `V`, and writes take an `In`. */
+type ValueKey<K extends Uint8Array, V, In = V> = K & {
+    readonly [family]: {
+        readonly codec: ValueCodec<V, In>;
+    };
+};
+/** Excludes the keys that have a codec. */
+type Plain<K> = K extends string ? K : K & {
+    readonly [family]?: undefined;
+};
+/** What a read of the key `K` returns, if the key exists. */
+type ValueOf<K> = K extends {
+    readonly [family]: {
+        readonly codec: ValueCodec<infer V, never>;
+    };
+} ? V : Uint8Array;
+/** A range with at least one bound that has a codec. It never extends beyond the family of that bound. */
+type ValueRange<K extends Uint8Array, V, In = V> = {
+    readonly start: ValueKey<K, V, In>;
+    readonly end?: Uint8Array;
+    readonly prefix?: undefined;
+} | {
+    readonly start?: Uint8Array;
+    readonly end: ValueKey<K, V, In>;
+    readonly prefix?: undefined;
+} | {
+    readonly prefix: ValueKey<K, V, In>;
+    readonly start?: undefined;
+    readonly end?: undefined;
+};
+/** `In`, without letting a value widen the type that its key requires. */
+type Input<In> = [In][In extends unknown ? 0 : never];
+/** What `batchGet` returns for these keys. */
+type ValuesOf<Keys extends readonly unknown[]> = {
+    -readonly [at in keyof Keys]: ValueOf<Keys[at]> | undefined;
+};
+/** A row of a scan over keys with a codec. Its key has the codec too. */
+interface ValueRow<K, V> {
+    readonly key: K;
+    readonly value: V;
+}
+/** The keys in [start, end), whose values share a codec. */
+declare class ValueFamily {
+    readonly codec: ValueCodec<unknown>;
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+    constructor(codec: ValueCodec<unknown>, start: Uint8Array, end: Uint8Array);
+    /** Attaches the codec to `key`, which must not be shared with a caller that expects plain bytes. */
+    attach<K extends Uint8Array>(key: K): K;
+    /** @throws InvalidValueError */
+    encode(key: Uint8Array, value: unknown): string | Uint8Array;
+    /** @returns the value, or a promise of it if the codec is asynchronous. @throws InvalidValueError */
+    decode(key: Uint8Array, bytes: Uint8Array | undefined, during?: 'read' | 'write'): unknown;
+}
+
 /** A key or a value. A string is encoded as UTF-8. */
 type Bytes = string | Uint8Array;
 /** Marks a typed key as raw or transactional, so that the compiler rejects it in the other API. It has no effect at run time. */
@@ -49,6 +280,13 @@ type RawKeyInput = string | (Uint8Array & {
 type TxnKeyInput = string | (Uint8Array & {
     readonly [owner]?: 'txn';
 });
+/**
+ * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`. The overload that a
+ * method had before typed values comes last, because `bind` and `Parameters` see only that one.
+ */
+type UntypedKey = Plain<string | (Uint8Array & {
+    readonly [owner]?: never;
+})>;
 /** The range [start, end), or all keys with a prefix. A missing or empty bound leaves that side unbounded. */
 type KeyRangeInput<K extends Bytes = Bytes> = {
     readonly start?: K;
@@ -329,7 +567,7 @@ type RegionError = {
     readonly reason: string;
 };
 /** The write may have been applied, or may still be. It is not retried automatically. */
-interface UndeterminedError$1 {
+interface UndeterminedError {
     readonly kind: 'Undetermined';
     readonly reason: string;
 }
@@ -374,7 +612,7 @@ type RequestError = {
     readonly reason: string;
 };
 /** Every error that a server may return instead of a result. */
-type ServerError = RegionError | UndeterminedError$1 | RequestError;
+type ServerError = RegionError | UndeterminedError | RequestError;
 
 /** The cluster's event history. schemas/events.fbs describes the fields. */
 
@@ -1039,7 +1277,7 @@ interface SafeTsChange {
     readonly isOpen: boolean;
 }
 /** The queue for one key. `waiting` is its length, and `waiters` are its first entries, next lock holder first. */
-interface LockQueue {
+interface LockQueue$1 {
     readonly key: Uint8Array;
     readonly waiting: number;
     readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & {
@@ -1220,7 +1458,7 @@ interface TxnResponses {
     };
     /** The lock queues, longest first. */
     ListLockWaits: {
-        readonly queues: readonly LockQueue[];
+        readonly queues: readonly LockQueue$1[];
     };
     /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
     KvReadIndex: WithReadTs & {
@@ -1747,6 +1985,7 @@ interface ControlLogBackupResponse {
     readonly failures: readonly Uint8Array[];
     readonly recoveredMs?: number | undefined;
     readonly tsoGapsMs?: readonly number[] | undefined;
+    readonly rewoundMs?: number | undefined;
 }
 interface ReportedCondition {
     readonly kind: string;
@@ -1801,6 +2040,7 @@ interface StoreHeartbeatResponse {
     readonly tsoGapsMs?: readonly number[] | undefined;
     readonly hasEndedLogTask?: boolean | undefined;
     readonly slowScore?: number | undefined;
+    readonly rewoundMs?: number | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -2105,6 +2345,7 @@ interface SurveyStoreResponse {
     readonly tsoGapsMs?: readonly number[] | undefined;
     readonly hadLogTask?: boolean | undefined;
     readonly tsoBoundMs?: number | undefined;
+    readonly rewoundMs?: number | undefined;
 }
 interface KvGetRequest {
     readonly context: RequestContext;
@@ -2315,7 +2556,7 @@ interface ListLockWaitsRequest {
     readonly waitersMax: number;
 }
 interface ListLockWaitsResponse {
-    readonly queues: readonly (LockQueue)[];
+    readonly queues: readonly (LockQueue$1)[];
 }
 interface SurveyLocksRequest {
     readonly maxTs: bigint;
@@ -2597,7 +2838,7 @@ declare const EntryType: {
 };
 type EntryType = (typeof EntryType)[keyof typeof EntryType];
 /** `data` is opaque to raft. For ConfChange and ConfChangeV2 it is encodeConfChange / encodeConfChangeV2. */
-interface Entry {
+interface Entry$1 {
     readonly term: Term;
     readonly index: LogIndex;
     readonly type: EntryType;
@@ -2663,7 +2904,7 @@ interface Message {
     /** Append: term of the entry before `entries`. Vote: last log term. AppendResponse with reject: hint's term. */
     readonly logTerm: Term;
     readonly index: LogIndex;
-    readonly entries: readonly Entry[];
+    readonly entries: readonly Entry$1[];
     readonly commit: LogIndex;
     readonly vote: NodeId;
     readonly reject: boolean;
@@ -2995,7 +3236,10 @@ interface LogBackupRequests {
     };
     /** Shows or changes the task. */
     ControlLogBackup: {
-        /** `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, or `recover` before an unsafe recovery. */
+        /**
+         * `status`, `start`, `resume`, which also replaces the task's `info`, `stop`, `recover` before an unsafe recovery, or `rewind` after
+         * a start from a copy of the folders.
+         */
         readonly action: string;
         /** For `resume` and `stop`: the task's revision. */
         readonly revision: bigint;
@@ -3022,10 +3266,11 @@ interface LogBackupResponses {
         readonly problems: readonly string[];
         /** The `brpb.StreamBackupError` of each store that has paused the task. */
         readonly failures: readonly Uint8Array[];
-        /** PD's time of the last step of an unsafe recovery. */
+        /** PD's time of the last step of an unsafe recovery, or of the last declared rewind. */
         readonly recoveredMs?: number | undefined;
         /** As in the response to StoreHeartbeat. */
         readonly tsoGapsMs?: readonly number[] | undefined;
+        readonly rewoundMs?: number | undefined;
     };
 }
 
@@ -3463,6 +3708,7 @@ interface StoreSurvey {
     readonly historySinceMs?: number | undefined;
     /** These three are from PD's last response to a heartbeat, also across restarts. */
     readonly tsoGapsMs?: readonly number[] | undefined;
+    readonly rewoundMs?: number | undefined;
     readonly hadLogTask?: boolean | undefined;
     readonly tsoBoundMs?: number | undefined;
 }
@@ -3718,6 +3964,8 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly hasEndedLogTask?: boolean | undefined;
         /** Times whose timestamps this history of the cluster has skipped (common/cluster/tso-gaps.ts): from, to, from, to … */
         readonly tsoGapsMs?: readonly number[] | undefined;
+        /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
+        readonly rewoundMs?: number | undefined;
         /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
         readonly historySinceMs?: number | undefined;
         readonly position?: PdPosition | undefined;
@@ -3978,107 +4226,6 @@ declare class Counts {
     metrics(): Record<string, number>;
 }
 
-/**
- * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
- *
- * - false: the write was not applied and never will be. (PartialWriteError says how much of a batch was applied.)
- * - true: the write may have been applied, or may still be. Read the key to find out.
- */
-type KarstErrorCode = 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite' | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed' | 'TooOld' | 'MissedIngest' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded';
-/** The base class of the errors that the client throws. */
-declare class KarstError extends Error {
-    readonly code: KarstErrorCode;
-    readonly name: string;
-    readonly isUndetermined: boolean;
-    constructor(code: KarstErrorCode, message: string, options?: ErrorOptions);
-}
-/** A write was sent, but its outcome is unknown. The client does not retry it unless `retryUndetermined` is set. */
-declare class UndeterminedError extends KarstError {
-    readonly name: string;
-    readonly isUndetermined = true;
-    constructor(reason: string, options?: ErrorOptions);
-}
-/** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
-declare class TimeoutError extends KarstError {
-    readonly timeoutMs: number;
-    readonly waitedFor: string;
-    readonly name = "TimeoutError";
-    constructor(timeoutMs: number, waitedFor: string);
-}
-/** The caller's signal was aborted. A write that fails with this error was not applied. */
-declare class AbortedError extends KarstError {
-    readonly name = "AbortedError";
-    constructor(options?: ErrorOptions);
-}
-/** A size or count exceeds a limit. `limit` is the limit's name, such as `keyBytesMax` (see `limits`). */
-declare class LimitExceededError extends KarstError {
-    readonly limit: string;
-    readonly actual: number;
-    readonly max: number;
-    readonly name = "LimitExceededError";
-    /** @param key  the key that is too long or whose value is too large; the message shows its beginning */
-    constructor(limit: string, actual: number, max: number, key?: Uint8Array);
-}
-/** An argument is invalid. Nothing was written. */
-declare class InvalidArgumentError extends KarstError {
-    readonly name = "InvalidArgumentError";
-    constructor(reason: string, options?: ErrorOptions);
-}
-/**
- * A watch cannot continue, because an import or a restore added versions to its range that it may have missed. Read the range again,
- * for example with a new watch that has `withState`.
- */
-declare class MissedIngestError extends KarstError {
-    readonly name = "MissedIngestError";
-    constructor(reason: string);
-}
-/** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
-declare class PartialWriteError extends KarstError {
-    readonly written: number;
-    readonly failed: number;
-    readonly unit: 'keys' | 'regions';
-    readonly name = "PartialWriteError";
-    constructor(written: number, failed: number, unit: 'keys' | 'regions', options: ErrorOptions);
-}
-/** PD did not respond in time to a request for a region, a timestamp or the list of stores. */
-declare class PdUnreachableError extends KarstError {
-    readonly name = "PdUnreachableError";
-    constructor(reason: string, options?: ErrorOptions);
-}
-/** The timestamp is below the GC safe point, so its versions may have been deleted. Reads at `safeTs` or later are possible. */
-declare class TooOldError extends KarstError {
-    readonly safeTs: bigint;
-    readonly name = "TooOldError";
-    constructor(safeTs: bigint);
-}
-/** The server at this address belongs to a different cluster. */
-declare class ClusterMismatchError extends KarstError {
-    readonly requested: string;
-    readonly actual: string;
-    readonly name = "ClusterMismatchError";
-    constructor(requested: string, actual: string);
-}
-/** The server is older than the client and does not support this request. */
-declare class UnsupportedError extends KarstError {
-    readonly name = "UnsupportedError";
-    constructor(what: string);
-}
-/** The client is not allowed to make this request. */
-declare class PermissionDeniedError extends KarstError {
-    readonly name = "PermissionDeniedError";
-    constructor(reason: string);
-}
-/** The request failed on the server and changed nothing. Also stands for errors of a newer server that this client does not know. */
-declare class RefusedError extends KarstError {
-    readonly name = "RefusedError";
-    constructor(reason: string);
-}
-/** The client was closed. A write that fails with this error was not applied. */
-declare class ClosedError extends KarstError {
-    readonly name = "ClosedError";
-    constructor();
-}
-
 /** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
 declare class Route {
     #private;
@@ -4261,13 +4408,66 @@ declare class RetryPauses {
 }
 
 /**
+ * How long stores take to respond to the requests that decide a client's commits.
+ *
+ * Such a request that is sent just before its deadline turns a timeout, after which nothing was written, into an unknown outcome. What
+ * "just before" means depends on the distance and the disks, so it is measured.
+ */
+declare class ResponseTime {
+    #private;
+    observe(ms: number): void;
+    /** The least time that must be left to send a request. It is at most a quarter of the call's limit, so a short limit still works. */
+    marginMs(limitMs: number): number;
+}
+
+/**
+ * What a client reports about its requests and transactions.
+ *
+ * `connect` publishes these messages on Node's `diagnostics_channel`. The client itself knows only this interface, because it also runs
+ * in the simulator. It builds no message while nobody subscribes. A message has no key and no value, which may be private.
+ */
+/** The message of the tracing channel `karst:request`: one request to a region with all its retries, or one wait for a timestamp. */
+interface RequestMessage {
+    /** The request's name in the wire protocol, such as `RawGet`, `KvPrewrite` or `Tso`. */
+    readonly method: string;
+    /** How often it was sent to a store. */
+    attempts: number;
+    /** The region and the store of the latest attempt. */
+    regionId?: number;
+    storeId?: number;
+    error?: unknown;
+}
+/** The message of the tracing channel `karst:transaction`. */
+interface TransactionMessage {
+    /** The method that started it. `add` counts as `transact`. */
+    readonly method: 'transact' | 'begin' | 'beginLarge';
+    /** How often the body of `transact` was run. */
+    attempts: number;
+    startTs?: bigint | undefined;
+    /** Set if it committed. */
+    commitTs?: bigint | undefined;
+    error?: unknown;
+}
+interface TraceChannel<Message> {
+    readonly hasSubscribers: boolean;
+    /** Publishes the start of an operation, and runs `start`. The operation must call `end` once, with its error if it failed. */
+    trace<T>(message: Message, start: (end: (error?: unknown) => void) => T): T;
+}
+interface Tracing {
+    readonly requests: TraceChannel<RequestMessage>;
+    readonly transactions: TraceChannel<TransactionMessage>;
+}
+/** Reports the end of a transaction. It may be called again, which does nothing. */
+type OnTxnEnd = (end: Pick<TransactionMessage, 'startTs' | 'commitTs' | 'error'>) => void;
+
+/**
  * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
  * its outcome is unknown.
  */
 type CallKind = 'read' | 'write' | 'idempotentWrite';
 /** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
 type ReadSource = ReadFrom | 'local';
-interface CallSettings {
+interface CallSettings extends TimeLimit {
     readonly kind: CallKind;
     /** The time limit for the whole call, including region lookups and retries. */
     readonly timeoutMs: number;
@@ -4282,6 +4482,8 @@ interface CallSettings {
     /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
     readonly readFrom?: ReadSource | undefined;
     readonly priority?: Priority | undefined;
+    /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
+    readonly responseTime?: ResponseTime | undefined;
 }
 /** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
 type Build<N extends RpcName> = (context: RequestContext, route: Route) => Requests[N] | undefined;
@@ -4307,6 +4509,7 @@ interface CallParts {
     readonly localStores: LocalStores;
     readonly retries: RetryPauses;
     readonly counts: Counts;
+    readonly tracing?: Tracing | undefined;
 }
 
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
@@ -4330,6 +4533,7 @@ declare class Router {
     behind(gate: Gate): Router;
     get retries(): RetryPauses;
     get counts(): Counts;
+    get tracing(): Tracing | undefined;
     get pool(): StorePool;
     get localStores(): LocalStores;
     get nowMs(): number;
@@ -4396,6 +4600,7 @@ interface ScanShape {
     readonly keysOnly: boolean;
     readonly isReverse: boolean;
     readonly pageRows: number;
+    readonly family: ValueFamily | undefined;
 }
 /**
  * The rows of a range, fetched page by page on demand. At most one page is in memory and nothing is prefetched, so you can leave the
@@ -4405,14 +4610,14 @@ interface ScanShape {
  * Keys and values are views into their page. Keeping one keeps the whole page (or 128 KiB) alive, so copy what you keep from a large
  * scan with `Uint8Array.from(value)`.
  */
-declare class RawScan implements AsyncIterable<Row> {
+declare class RawScan<R = Row> implements AsyncIterable<R> {
     #private;
     constructor(router: Router, shape: ScanShape, settings: CallSettings, warnings: Warnings);
     /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-    toArray(): Promise<Row[]>;
-    [Symbol.asyncIterator](): AsyncIterableIterator<Row>;
+    toArray(): Promise<R[]>;
+    [Symbol.asyncIterator](): AsyncIterableIterator<R>;
     /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-    pages(): AsyncGenerator<Row[], void, undefined>;
+    pages(): AsyncGenerator<R[], void, undefined>;
 }
 
 interface ReadOptions {
@@ -4442,15 +4647,25 @@ interface ScanOptions extends ReadOptions {
     /** The number of rows to fetch per request. Default 1024. */
     readonly pageRows?: number;
 }
-interface Swap {
+interface Swap<V = Uint8Array> {
     readonly swapped: boolean;
     /** The value before the operation, whether or not it was swapped. undefined if the key did not exist. */
-    readonly previous: Uint8Array | undefined;
+    readonly previous: V | undefined;
 }
-type PutPair = readonly [key: RawKeyInput, value: Bytes] | {
-    readonly key: RawKeyInput;
+type PutPair = readonly [key: Plain<RawKeyInput>, value: Bytes] | {
+    readonly key: Plain<RawKeyInput>;
     readonly value: Bytes;
     readonly ttlSeconds?: number;
+};
+/** A pair whose key has a codec. */
+type ValuePair<In> = readonly [key: ValueKey<RawKey, unknown, In>, value: Input<In>] | {
+    readonly key: ValueKey<RawKey, unknown, In>;
+    readonly value: Input<In>;
+    readonly ttlSeconds?: number;
+};
+type ValueScan$1<V, In, Value = V> = RawScan<ValueRow<ValueKey<RawKey, V, In>, Value>>;
+type WithValues$1 = ScanOptions & {
+    readonly keysOnly?: false;
 };
 /**
  * The key-value API without transactions. Each single-key operation is linearizable. Batches and scans are not atomic across regions.
@@ -4461,6 +4676,7 @@ type PutPair = readonly [key: RawKeyInput, value: Bytes] | {
  *
  * Methods reject only with KarstError:
  * - InvalidArgument, LimitExceeded: nothing was sent.
+ * - InvalidValue: a codec rejected a value, and nothing was written.
  * - Timeout, Aborted, PdUnavailable, Closed: nothing was written.
  * - PartialWrite: a batch or range was written in some regions only.
  * - Undetermined: the write may have been applied.
@@ -4471,10 +4687,14 @@ declare class RawClient {
     /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
     static overSharedSpace(raw: RawClient): RawClient;
     /** @returns undefined if the key does not exist or has expired */
-    get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: RawKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    put(key: RawKeyInput, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>;
-    put(key: RawKeyInput, value: Bytes, options?: PutOptions): Promise<void>;
+    get<V>(key: ValueKey<RawKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
+    get<V>(key: ValueKey<RawKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
+    get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<RawKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options: PutOptions & ExplainOption): Promise<Explained<undefined>>;
+    put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options?: PutOptions): Promise<void>;
+    put(key: Plain<RawKeyInput>, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>;
+    put(key: Plain<RawKeyInput>, value: Bytes, options?: PutOptions): Promise<void>;
     delete(key: RawKeyInput, options?: WriteOptions): Promise<void>;
     /** @returns the seconds left, 0 if the key does not expire, or undefined if it does not exist */
     getTtl(key: RawKeyInput, options?: ReadOptions): Promise<number | undefined>;
@@ -4482,90 +4702,41 @@ declare class RawClient {
      * Writes `value` if the key's value equals `expected`. With `expected` undefined, writes it if the key does not exist. Never retried
      * after an unknown outcome.
      */
-    compareAndSwap(key: RawKeyInput, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap>;
+    compareAndSwap<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In> | undefined, value: Input<In>, options?: CasOptions): Promise<Swap<V>>;
+    compareAndSwap(key: Plain<RawKeyInput>, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap>;
     /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
-    putIfAbsent(key: RawKeyInput, value: Bytes, options?: CasOptions): Promise<Swap>;
+    putIfAbsent<V, In>(key: ValueKey<RawKey, V, In>, value: Input<In>, options?: CasOptions): Promise<Swap<V>>;
+    putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>;
     /** Deletes the key if its value equals `expected`. */
-    compareAndDelete(key: RawKeyInput, expected: Bytes, options?: ReadOptions): Promise<Swap>;
+    compareAndDelete<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In>, options?: ReadOptions): Promise<Swap<V>>;
+    compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const Keys extends readonly RawKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet(keys: readonly Plain<RawKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /**
      * Writes many pairs. Only each single request is atomic: up to 1024 keys or 512 KiB in one region. If a key appears twice, the last
      * value wins.
      */
+    batchPut<In>(pairs: readonly (PutPair | ValuePair<In>)[], options?: PutOptions): Promise<void>;
     batchPut(pairs: readonly PutPair[], options?: PutOptions): Promise<void>;
     /** Deletes many keys. Like `batchPut`, it is not atomic across requests. */
     batchDelete(keys: readonly RawKeyInput[], options?: WriteOptions): Promise<void>;
     /** Scans in ascending key order: `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. */
-    scan(range?: KeyRangeInput<RawKeyInput>, options?: ScanOptions): RawScan;
+    scan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan;
+    scan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues$1): ValueScan$1<V, In>;
+    scan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan$1<V, In, V | undefined>;
+    scan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
-    reverseScan(range?: KeyRangeInput<RawKeyInput>, options?: ScanOptions): RawScan;
+    reverseScan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan;
+    reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues$1): ValueScan$1<V, In>;
+    reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan$1<V, In, V | undefined>;
+    reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
     /**
      * Deletes [start, end) or a prefix, region by region. The timeout covers all regions. The range needs a prefix or at least one
      * non-empty bound; `{ prefix: '' }` deletes all raw keys of the keyspace.
      */
     deleteRange(range: KeyRangeInput<RawKeyInput>, options?: WriteOptions): Promise<void>;
-}
-
-interface TxnScanOptions {
-    /** The maximum number of rows. Default: all. */
-    readonly limit?: number;
-    /** Return keys with empty values. */
-    readonly keysOnly?: boolean;
-    /** The number of rows to fetch per request. Default 1024. */
-    readonly pageRows?: number;
-    /** The time limit for each page. */
-    readonly timeoutMs?: number;
-    readonly signal?: AbortSignal;
-}
-/** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
-declare class TxnScan implements AsyncIterable<Row> {
-    #private;
-    /** @param onRow  called for each row that an iterator returns */
-    constructor(open: () => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, limit?: number, onRow?: () => void);
-    /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-    toArray(): Promise<Row[]>;
-    [Symbol.asyncIterator](): AsyncIterableIterator<Row>;
-    /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-    pages(): AsyncGenerator<Row[], void, undefined>;
-}
-
-/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
-interface Attempt {
-    readonly count: number;
-    /** The monotonic deadline of all attempts. */
-    readonly untilMs?: number;
-    /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
-    readonly contended: readonly Uint8Array[];
-    /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
-    interruption?: KarstError | undefined;
-    pendingCommit?: Promise<unknown> | undefined;
-    /** `commit` was called and has not definitely failed. */
-    mayBeCommitted?: boolean;
-    /** The wire keys of a commit that failed. */
-    written?: readonly Uint8Array[];
-}
-
-/**
- * The work that `client.close()` waits for: background tasks (commits of secondary keys, lock resolution, rollbacks) and operations
- * that are taking locks. If a task fails, the next client that meets the lock resolves it.
- */
-declare class Background {
-    #private;
-    constructor(tasksMax?: number);
-    get isIdle(): boolean;
-    /** The task limit is reached, so a caller that adds a task now should wait for that task. */
-    get isFull(): boolean;
-    /** @returns when the task has ended; never rejects */
-    run(task: () => Promise<unknown>): Promise<void>;
-    /**
-     * Runs a foreground operation that may leave locks. It must start its own cleanup before it settles.
-     * @param onClose  interrupts the operation when the client is closed
-     */
-    hold<T>(operation: () => Promise<T>, onClose?: () => void): Promise<T>;
-    interrupt(): void;
-    /** Resolves when nothing is running, including tasks that other tasks have started meanwhile. */
-    drained(): Promise<void>;
 }
 
 /**
@@ -4671,8 +4842,10 @@ type TxnRpc = keyof TxnRequests;
 interface Deadline {
     /** The deadline, in monotonic time. */
     readonly atMs: number;
-    /** The timeout that the caller passed, for the error message. */
+    /** The timeout that the caller passed. */
     readonly timeoutMs: number;
+    /** The transaction's `withinMs`, if that ends first. Errors then report it. */
+    readonly givenMs?: number | undefined;
     readonly signal: AbortSignal | undefined;
     /** The priority of all requests of the operation. */
     readonly priority?: Priority | undefined;
@@ -4707,9 +4880,12 @@ declare class TxnCalls {
     isShortcutFor(keys: readonly Uint8Array[]): boolean;
     /** An estimate of PD's time, based on a timestamp that is at most a second old. */
     recent(deadline: Deadline): Promise<Ts>;
-    deadline(timeoutMs: number, signal?: AbortSignal, latestMs?: number, priority?: Priority): Deadline;
+    /** @param whole  the deadline of the whole transaction */
+    deadline(timeoutMs: number, signal?: AbortSignal, whole?: Deadline, priority?: Priority): Deadline;
+    /** The deadline of a wait after which a request must still have time to decide a commit. */
+    beforeCommit(deadline: Deadline): Deadline;
     /** @throws AbortedError, TimeoutError */
-    settings(kind: CallKind, { atMs, timeoutMs: given, signal, priority }: Deadline, obstacle?: string): CallSettings;
+    settings(kind: CallKind, deadline: Deadline, obstacle?: string): CallSettings;
     /** @throws AbortedError, TimeoutError */
     reading(deadline: Deadline, readFrom: ReadSource | undefined, kind?: CallKind): CallSettings;
     /** Sends a request to the region of the wire key `key`. */
@@ -4727,6 +4903,74 @@ declare class TxnCalls {
     backoff(): Backoff;
     /** @param obstacle  what the caller waits for, reported if the deadline expires */
     pause(ms: number, deadline: Deadline, obstacle: string): Promise<void>;
+}
+
+/** The state that `transact` shares with the transaction of one attempt. The transaction sets the mutable fields. */
+interface Attempt {
+    readonly count: number;
+    /** The deadline of all attempts. */
+    readonly whole?: Deadline;
+    /** Set for a traced transaction of `begin`. */
+    readonly onEnd?: OnTxnEnd | undefined;
+    /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
+    readonly contended: readonly Uint8Array[];
+    /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
+    interruption?: KarstError | undefined;
+    pendingCommit?: Promise<unknown> | undefined;
+    /** `commit` was called and has not definitely failed. */
+    mayBeCommitted?: boolean;
+    /** What `commit` returned. */
+    commitTs?: bigint;
+    /** The wire keys of a commit that failed. */
+    written?: readonly Uint8Array[];
+}
+
+/**
+ * The work that `client.close()` waits for: background tasks (commits of secondary keys, lock resolution, rollbacks) and operations
+ * that are taking locks. If a task fails, the next client that meets the lock resolves it.
+ */
+declare class Background {
+    #private;
+    constructor(tasksMax?: number);
+    get isIdle(): boolean;
+    /** The task limit is reached, so a caller that adds a task now should wait for that task. */
+    get isFull(): boolean;
+    /** @returns when the task has ended; never rejects */
+    run(task: () => Promise<unknown>): Promise<void>;
+    /**
+     * Runs a foreground operation that may leave locks. It must start its own cleanup before it settles.
+     * @param onClose  interrupts the operation when the client is closed
+     */
+    hold<T>(operation: () => Promise<T>, onClose?: () => void): Promise<T>;
+    interrupt(): void;
+    /** Resolves when nothing is running, including tasks that other tasks have started meanwhile. */
+    drained(): Promise<void>;
+}
+
+interface CommitTsOption {
+    /** Return the result together with a commit timestamp. */
+    readonly withCommitTs: true;
+}
+/** A value and the commit timestamp of the transaction that wrote it. */
+interface Versioned<V> {
+    readonly value: V | undefined;
+    /** undefined if the key does not exist, or if the value is a write of the reading transaction. */
+    readonly commitTs: bigint | undefined;
+}
+/** The result of `transact` with `withCommitTs`. */
+interface Committed<T> {
+    /** What the body returned. */
+    readonly value: T;
+    /** What `commit` returned. 0 if the body rolled back. */
+    readonly commitTs: bigint;
+}
+/** What a get returns besides the value. */
+interface Extras {
+    readonly isExplained: boolean;
+    readonly withCommitTs: boolean;
+}
+interface Found extends Explained<Uint8Array | undefined> {
+    readonly commitTs?: bigint | undefined;
 }
 
 /** The callbacks of the transaction that owns the locks. */
@@ -4757,6 +5001,35 @@ declare class Keeper {
     keep(txn: LockHolder): void;
     leave(txn: LockHolder): void;
     close(): void;
+}
+
+interface TxnScanOptions {
+    /** The maximum number of rows. Default: all. */
+    readonly limit?: number;
+    /** Return keys with empty values. */
+    readonly keysOnly?: boolean;
+    /** The number of rows to fetch per request. Default 1024. */
+    readonly pageRows?: number;
+    /** The time limit for each page. */
+    readonly timeoutMs?: number;
+    readonly signal?: AbortSignal;
+}
+type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>;
+/** A scan over keys with a codec. */
+type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In>, Value>>;
+type WithValues = TxnScanOptions & {
+    readonly keysOnly?: false;
+};
+/** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */
+declare class TxnScan<R = Row> implements AsyncIterable<R> {
+    #private;
+    /** @param onRow  called for each row that an iterator returns */
+    constructor(open: () => AsyncGenerator<Row[], void, undefined>, warnings: Warnings, { limit, keysOnly }: ScanSettings, family: ValueFamily | undefined, onRow?: () => void);
+    /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
+    toArray(): Promise<R[]>;
+    [Symbol.asyncIterator](): AsyncIterableIterator<R>;
+    /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
+    pages(): AsyncGenerator<R[], void, undefined>;
 }
 
 /** The transactions whose locks a snapshot's reads skip (`resolved`) or read through (`committed`). */
@@ -4835,6 +5108,7 @@ interface ReadAccess {
     readonly warnings: Warnings;
     /** Undefined except in a pessimistic transaction. */
     readonly plainReads: PlainReads | undefined;
+    readonly isPessimistic: boolean;
     reads(options: ReadOptions): Promise<SnapshotReads>;
     deadline(options: ReadOptions): Deadline;
     /** What a transaction reads in a range of wire keys instead of the snapshot, in key order. */
@@ -4843,6 +5117,8 @@ interface ReadAccess {
     /** Keeps a transaction from counting as idle while a page is fetched. */
     pages<T>(pages: AsyncGenerator<T, void>): AsyncIterable<T>;
 }
+/** Reads at a transaction's commit timestamp, and throws to roll the transaction back. */
+type CommitCheck = (reads: SnapshotReads, deadline: Deadline) => Promise<void>;
 type ReadAt = Requests['KvGet']['at'];
 interface Page {
     readonly rows: Row[];
@@ -4857,7 +5133,7 @@ declare class SnapshotReads implements Passes {
     resolved: readonly Ts[];
     committed: readonly Ts[];
     constructor(calls: TxnCalls, resolver: LockResolver, ts: Ts, { isOwn, readFrom }?: SnapshotSource);
-    get(key: Uint8Array, deadline: Deadline, isExplained?: boolean): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Uint8Array, deadline: Deadline, { isExplained, withCommitTs }?: Extras): Promise<Found>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]>;
     /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */
@@ -4866,7 +5142,7 @@ declare class SnapshotReads implements Passes {
     reading(deadline: Deadline): CallSettings;
     /** Resolves the locks that blocked a read sent by another module. Resend the read afterwards, with a new `readAt`. */
     pass(errors: readonly KeyError[], deadline: Deadline, backoff: Backoff): Promise<void>;
-    readAt(): ReadAt;
+    readAt(needCommitTs?: boolean): ReadAt;
 }
 
 /** Chooses the timestamps of stale reads: PD's last timestamp, plus the monotonic time since, minus `agoMs`. It reads no wall clock. */
@@ -4911,14 +5187,40 @@ declare class Snapshot {
     /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
     get ts(): bigint | undefined;
     /** @returns undefined if the key does not exist */
-    get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
-    scan(range?: KeyRangeInput<TxnKeyInput>, options?: TxnScanOptions): TxnScan;
+    scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
-    reverseScan(range?: KeyRangeInput<TxnKeyInput>, options?: TxnScanOptions): TxnScan;
+    reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+}
+
+/** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
+interface Fence {
+    readonly name: string;
+    /** A string is the token in decimal digits, as in `JSON.stringify(lock)`. */
+    readonly token: bigint | string;
+}
+interface FenceOption {
+    /**
+     * Commit only while these locks are held with these tokens, and else fail with LockLostError. Up to 16. Such a transaction always
+     * commits in two phases. It does not conflict with renewals, or with other transactions that have the same fence.
+     */
+    readonly fence?: Fence | readonly Fence[];
 }
 
 /**
@@ -4984,15 +5286,22 @@ interface TxnTicket {
     readonly startTs: bigint;
     readonly primary: Uint8Array;
 }
+/** A ticket as `JSON.stringify` writes it for a CommitUndeterminedError. */
+interface TxnTicketJson {
+    readonly startTs: string;
+    readonly primary: {
+        readonly hex: string;
+    };
+}
 /** The commit request was sent, but its outcome is unknown. `client.fateOf(error)` returns the outcome, deciding it if needed. */
-declare class CommitUndeterminedError extends UndeterminedError implements TxnTicket {
+declare class CommitUndeterminedError extends UndeterminedError$1 implements TxnTicket {
     readonly startTs: bigint;
     readonly primary: Uint8Array;
     readonly name = "CommitUndeterminedError";
     constructor(startTs: bigint, primary: Uint8Array, reason: string, options?: ErrorOptions);
 }
 
-interface TxnOptions {
+interface TxnOptions extends FenceOption {
     /** Lock keys in `getForUpdate` and `lock`, so that other writers wait. Default false: conflicts are detected at commit. */
     readonly pessimistic?: boolean;
     /** `snapshot` (the default): all reads use one timestamp. `committed`: each read uses a new one (read committed). */
@@ -5037,6 +5346,8 @@ interface TransactOptions extends TxnOptions {
     /** Called before each retry, with the error and the number of attempts so far. */
     readonly onRetry?: (error: RetryableTxnError, attempts: number) => void;
 }
+/** The options of `client.add`. */
+type AddOptions = ReadOptions & Pick<TxnOptions, 'fence'>;
 
 interface TxnServices extends TxnContext {
     readonly keeper: Keeper;
@@ -5059,6 +5370,8 @@ declare class Transaction {
     static accessOf(txn: Transaction): ReadAccess;
     /** @internal Runs a call that consists of several operations, such as the write of a table's row. The commit waits for all of it. */
     static track<T>(txn: Transaction, call: () => Promise<T>): Promise<T>;
+    /** @internal Makes the commit depend on what `check` reads at the commit timestamp. It must not read a key that `txn` writes. */
+    static checkAtCommit(txn: Transaction, check: CommitCheck): void;
     /** @internal Waits for the calls that were not awaited, as `commit` does. @returns undefined if there is nothing to wait for */
     static finishWork(txn: Transaction): Promise<void> | undefined;
     /** The start timestamp. undefined before the first read, lock or commit. */
@@ -5068,28 +5381,49 @@ declare class Transaction {
      * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
      * @returns undefined if the key does not exist
      */
-    get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
-    scan(range?: KeyRangeInput<TxnKeyInput>, options?: TxnScanOptions): TxnScan;
+    scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
-    reverseScan(range?: KeyRangeInput<TxnKeyInput>, options?: TxnScanOptions): TxnScan;
+    reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
-    put(key: TxnKeyInput, value: Bytes): void;
+    put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void;
+    put(key: Plain<TxnKeyInput>, value: Bytes): void;
     /**
      * Like `put`, for a key that must not exist yet.
      * @throws KeyExistsError if the key is already known to exist; otherwise `commit` rejects with it
      */
-    insert(key: TxnKeyInput, value: Bytes): void;
+    insert<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void;
+    insert(key: Plain<TxnKeyInput>, value: Bytes): void;
     /** Buffers a delete until `commit`. */
     delete(key: TxnKeyInput): void;
+    /**
+     * Adds to a counter, which starts at 0, and returns its new value. It locks the key until the transaction ends, so concurrent adds
+     * queue and do not conflict. A key without a codec holds decimal digits.
+     */
+    add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: LockOptions): Promise<number>;
+    add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: LockOptions): Promise<bigint>;
     /**
      * Reads a key and protects it from other writers. A pessimistic transaction locks the key until it ends, and gets the latest value.
      * An optimistic one gets the snapshot's value, and its commit fails if the key has changed.
      */
-    getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<Uint8Array | undefined>;
+    getForUpdate<V>(key: ValueKey<TxnKey, V, never>, options?: LockOptions): Promise<V | undefined>;
+    getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>;
     /** Protects many keys as `getForUpdate` does. If it fails, it has locked none of them, except perhaps the transaction's first key. */
     lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void>;
     /**
@@ -5106,45 +5440,8 @@ declare class Transaction {
     commit(options?: ReadOptions): Promise<bigint>;
     /** Releases the locks and discards the writes. Idempotent, and never rejects: a lock that cannot be released expires. */
     rollback(): Promise<void>;
-}
-
-interface LargeTxnOptions extends ReadOptions {
-    /** How long its locks remain if this process dies. Default 20 s, minimum 1 s. */
-    readonly lockTtlMs?: number;
-    /** After this long without use, the transaction is rolled back with a warning. Default 60 s. */
-    readonly idleMs?: number;
-    /** How many bytes of writes to buffer before a flush. As much again may be in flight. Default 8 MiB, maximum 64 MiB. */
-    readonly flushBytes?: number;
-}
-/**
- * A transaction whose writes need not fit into memory. They are flushed to the stores as they accumulate, and stay invisible until
- * `commit`. Use it for bulk loads and migrations; small transactions are faster with `begin`.
- *
- * Await each write: it resolves immediately unless the flushes have fallen behind. A key is locked from its flush on, so other writers
- * of that key wait or get a write conflict. A flush waits for the locks of other transactions.
- */
-declare class LargeTransaction {
-    #private;
-    constructor(services: TxnServices, options: LargeTxnOptions);
-    get isOpen(): boolean;
-    /** @throws the error that ended the transaction, which may come from an earlier write */
-    put(key: TxnKeyInput, value: Bytes): Promise<void>;
-    delete(key: TxnKeyInput): Promise<void>;
-    get(key: TxnKeyInput, options?: ReadOptions): Promise<Uint8Array | undefined>;
-    /** @returns the values in the order of `keys`, with undefined for each missing key */
-    batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
-    scan(range?: KeyRangeInput<TxnKeyInput>, options?: TxnScanOptions): TxnScan;
-    /** Like `scan`, in descending key order. The range is still [start, end). */
-    reverseScan(range?: KeyRangeInput<TxnKeyInput>, options?: TxnScanOptions): TxnScan;
-    /**
-     * Commits all writes atomically. After CommitUndeterminedError, call `fateOf`; after any other error, nothing was written.
-     * `timeoutMs` and `signal` also cover the last flushes. By default each flush has 60 s.
-     * @returns the commit timestamp, or 0 if nothing was written
-     */
-    commit(options?: ReadOptions): Promise<bigint>;
-    /** Discards the writes and releases the locks. Idempotent, and never rejects: a lock that cannot be released expires. */
-    rollback(): Promise<void>;
+    /** For `await using`: rolls back, unless the transaction has ended. */
+    [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** One GC barrier at PD for all watches of a client: old versions stay until the slowest watch has delivered them. */
@@ -5173,14 +5470,14 @@ declare class WatchBlockers {
 }
 
 /** A committed change of one key. */
-interface Change {
-    readonly key: Uint8Array;
+interface Change<V = Uint8Array, K = Uint8Array> {
+    readonly key: K;
     /** undefined if the key was deleted. */
-    readonly value: Uint8Array | undefined;
+    readonly value: V | undefined;
     /** The commit timestamp, which all changes of one transaction share. */
     readonly commitTs: bigint;
     /** Only with the option `withOldValues`: the value before this change, or undefined if the key did not exist. */
-    readonly oldValue?: Uint8Array | undefined;
+    readonly oldValue?: V | undefined;
 }
 /** A position in the changes, ordered by timestamp and then by engine key. An empty key means after all changes at `ts`. */
 interface Cursor {
@@ -5236,6 +5533,28 @@ declare class Listener {
     poll(): Batch | Error | 'behind' | undefined;
 }
 
+/** What `watch.transactions()` delivers. */
+interface WatchEvent<C = Change> {
+    /**
+     * - `state`: a page of the keys that existed when the watch began. Only with `withState`.
+     * - `ready`: the initial state is complete. Only with `withState`, once, and without changes.
+     * - `commit`: all changes that a transaction made in the watched range. Transactions with the same commit timestamp arrive together.
+     */
+    readonly type: 'state' | 'ready' | 'commit';
+    /** In key order. */
+    readonly changes: readonly C[];
+    readonly commitTs: bigint;
+    /** Pass it as `from` to continue after this event. undefined for `state`, which cannot be resumed. */
+    readonly position: string | undefined;
+}
+interface WatchTransactionsOptions {
+    /** The most memory for the changes of one transaction: keys, values and 64 bytes for each change. Default 64 MiB. */
+    readonly bytesMax?: number;
+}
+
+/** Converts a change for the consumer. undefined skips the change, and an exception ends the watch. */
+type ChangeDecoder<C> = (change: Change) => C | undefined | Promise<C | undefined>;
+
 interface WatchOptions {
     /** Watch the keys with this prefix. Alternatives: the range [`start`, `end`), or a single `key`. Default: all keys. */
     readonly prefix?: TxnKeyInput;
@@ -5243,10 +5562,10 @@ interface WatchOptions {
     readonly end?: TxnKeyInput;
     readonly key?: TxnKeyInput;
     /**
-     * Start after this change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch, pass its
-     * `resolvedTs` or the last change that you processed.
+     * Start after this position or change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch,
+     * pass its `position` or the last change that you processed.
      */
-    readonly from?: bigint | Pick<Change, 'key' | 'commitTs'>;
+    readonly from?: string | bigint | Pick<Change, 'key' | 'commitTs'>;
     /**
      * First deliver the existing keys as puts at the watch's start timestamp, then the changes. Cannot be combined with `from`. The
      * initial state cannot be resumed: if the watch ends while `resolvedTs` is 0, start again.
@@ -5256,6 +5575,12 @@ interface WatchOptions {
     readonly withOldValues?: boolean;
     readonly signal?: AbortSignal;
 }
+/** The options of a watch whose key or range has a codec. */
+type ValueWatchOptions<V, In = V> = Omit<WatchOptions, 'prefix' | 'start' | 'end' | 'key'> & (ValueRange<TxnKey, V, In> | {
+    readonly key: ValueKey<TxnKey, V, In>;
+});
+/** A watch that delivers decoded values. */
+type ValueWatch<V, In = V> = Watch<Change<V, ValueKey<TxnKey, V, In>>>;
 /** What the watches of one client share. */
 declare class WatchFeeds {
     #private;
@@ -5272,6 +5597,8 @@ declare class WatchFeeds {
     join(range: Range, from: Ts, withOldValues: boolean): Listener | undefined;
     closeAll(): void;
 }
+/** Rejects if a watch cannot start at this timestamp. */
+type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>;
 interface Range {
     readonly start: Uint8Array;
     readonly end: Uint8Array;
@@ -5282,13 +5609,291 @@ interface Range {
  * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
  * writes by an unsafe recovery or a start from a copy of its folders.
  */
-declare class Watch implements AsyncIterable<Change> {
+declare class Watch<C = Change> implements AsyncIterable<C> {
     #private;
     constructor(feeds: WatchFeeds, options: WatchOptions);
+    /** @internal Makes a watch that has not been iterated deliver what `decode` returns for each change. */
+    static decoding<T>(watch: Watch, decode: ChangeDecoder<T>, checkStart?: StartCheck): Watch<T>;
     /** Everything committed up to this timestamp has been delivered, so a new watch can resume from it. 0: nothing yet. */
     get resolvedTs(): bigint;
+    /**
+     * The place after the last change or transaction that was delivered. It is a string, so it can be stored in JSON. Pass it as `from` to
+     * continue there. undefined until the watch has its start timestamp, and has delivered all of its initial state.
+     */
+    get position(): string | undefined;
     /** @throws InvalidArgumentError if the watch was already iterated */
-    [Symbol.asyncIterator](): AsyncIterableIterator<Change>;
+    [Symbol.asyncIterator](): AsyncIterableIterator<C>;
+    /**
+     * Delivers the changes in whole transactions, and marks the end of the initial state. Use it instead of iterating the watch itself.
+     * A transaction above `bytesMax` ends the watch with LimitExceededError, and `position` is then just before it.
+     * @throws InvalidArgumentError if the watch was already iterated
+     */
+    transactions(options?: WatchTransactionsOptions): AsyncIterableIterator<WatchEvent<C>>;
+    /** Ends the watch. A loop over it ends without an error, and gets no further change. Idempotent. */
+    close(): void;
+    [Symbol.dispose](): void;
+}
+
+interface Holder {
+    readonly ticket: bigint;
+    readonly token: bigint;
+    /** What the leader of an election has announced. Empty for a plain lock. */
+    readonly value: string;
+}
+interface Entry {
+    /** The start timestamp of the transaction that wrote the entry, so it differs with each renewal. */
+    readonly beat: bigint;
+    readonly ttlMs: number;
+}
+
+/** A lock's records in one snapshot. */
+interface QueueState {
+    readonly ts: bigint;
+    readonly holder: Holder | undefined;
+    readonly entries: ReadonlyMap<bigint, Entry>;
+}
+declare class QueueView {
+    #private;
+    /** The view includes the commits up to this timestamp. 0: nothing was read yet. */
+    ts: bigint;
+    holder: Holder | undefined;
+    get tickets(): Iterable<bigint>;
+    /**
+     * The ticket at which a scan can begin. Below it lie the deleted entries of earlier contenders, which stay until GC. An entry that
+     * appears there later is overtaken until a watch reports it, which affects only the order.
+     */
+    get floor(): bigint;
+    /** When the next entry expires, in monotonic time. A holder without an entry has expired. */
+    get expiresAtMs(): number;
+    load({ ts, holder, entries }: QueueState, nowMs: number): void;
+    set(ticket: bigint, entry: Entry | undefined, nowMs: number): void;
+    /** Whether this version of an entry may be deleted. */
+    hasExpired(ticket: bigint, { beat }: Entry, nowMs: number): boolean;
+    /**
+     * Whether an entry is probably dead. This is the only use of PD's time. It makes a caller stay to find out, and never expires anything.
+     * @param aboutTs  an estimate of PD's time
+     */
+    isOverdue(ticket: bigint, nowMs: number, aboutTs: bigint): boolean;
+}
+
+declare class LockQueue {
+    #private;
+    readonly name: string;
+    readonly services: TxnServices;
+    readonly view: QueueView;
+    constructor(services: TxnServices, feeds: WatchFeeds, name: string);
+    get nowMs(): number;
+    /** @throws LimitExceededError */
+    enter(ticket: bigint): void;
+    exit(ticket: bigint): void;
+    /** Whether the lock seems free for one of this client's tickets. */
+    isTurn(ticket: bigint): boolean;
+    isOverdue(ticket: bigint): boolean;
+    /** Whether the holder and all waiters before `ticket` are probably dead. */
+    isAbandoned(ticket: bigint): boolean;
+    /** Dead contenders do not count, or nobody could join to evict them. @throws LimitExceededError */
+    checkLength(ticket: bigint): void;
+    /** Runs one attempt of a transaction on the lock's keys. */
+    attempt<T>(withinMs: number, signal: AbortSignal | undefined, body: (txn: Transaction) => Promise<T>): Promise<T>;
+    readHolder(txn: Transaction): Promise<Holder | undefined>;
+    /** Reads the holder and the entries, and updates the view. */
+    read(txn: Transaction): Promise<QueueState>;
+    /** Resolves when `isDue` holds after a change, at the monotonic time `atMs`, or when `signal` aborts. @throws the queue's failure */
+    until(isDue: () => boolean, atMs: number, signal: AbortSignal): Promise<void>;
+    /** Resolves after `ms`, or when `signal` aborts or the client's connections close. */
+    sleep(ms: number, signal?: AbortSignal): Promise<void>;
+    /** Keeps the view current and evicts expired entries, until the returned function is called. The view must have been read. */
+    follow(): () => void;
+    readonly stop: () => void;
+}
+
+declare class Contender {
+    #private;
+    /** 0 until the lock is granted. */
+    token: bigint;
+    /** @param onEnd  called once, when the contender has stopped */
+    constructor(queue: LockQueue, ttlMs: number, value: string, onEnd: () => void);
+    get name(): string;
+    get value(): string;
+    /** Checks the clock first, because the timer is late after a pause. */
+    get signal(): AbortSignal;
+    /** @returns false if living contenders are still ahead after `waitMs` */
+    acquire(waitMs: number): Promise<boolean>;
+    /** Replaces the announced value, after earlier calls. It retries until it succeeds or the lock is lost. @throws LockLostError */
+    proclaim(value: string): Promise<void>;
+    /** Ends a wait with `error`, or a tenure with `reason`. */
+    interrupt(error: Error, reason: string): void;
+    /** Stops, and deletes the records. Never rejects: what cannot be deleted expires. */
+    leave(): Promise<void>;
+}
+
+/**
+ * A distributed lock that this process has acquired. The client renews it until `release`.
+ *
+ * A process can be paused for longer than any lease, and then acts before it learns that it has lost the lock. So pass the lock as the
+ * `fence` of each transaction that needs it: `client.transact(body, { fence: lock })`.
+ */
+declare class Lock implements Fence {
+    #private;
+    readonly name: string;
+    /** The fencing token. Each holder of a lock has a higher one than all earlier holders. */
+    readonly token: bigint;
+    /** @internal */
+    constructor(contender: Contender);
+    /**
+     * Aborts when the lock is released or may be lost, with a LockLostError as its reason. If renewals fail, it aborts a fifth of `ttlMs`
+     * before another client can take the lock, provided that this process is running.
+     */
+    get signal(): AbortSignal;
+    /** Whether the lease is still running, by this process's monotonic clock. It may end before the next statement. */
+    get isHeld(): boolean;
+    /** Aborts `signal`, and passes the lock to the next waiter. Idempotent, and never rejects: a lock that cannot be released expires. */
+    release(): Promise<void>;
+    [Symbol.asyncDispose](): Promise<void>;
+    /** A `fence` for another process. */
+    toJSON(): {
+        readonly name: string;
+        readonly token: string;
+    };
+}
+
+interface TryLockOptions {
+    /** How long the lock outlives a holder that has died, from 1 s to 1 h. Default 10 s. The client renews it four times as often. */
+    readonly ttlMs?: number;
+    /** Ends the wait with AbortedError. It has no effect once the lock is acquired. */
+    readonly signal?: AbortSignal;
+}
+interface AcquireOptions extends TryLockOptions {
+    /**
+     * How long to wait for the holder and earlier waiters. Default: without a limit, also through outages. If all of them have missed
+     * their renewals when the time is over, the call stays until one renews or all expire, for at most their `ttlMs`.
+     */
+    readonly waitMs?: number;
+}
+declare class Locks {
+    #private;
+    readonly services: TxnServices;
+    constructor(services: TxnServices, feeds: WatchFeeds);
+    lock(name: string, options?: AcquireOptions): Promise<Lock>;
+    tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
+    withLock<T>(name: string, body: (lock: Lock) => Promise<T> | T, options?: AcquireOptions): Promise<T>;
+    /** @param call  the public method, for warnings */
+    acquire(call: string, name: string, options: AcquireOptions, value: string): Promise<Contender>;
+    /**
+     * Returns a lock's queue for use until `end` is called, once.
+     * @param interrupt  called if `signal` aborts or the client is closed before that
+     * @throws ClosedError, AbortedError, InvalidArgumentError
+     */
+    use(name: string, signal: AbortSignal | undefined, interrupt: (error: Error) => void): {
+        readonly queue: LockQueue;
+        readonly end: () => void;
+        readonly ignoreSignal: () => void;
+    };
+    /** Ends the waits and observations, and starts to release the locks as background work. */
+    close(): void;
+}
+
+/** The leader of an election, as others see it. As a `fence`, it requires that this leader is still in office. */
+interface Leader extends Fence {
+    readonly token: bigint;
+    /** What the leader has announced, such as its address. */
+    readonly value: string;
+}
+/** The lock that the winner of an election holds. */
+declare class Leadership extends Lock {
+    #private;
+    /** @internal */
+    constructor(contender: Contender);
+    /** The announced value. */
+    get value(): string;
+    /** Announces another value, and keeps the token. It retries until it succeeds, or rejects with LockLostError. */
+    proclaim(value: string): Promise<void>;
+    /** The same as `release`. */
+    resign(): Promise<void>;
+}
+interface ObserveOptions {
+    /** Ends the observation with AbortedError. */
+    readonly signal?: AbortSignal;
+}
+/** The leaders of an election, for `for await`. Leaving the loop ends it. */
+interface LeaderWatch extends AsyncIterableIterator<Leader | undefined> {
+    /** Ends a loop over it without an error. Idempotent. */
+    close(): void;
+    [Symbol.dispose](): void;
+}
+/** A leader election. It shares its name, its queue and its tokens with the lock of that name. */
+declare class Election {
+    #private;
+    readonly name: string;
+    /** @internal */
+    constructor(locks: Locks, name: string);
+    /**
+     * Waits until this candidate is the leader. Candidates win in the order of their calls.
+     * @param value  what observers see, such as this process's address; at most 4 KiB
+     * @throws LockBusyError after `waitMs`
+     */
+    campaign(value: string, options?: AcquireOptions): Promise<Leadership>;
+    /**
+     * The current leader, or undefined if there is none. If the leader has missed its renewals, the call first waits until it renews or
+     * expires. That takes at most the leader's `ttlMs`, in addition to the timeout.
+     */
+    leader(options?: ReadOptions): Promise<Leader | undefined>;
+    /**
+     * Delivers the current leader, and then each new leader or value; undefined while there is none. A slow consumer gets only the latest.
+     * It continues through outages.
+     */
+    observe(options?: ObserveOptions): LeaderWatch;
+}
+
+interface LargeTxnOptions extends ReadOptions, FenceOption {
+    /** How long its locks remain if this process dies. Default 20 s, minimum 1 s. */
+    readonly lockTtlMs?: number;
+    /** After this long without use, the transaction is rolled back with a warning. Default 60 s. */
+    readonly idleMs?: number;
+    /** How many bytes of writes to buffer before a flush. As much again may be in flight. Default 8 MiB, maximum 64 MiB. */
+    readonly flushBytes?: number;
+}
+/**
+ * A transaction whose writes need not fit into memory. They are flushed to the stores as they accumulate, and stay invisible until
+ * `commit`. Use it for bulk loads and migrations; small transactions are faster with `begin`.
+ *
+ * Await each write: it resolves immediately unless the flushes have fallen behind. A key is locked from its flush on, so other writers
+ * of that key wait or get a write conflict. A flush waits for the locks of other transactions.
+ */
+declare class LargeTransaction {
+    #private;
+    constructor(services: TxnServices, options: LargeTxnOptions, onEnd?: OnTxnEnd);
+    get isOpen(): boolean;
+    /** @throws the error that ended the transaction, which may come from an earlier write */
+    put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): Promise<void>;
+    put(key: Plain<TxnKeyInput>, value: Bytes): Promise<void>;
+    delete(key: TxnKeyInput): Promise<void>;
+    get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
+    get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    /** @returns the values in the order of `keys`, with undefined for each missing key */
+    batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
+    /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
+    scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+    /** Like `scan`, in descending key order. The range is still [start, end). */
+    reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
+    reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
+    /**
+     * Commits all writes atomically. After CommitUndeterminedError, call `fateOf`; after any other error, nothing was written.
+     * `timeoutMs` and `signal` also cover the last flushes. By default each flush has 60 s.
+     * @returns the commit timestamp, or 0 if nothing was written
+     */
+    commit(options?: ReadOptions): Promise<bigint>;
+    /** Discards the writes and releases the locks. Idempotent, and never rejects: a lock that cannot be released expires. */
+    rollback(): Promise<void>;
+    /** For `await using`: rolls back, unless the transaction has ended. */
+    [Symbol.asyncDispose](): Promise<void>;
 }
 
 type TxnFate = {
@@ -5328,6 +5933,8 @@ interface ClientParts {
     readonly onWarning?: WarningSink | undefined;
     /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
     readonly hasV1Ttl?: () => Promise<boolean>;
+    /** Where requests and transactions are published. Default: nowhere. */
+    readonly tracing?: Tracing | undefined;
 }
 /** A connection to a cluster, with its region cache. It serves concurrent requests, so one client per process is enough. */
 declare class KarstClient {
@@ -5349,22 +5956,44 @@ declare class KarstClient {
      * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself. The commit waits for calls
      * that `body` did not await, and fails if one of them fails.
      */
+    transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions & CommitTsOption): Promise<Committed<T>>;
     transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T>;
+    /**
+     * Adds to a counter in a transaction of its own, and returns the new value. See `Transaction.add`. After CommitUndeterminedError,
+     * `fateOf` tells whether the amount was added.
+     */
+    add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: AddOptions): Promise<number>;
+    add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: AddOptions): Promise<bigint>;
     /**
      * Returns a consistent, read-only view of the transactional keys.
      * @param ts  a timestamp of this cluster. Default: the time of the first read
      */
     snapshot(ts?: bigint, options?: SnapshotOptions): Snapshot;
     /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
+    watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In>;
     watch(options: WatchOptions): Watch;
     /**
-     * Returns the outcome of a transaction whose `commit` rejected with CommitUndeterminedError. Pass the error, or its `startTs` and
-     * `primary`. A transaction that is still undecided is rolled back, so the result is final.
+     * Acquires a distributed lock. Waiters are served in order. The client renews the lock until it is released, and it expires if this
+     * process dies. It is not reentrant. Rejects with LockBusyError after `waitMs`.
+     */
+    lock(name: string, options?: AcquireOptions): Promise<Lock>;
+    /**
+     * Like `lock`, but resolves with undefined if the lock has a holder or a waiter. If those have missed their renewals, it first waits
+     * until one renews or all expire, for at most their `ttlMs`.
+     */
+    tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
+    /** Acquires a lock, runs `body` once, and releases the lock. A lost lock does not stop `body`: use `lock.signal` and `fence`. */
+    withLock<T>(name: string, body: (lock: Lock) => Promise<T> | T, options?: AcquireOptions): Promise<T>;
+    /** Returns the leader election of this name, to campaign in it or to observe it. It sends no request. */
+    election(name: string): Election;
+    /**
+     * Returns the outcome of a transaction whose `commit` rejected with CommitUndeterminedError. Pass the error, its parsed JSON, or
+     * its `startTs` and `primary`. A transaction that is still undecided is rolled back, so the result is final.
      *
      * Call it within `gc.life-time`. After that, GC may have deleted the commit record, and the call rejects with TooOldError if it finds
      * none.
      */
-    fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate>;
+    fateOf(txn: TxnTicket | TxnTicketJson, options?: ReadOptions): Promise<TxnFate>;
     /**
      * Permanently deletes a range of this client's keyspace: its raw and transactional keys, with all their versions. It bypasses
      * transactions, and concurrent writes to the range may partly survive. The range needs a prefix or at least one non-empty bound.
@@ -5392,7 +6021,11 @@ declare class KarstClient {
      * with ClosedError, or UndeterminedError for writes that were sent. New calls reject at once. Idempotent.
      */
     close(): void;
+    /** For `using`: calls `close`. */
+    [Symbol.dispose](): void;
+    /** For `await using`: calls `close`, and waits for the commits and rollbacks that it lets finish. */
+    [Symbol.asyncDispose](): Promise<void>;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, InvalidArgumentError, KarstClient, KarstError, KeyExistsError, LargeTransaction, LimitExceededError, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError };
-export type { Bytes, CasOptions, Change, ClientOptions, DeadlockEdge, DestroyOptions, EngineRange, Entry, Env, ExplainOption, Explained, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, LockOptions, LogFields, LogIndex, LogLevel, Network, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RpcChannel, ScanOptions, SnapshotOptions, Swap, Term, TransactOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, WatchOptions, Waterfall, WriteOptions };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, ObserveOptions, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

@@ -81,6 +81,22 @@ interface Stage<S = undefined> {
     readonly log: (text: string) => void;
     /** The value that `setup` returned. */
     readonly state: S;
+    /**
+     * Suspends this process for so many simulated milliseconds, as a long garbage collection or SIGSTOP would. The code runs on until it
+     * waits for a timer or a response. Then nothing runs, not even the client's own timers, while the clocks advance.
+     */
+    readonly pause: (ms: number) => void;
+    /** Runs `act` on a new machine, with its own client and the same `state`. An exception from it fails the seed. At most 1,000 a seed. */
+    readonly spawn: (act: Act<S>) => SpawnedProcess;
+}
+/** A process that `spawn` has started. */
+interface SpawnedProcess {
+    /** Resolves when its function has returned, or the process was killed. */
+    readonly done: Promise<void>;
+    /** Ends the process as a crash would: its connections break, and nothing is rolled back or released. */
+    kill(): void;
+    /** Like `pause` of its own Stage. */
+    pause(ms: number): void;
 }
 /** A function that runs under simulation. It fails the seed by throwing. Its return value is ignored. */
 type Act<S = undefined> = (stage: Stage<S>) => unknown;
@@ -150,4 +166,4 @@ interface SimulationReport {
 declare function simulate<S = undefined>(options: SimulateOptions, scenario: Scenario<S> | Act): Promise<SimulationReport>;
 
 export { SimulationError, simulate };
-export type { Act, Dice, FaultName, ProgramClock, Scenario, SimulateOptions, SimulationReport, Stage };
+export type { Act, Dice, FaultName, ProgramClock, Scenario, SimulateOptions, SimulationReport, SpawnedProcess, Stage };
