@@ -102,13 +102,8 @@ export function openTxns(ports: TxnPorts): Txns {
   const fresh = new FreshReads(reads, obtained)
   const resolved = new ResolvedTs(env, store, concurrency)
   const safe = new SafeTs(store)
-  const leaders = {
-    env,
-    store,
-    timestamps,
-    resolved,
-    rewinds: ports.rewinds ?? (() => ({ tsoGaps: [], rewoundMs: 0 })),
-  }
+  const { rewinds = () => ({ tsoGaps: [], rewoundMs: 0 }) } = ports
+  const leaders = { env, store, timestamps, resolved, rewinds }
   const followed = new FollowedRegions(leaders, (led, late) => {
     subscriptions.onLateCommits(led, late)
     recorder.recordLate(led, late, () => subscriptions.onLateCommits(led, late, 'feed'))
