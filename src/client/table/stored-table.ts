@@ -1,10 +1,13 @@
 /**
  * A table's record in the catalog, which is JSON in one of two formats.
  *
- * Clients up to 0.5.0 know only the first. They take an index's position for its id, never read the record again, and would store a value
- * of an unknown column type as a number. So they must not open an alterable table, or one with a newer column type. They check no format
- * number, but they do refuse a table that has a required column which they do not declare. The second format therefore shows them such a
- * column, whose type explains the refusal, and keeps the real definition in a field that they ignore.
+ * Clients up to 0.5.0 know only the first. They take an index's position for its id and never read the record again, so they must not
+ * open an alterable table. They check no format number, but they do refuse a table that has a required column which they do not declare.
+ * The second format therefore shows them such a column, whose type explains the refusal, and keeps the real definition in a field that
+ * they ignore.
+ *
+ * A newer column type needs no such protection. Those clients cannot declare the column, so they refuse the table if it is required or
+ * indexed, and otherwise keep its bytes in the rows that they update.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { KarstError } from '../errors.js'
@@ -43,7 +46,6 @@ interface FirstFormat extends Pick<StoredTable, 'id' | 'columns' | 'primaryKey'>
 }
 
 const format = 2
-const firstFormatSpec = /^(integer|bigint|double|text|bytes|boolean)\??$/
 const refusedColumn = ['(format)', `${format}, which needs a client of karst 0.6.0 or later`]
 
 /** The record of a table whose indexes are those that it was created with. */
@@ -77,8 +79,7 @@ export function decodeTable(name: string, record: Uint8Array): StoredTable {
 
 export function encodeTable(table: StoredTable): string {
   const { id, columns, primaryKey, indexes, isAlterable } = table
-  if (isAlterable || !columns.every(([, spec]) => firstFormatSpec.test(spec)))
-    return JSON.stringify({ id, columns: [refusedColumn], format, table })
+  if (isAlterable) return JSON.stringify({ id, columns: [refusedColumn], format, table })
   return JSON.stringify({ id, columns, primaryKey, indexes: indexes.map(one => [one.name, one.columns, one.isUnique]) })
 }
 

@@ -384,10 +384,9 @@ void t.test('the catalog has the record of 0.5.0, or one with a required column 
     '"columns":[["id","integer"],["a","text?"]],"primaryKey":["id"],"indexes":[["y",["a","id"],false],["z",["a"],true]]}',
   )
   await openTable(client, { ...first, indexes, columns: { ...first.columns, added: 'json?' } })
-  await openTable(client, { ...first, name: 'dated', columns: { id: 'timestamp' } })
+  t.match(await recordOf('released'), '"columns":[["id","integer"],["a","text?"],["added","json?"]],"primaryKey":')
   await openTable(client, { ...first, name: 'alterable', alterable: true })
-  for (const name of ['released', 'dated', 'alterable'])
-    t.match(await recordOf(name), /^"columns":\[\["\(format\)","2, which needs [^"]*later"\]\]/)
+  t.match(await recordOf('alterable'), /^"columns":\[\["\(format\)","2, which needs [^"]*later"\]\]/)
   await client.transact(txn => {
     txn.put(bytesOf(catalogKey('future')), '{"format":3}')
   })
