@@ -7,7 +7,9 @@ import { Watch } from '../txn/watch.js'
 import type { WatchOptions } from '../txn/watch.js'
 import type { Change } from '../txn/watch-feed.js'
 import { TableDroppedError } from './errors.js'
+import { catalogKey } from './keys.js'
 import { namedValues, StoredRow } from './stored-row.js'
+import { decodeTable } from './stored-table.js'
 import { bytesOf, describe, latin1Of } from './values.js'
 import type { TableVersions } from './versions.js'
 
@@ -35,7 +37,7 @@ export function watchRows<Row, Key extends keyof Row>(
   checkOptions(options)
   if (!['undefined', 'string', 'bigint'].includes(typeof options.from))
     throw new InvalidArgumentError(`from must be a watch's position or a timestamp, not ${describe(options.from)}`)
-  const { name, columns, primaryKey, rows, isAlterable } = versions.opened
+  const { name, id, columns, primaryKey, rows } = versions.opened
   const rowOf = (value: Uint8Array | undefined): Row | undefined =>
     value && (namedValues(columns, StoredRow.decode(value).get) as Row)
   const decode = (change: Change): TableChange<Row, Key> => {
@@ -49,8 +51,14 @@ export function watchRows<Row, Key extends keyof Row>(
       commitTs: change.commitTs,
     }
   }
-  const checkStart = (ts: bigint, signal: AbortSignal): Promise<unknown> =>
-    versions.forReads(Snapshot.accessOf(client.snapshot(ts)), { signal })
+  const checkStart = async (ts: bigint, signal: AbortSignal): Promise<void> => {
+    const snapshot = client.snapshot(ts)
+    await versions.forReads(Snapshot.accessOf(snapshot), { signal })
+    // A consumer that resumes from an earlier table of this name has rows for which no delete would ever arrive.
+    const record = options.from === undefined ? undefined : await snapshot.get(bytesOf(catalogKey(name)), { signal })
+    if (record !== undefined && decodeTable(name, record).id !== id)
+      throw new TableDroppedError(name, 'was dropped and created again after this position: start again with withState')
+  }
   const watch = client.watch({ ...options, prefix: bytesOf(rows.prefix) })
-  return Watch.decoding(watch, decode, isAlterable ? checkStart : undefined)
+  return Watch.decoding(watch, decode, checkStart)
 }

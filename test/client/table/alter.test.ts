@@ -252,6 +252,23 @@ test('a dropped table refuses every use, also after its name is used again', asy
   )
 })
 
+test('a watch does not resume from the position of an earlier table of its name', async t => {
+  for (const alterable of [true, false]) {
+    const name = `replaced-${alterable}`
+    const early = await client.pd.tso(1)
+    const watch = (await createParts(client, name, 2)).watch()
+    await pause(100)
+    const from = watch.position!
+    watch.close()
+    await dropTable(client, name)
+    const again = await createParts(client, name, 1, alterable)
+    await t.rejects(again.watch({ from })[Symbol.asyncIterator]().next(), { ...dropped, message: /withState/ })
+    const whole = again.watch({ from: early })
+    t.match(await whole[Symbol.asyncIterator]().next(), { value: { row: partOf(0) } })
+    whole.close()
+  }
+})
+
 test('a transaction from before a table was created is repeated', async t => {
   const attempts = await client.transact(async txn => {
     await txn.get('anything')
