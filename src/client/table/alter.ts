@@ -109,7 +109,11 @@ export async function dropTable(client: KarstClient, name: string, options?: Bat
   const batches = new Batches(client, 'dropTable', options)
   const id = await batches.transact(async txn => {
     const table = await readTable(txn, name)
-    if (table?.isAlterable === false) throw notAlterable(name)
+    if (table?.isAlterable === false) {
+      throw new InvalidArgumentError(
+        `table ${name} was not created with alterable: true, so it cannot be dropped. Delete its rows to free their space`,
+      )
+    }
     if (table?.isDropped === false) writeTable(txn, name, { ...table, isDropped: true })
     return table?.id
   })

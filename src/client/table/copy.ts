@@ -1,23 +1,25 @@
 /**
  * Copies the rows of one table into an empty one, which is how a table becomes alterable.
  *
- * Nothing can keep a client of 0.5.0 from writing the source, so the copy is compared with the source before it counts as done. Its state
- * is stored in the target. A repeated call therefore resumes, and one after the end does nothing, however the target has changed since.
+ * Nothing can keep a client of 0.5.0 from writing the source, so the copy is compared with the source before it counts as done. The
+ * comparison takes many snapshots, so a watch of the source reports the writes to rows that it has passed. The copy's state is stored in
+ * the target. A repeated call therefore resumes, and one after the end does nothing, however the target has changed since.
  */
 import { equalBytes, fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
 import { Snapshot } from '../txn/snapshot.js'
 import { Transaction } from '../txn/transaction.js'
+import type { Watch } from '../txn/watch.js'
 import type { Batches } from './batches.js'
 import { columnsOf } from './catalog.js'
-import { valuesText } from './errors.js'
+import { TableDroppedError, valuesText } from './errors.js'
 import { copyKey } from './keys.js'
 import type { Layout } from './keys.js'
 import { RowWrites } from './row-writes.js'
 import type { Column } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
 import { readTable } from './stored-table.js'
-import { bytesOf } from './values.js'
+import { bytesOf, latin1Of } from './values.js'
 import type { Source, TableVersions } from './versions.js'
 
 /** The state of a copy, stored as JSON. */
@@ -28,10 +30,15 @@ interface Progress {
   readonly isChecked: boolean
 }
 
+/** How often the end of a copy checks whether its watch has caught up. */
+const pollMs = 20
+
 export class TableCopy {
   readonly #key: Uint8Array
   /** Each stored column of the source, with the target's column of that name. */
   #pairs: readonly (readonly [from: Column, to: Column])[] = []
+  /** The first write to the source during this call, or the error of its watch. */
+  #failure: Error | undefined
 
   constructor(
     readonly batches: Batches,
@@ -44,6 +51,7 @@ export class TableCopy {
   /** @returns the number of rows that were copied, by this call and by earlier ones */
   async run(): Promise<number> {
     const { batches, from, to } = this
+    const start = await Snapshot.accessOf(batches.client.snapshot()).reads(batches.each)
     const known = await batches.transact(async txn => {
       await to.forReads(Transaction.accessOf(txn))
       const progress = await this.#progress(txn)
@@ -53,14 +61,51 @@ export class TableCopy {
       return progress
     })
     if (known?.isChecked === true) return known.rows
+    const watch = batches.client.watch({ prefix: bytesOf(from.opened.rows.prefix), from: start.ts })
+    void this.#observe(watch)
+    try {
+      return await this.#copy(watch)
+    } finally {
+      watch.close()
+    }
+  }
+
+  async #observe(watch: Watch): Promise<void> {
+    const { name, rows } = this.from.opened
+    try {
+      for await (const { key } of watch) {
+        const suffix = latin1Of(key).slice(rows.prefix.length)
+        this.#failure = suffix === '' ? new TableDroppedError(name) : this.#difference(suffix)
+        return
+      }
+    } catch (error) {
+      this.#failure = error as Error
+    }
+  }
+
+  /** Waits until the watch has seen everything that is committed now, or has found a write. */
+  async #catchUp(watch: Watch): Promise<void> {
+    const access = Snapshot.accessOf(this.batches.client.snapshot())
+    const { ts, calls } = await access.reads(this.batches.each)
+    const deadline = access.deadline(this.batches.each)
+    while (this.#failure === undefined && watch.resolvedTs < ts)
+      await calls.pause(pollMs, deadline, `the watch of table ${this.from.opened.name} has not caught up`)
+  }
+
+  async #copy(watch: Watch): Promise<number> {
+    const { batches, to } = this
     let progress: Progress
     do {
       progress = await batches.transact(txn => this.#advance(txn))
       await batches.report('copying', progress.rows)
     } while (progress.next !== undefined)
     await this.#compare()
+    await this.#catchUp(watch)
     await batches.transact(async txn => {
       await to.forWrites(txn)
+      // Once another process has finished, the source may be emptied.
+      if ((await this.#progress(txn))?.isChecked === true) return
+      if (this.#failure !== undefined) throw this.#failure
       txn.put(this.#key, JSON.stringify({ ...progress, isChecked: true }))
     })
     return progress.rows

@@ -325,6 +325,20 @@ test('a copy fails if its source has changed', async t => {
   }
 })
 
+test('a copy fails if a row changes after it was compared', async t => {
+  for (const last of [2, 5]) {
+    const source = await createParts(client, `compared-${last}`, 5, false)
+    const target = await createParts(client, `behind-${last}`, 0)
+    const onProgress = async ({ phase, done }: TableProgress): Promise<void> => {
+      if (phase === 'checking' && done === last)
+        await other.transact(txn => source.update(txn, { id: 0 }, { shelf: 9 }))
+    }
+    const refused = invalid(/the row with id 0 changed while/)
+    await t.rejects(target.copyFrom(source, { batchRows: 2, onProgress }), refused)
+    await t.rejects(target.copyFrom(source), refused, 'the copy does not count as finished')
+  }
+})
+
 test('check finds each kind of damage', async t => {
   for (const alterable of [false, true]) {
     const name = `damaged-${alterable}`
