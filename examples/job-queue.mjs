@@ -36,13 +36,15 @@ export async function openQueue(client, name, now = Date.now) {
           .forUpdate({ skipLocked: true })
           .first()
         if (job === undefined) return false
+        // Delete it first, so that `handle` can add a job with the same id.
+        await jobs.delete(txn, { id: job.id })
         try {
           await handle(job, txn)
         } catch (error) {
           if (!(error instanceof RetryableTxnError)) failed = job
           throw error
         }
-        return jobs.delete(txn, { id: job.id })
+        return true
       }, { ...options, pessimistic: true })
     } catch (error) {
       if (failed !== undefined) await postpone(failed)
