@@ -351,6 +351,7 @@ void t.test(
         t.same(await query.limit(5).toArray(), sorted.slice(0, 5))
         t.ok(observed.requests <= 6, `${observed.requests} requests, where the range takes 40`)
         if (column === 'id') t.same(await query.toArray(), sorted)
+        t.same(await query.limit(5).forUpdate().toArray(), sorted.slice(0, 5))
       }
     }
     await txn.rollback()
