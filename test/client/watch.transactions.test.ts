@@ -2,7 +2,7 @@
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { codecs, integer, txnKeys } from '../../src/index.js'
 import type { Change, StandardSchema, Watch, WatchEvent } from '../../src/index.js'
-import { TxnWorld } from './txn-kit.js'
+import { engineKey, TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()
 const { test, pause } = world.cluster
@@ -65,6 +65,25 @@ test('a transaction of several responses arrives whole, or ends the watch just b
   await t.rejects(events.next(), { code: 'LimitExceeded', max: 1 << 20 })
   using rest = client.watch({ prefix: 'b/', from: limited.position! })
   t.match(await take(rest.transactions(), 1), [{ commitTs, changes: { length: 6 } }])
+})
+
+test('a watch does not buffer a large transaction of one region while it waits for another', async t => {
+  await world.split('g/2')
+  const from = await write({ 'g/1': 'v' })
+  await write(Object.fromEntries(Array.from({ length: 30 }, (_, at) => [`g/2/${at}`, 'v'.repeat(300_000)])))
+  await pause(100)
+  const ahead = (await client.pd.getRegion(engineKey('g/2')))!.region.regionId
+  let [polls, isStuck] = [0, true]
+  const slow = world.client((name, { regionId }) => {
+    if (name === 'KvWatch' && regionId === ahead) polls++
+    return isStuck && name === 'KvWatch' && regionId !== ahead ? 'deaf' : 'served'
+  })
+  using watch = slow.watch({ prefix: 'g/', from })
+  const events = take(watch.transactions(), 1)
+  await pause(2_000)
+  t.ok(polls > 0 && polls <= 5, `${polls} responses of about 1 MiB`)
+  isStuck = false
+  t.match(await events, [{ changes: { length: 30 } }])
 })
 
 test('the position of single changes resumes inside a transaction, also if the caller overwrites its change', async t => {

@@ -171,7 +171,8 @@ export class WatchFeed {
       if (stretch.pause !== undefined) continue
       const isLate = markOf(stretch) < wanted
       if (stretch.poll === undefined) {
-        if (stretch.bytes < aheadBytesMax || isLate) this.#poll(stretch, isLate ? wanted : tsZero)
+        // The stretch that holds up the delivery has nothing buffered, so a full one can wait even if it is late.
+        if (stretch.bytes < aheadBytesMax || stretch.found.length === 0) this.#poll(stretch, isLate ? wanted : tsZero)
       } else if ((isLate && stretch.poll.wanted === tsZero) || stretch.bounds !== undefined) {
         const { abort } = stretch.poll
         this.#poll(stretch, isLate ? wanted : tsZero)
