@@ -88,6 +88,14 @@ test('transactions that write nothing are checked too, and transact does not ret
   t.equal(runs, 2)
 })
 
+test('a transaction that has only read does not skip its fence after the client is closed', async t => {
+  const client = world.client()
+  const txn = client.begin({ fence: await client.lock('closed') })
+  await txn.get('k')
+  client.close()
+  await t.rejects(txn.commit(), { code: 'Closed' })
+})
+
 test('concurrent transactions with one fence conflict neither with each other nor with renewals', async t => {
   await using lock = await one.election('shared').campaign('a', { ttlMs: 1_000 })
   let retries = 0

@@ -537,7 +537,8 @@ export class Transaction {
   }
 
   #commitAfterClose(): Ts {
-    this.#end = this.#buffer.isEmpty && !this.#work.isUnfinished ? 'committed' : 'rolled back'
+    const needsStores = !this.#buffer.isEmpty || this.#work.isUnfinished || this.#options.fence !== undefined
+    this.#end = needsStores ? 'rolled back' : 'committed'
     const { startTs } = this.#timestamps
     const error = this.#end === 'rolled back' ? new ClosedError() : undefined
     if (error === undefined) this.#attempt.commitTs = startTs ?? tsZero
