@@ -228,6 +228,35 @@ test('an election is observed through a proclamation, a resignation and a death'
   t.equal(await one.election('unobserved').leader(), undefined)
 })
 
+test('an observer that may not write reports a dead leader as gone, and then its successor', async t => {
+  let writes = 0
+  const election = world.client(name => (name === 'KvPrewrite' && ++writes > 0 ? 'denied' : 'served')).election('role')
+  const { client, node } = mortal()
+  await client.election('role').campaign('a', { ttlMs })
+  using leaders = election.observe()
+  t.match(await leaders.next(), { value: { value: 'a' } })
+  node.kill('by the test')
+  t.same(await leaders.next(), { value: undefined, done: false })
+  const next = leaders.next()
+  t.equal(await election.leader(), undefined)
+  await using second = await one.election('role').campaign('b')
+  t.match(await next, { value: { token: second.token } })
+  t.ok(writes <= 3, `${writes} denied requests`)
+})
+
+test('a failure that an idle observer has not collected does not fail later waiters', async t => {
+  using leaders = two.election('stale').observe()
+  await leaders.next()
+  await one.transact(txn => txn.put(holderKey('stale'), 'text'))
+  await pause(600)
+  await one.transact(txn => txn.delete(holderKey('stale')))
+  const held = await one.lock('stale')
+  const waiting = t.resolves(two.withLock('stale', () => {}))
+  await pause(50)
+  await held.release()
+  await waiting
+})
+
 test('bad input, a foreign record and a full queue are refused', async t => {
   for (const name of ['', 5, undefined, '\ud800'])
     await t.rejects(one.lock(name as string), { code: 'InvalidArgument' })

@@ -2,6 +2,7 @@ import { KarstClient } from '../../src/client/client.js'
 import type { ClientOptions } from '../../src/client/client.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Env } from '../../src/common/env.js'
+import { err } from '../../src/common/result.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/server/connection.js'
 import { noLog } from '../../src/server/process/logging.js'
@@ -13,9 +14,10 @@ import type { SimClusterOptions } from './sim-cluster.js'
 
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it
- * was carried out, `broken`: before; `twice`: the network makes a copy that comes late; `older`: the store does not know `withOldValues`.
+ * was carried out, `broken`: before; `twice`: the network makes a copy that comes late; `older`: the store does not know `withOldValues`;
+ * `denied`: the client's role does not allow it.
  */
-export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'older'
+export type Fate = 'served' | 'mute' | 'deaf' | 'lost' | 'broken' | 'twice' | 'older' | 'denied'
 export type Meddle = (name: RpcName, context: RequestContext) => Fate
 
 const copyAfterMs = 30
@@ -71,6 +73,10 @@ class MeddlingChannel implements RpcChannel {
     else if (fate === 'lost')
       this.inner.send(name, request, options, () => {
         fail('ConnectionLost')
+      })
+    else if (fate === 'denied')
+      this.env.defer(() => {
+        done({ answered: true, result: err({ kind: 'PermissionDenied', reason: 'meddled with' }) })
       })
     else if (fate === 'broken')
       this.env.defer(() => {

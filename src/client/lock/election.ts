@@ -162,10 +162,10 @@ export class Election {
       await queue.until(() => !isInDoubt(queue), Infinity, signal)
       for (;;) {
         signal.throwIfAborted()
-        const { token, value } = queue.view.holder ?? {}
+        const { token, value } = queue.view.leader ?? {}
         yield leaderOf(queue)
         await queue.until(
-          () => queue.view.holder?.token !== token || queue.view.holder?.value !== value,
+          () => queue.view.leader?.token !== token || queue.view.leader?.value !== value,
           Infinity,
           signal,
         )
@@ -177,8 +177,8 @@ export class Election {
   }
 }
 
-const leaderOf = ({ name, view: { holder } }: LockQueue): Leader | undefined =>
-  holder && { name, token: holder.token, value: holder.value }
+const leaderOf = ({ name, view: { leader } }: LockQueue): Leader | undefined =>
+  leader && { name, token: leader.token, value: leader.value }
 
 const isInDoubt = (queue: LockQueue): boolean =>
-  queue.view.holder !== undefined && queue.isOverdue(queue.view.holder.ticket)
+  queue.view.leader !== undefined && queue.isOverdue(queue.view.leader.ticket)

@@ -16,6 +16,8 @@ export interface QueueState {
 
 interface Sighting extends Entry {
   readonly expiresAtMs: number
+  /** The entry has expired, but this client may not delete it. `expiresAtMs` is then the time of its next attempt. */
+  readonly isDead?: boolean
 }
 
 /** A contender normally writes its entry within this time after it got its ticket. */
@@ -26,6 +28,11 @@ export class QueueView {
   ts = 0n
   holder: Holder | undefined
   #entries = new Map<bigint, Sighting>()
+
+  /** The holder, unless it is known to be dead. */
+  get leader(): Holder | undefined {
+    return this.holder && this.#entries.get(this.holder.ticket)?.isDead === true ? undefined : this.holder
+  }
 
   get tickets(): Iterable<bigint> {
     return this.#entries.keys()
@@ -63,6 +70,14 @@ export class QueueView {
   #sighting(ticket: bigint, entry: Entry, nowMs: number): Sighting {
     const known = this.#entries.get(ticket)
     return known?.beat === entry.beat ? known : { ...entry, expiresAtMs: nowMs + entry.ttlMs }
+  }
+
+  /** For a client that may not write: records that the entries which had expired at `atMs` are dead, although they remain. */
+  markDead(atMs: number): void {
+    for (const [ticket, known] of this.#entries) {
+      if (known.expiresAtMs > atMs) continue
+      this.#entries.set(ticket, { ...known, expiresAtMs: atMs + known.ttlMs, isDead: true })
+    }
   }
 
   /** Whether this version of an entry may be deleted. */

@@ -7,7 +7,14 @@
  */
 import type { Timer } from '../../common/env.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
-import { KarstError, LimitExceededError, PdUnreachableError, TimeoutError, TooOldError } from '../errors.js'
+import {
+  KarstError,
+  LimitExceededError,
+  PdUnreachableError,
+  PermissionDeniedError,
+  TimeoutError,
+  TooOldError,
+} from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import { Transaction } from '../txn/transaction.js'
 import type { TxnServices } from '../txn/transaction.js'
@@ -178,6 +185,8 @@ export class LockQueue {
   follow(): () => void {
     this.#followers++
     this.#linger?.cancel()
+    // An observer whose consumer is not reading keeps an old failure alive. A new follower starts afresh.
+    if (this.#failure !== undefined) this.stop()
     if (this.#following === undefined && !this.#feeds.isClosed) {
       const { signal } = (this.#following = new AbortController())
       for (const task of [this.#watch(signal), this.#evict(signal)]) {
@@ -235,8 +244,8 @@ export class LockQueue {
   async #evict(signal: AbortSignal): Promise<void> {
     const { calls, timeoutMs } = this.services
     for (let backoff = calls.backoff(); !signal.aborted; ) {
-      const atMs = this.view.expiresAtMs
-      if (this.nowMs < atMs) {
+      const [atMs, nowMs] = [this.view.expiresAtMs, this.nowMs]
+      if (nowMs < atMs) {
         backoff = calls.backoff()
         await this.until(() => this.view.expiresAtMs < atMs, atMs, signal)
         continue
@@ -244,7 +253,11 @@ export class LockQueue {
       try {
         await this.attempt(timeoutMs, signal, txn => this.#deleteExpired(txn))
       } catch (error) {
-        skipTransient(error)
+        // An observer with the role read-only cannot evict. The attempt's read has still confirmed what has expired.
+        if (error instanceof PermissionDeniedError) {
+          this.view.markDead(nowMs)
+          this.#notify()
+        } else skipTransient(error)
         await this.sleep(backoff.nextMs('conflict'), signal)
       }
     }
