@@ -2,6 +2,8 @@
 import { codecs, integer, KarstError, txnKeys } from 'karst'
 
 export const jobs = txnKeys('job', integer).withValues(codecs.json())
+/** Campaigning again does not fix these errors. */
+const lasting = ['Closed', 'InvalidArgument', 'InvalidValue', 'LimitExceeded', 'PermissionDenied']
 
 /**
  * Campaigns, leads, and campaigns again after losing the leadership, until `signal` aborts.
@@ -26,7 +28,7 @@ export async function runScheduler(client, name, { signal, sleep, ttlMs = 10_000
       }
     } catch (error) {
       // The leadership is lost, or a commit has failed or has an unknown outcome. The next term reads the number again.
-      if (!(error instanceof KarstError) || error.code === 'Closed') throw error
+      if (!(error instanceof KarstError) || lasting.includes(error.code)) throw error
       await sleep(everyMs)
     } finally {
       await leadership?.resign()
