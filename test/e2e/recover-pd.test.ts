@@ -102,7 +102,10 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   t.equal(connection.pd.clusterId, before.clusterId)
   const held = await connection.pd.raiseSafePoint(await connection.pd.tso(1))
   t.ok(held.safePoint < before.ts, 'GC does not pass what the lost barriers held')
-  t.match(held.barriers, [{ owner: 'recover-pd' }])
+  t.same(
+    held.barriers.map(({ owner }) => owner),
+    ['gc_worker', 'recover-pd'],
+  )
   for (let i = 0; i < 200; i++) t.equal(Buffer.from((await raw.get(`key/${i}`)) ?? []).toString(), `value ${i}`)
   t.ok((await connection.pd.tso(1)) > before.ts)
   t.equal(await waitFor('the etcd key', readyMsMax, () => etcd.get('key').catch(() => undefined)), 'kept')
