@@ -16,7 +16,7 @@ import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
-import { logReaches, runningLog } from './log/running-log.js'
+import { logContinues, runningLog } from './log/running-log.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -41,7 +41,7 @@ export interface Created extends Summary {
 const tsOf = (text: string): Ts => BigInt(text) as Ts
 const fullAdvice = 'Take a full backup'
 const notABase =
-  'the log has not reached this backup, so the backup can be restored by its name, but is not a base of the log. ' +
+  'the log has not advanced past this backup, so the backup can be restored by its name, but is not a base of the log. ' +
   'Check `karst backup status`, and take another when the log advances'
 const lostWrites = 'an unsafe recovery, or a start from a copy of the folders, may have lost writes'
 
@@ -96,7 +96,7 @@ export async function createBackup(
       plan.ranges.every((_range, at) => at in parts),
       'a manifest covers every range of its plan',
     )
-    const isAheadOfLog = log !== null && !(await logReaches(link, log, tsOf(plan.ts)))
+    const isAheadOfLog = log !== null && !(await logContinues(link, log, tsOf(plan.ts)))
     const manifest: Manifest = {
       ts: plan.ts,
       clusterId,

@@ -74,7 +74,7 @@ export interface Manifest extends Header {
   readonly karstVersion: string
   /** The folder of the log that the cluster was writing to this location, or null. Releases up to 0.5.0 do not record it. */
   readonly log?: string | null
-  /** That log had not reached the backup's timestamp when the backup was finished, so the backup is not a base of it. */
+  /** That log had not advanced past the backup's timestamp when the backup was finished, so the backup is not a base of it. */
   readonly isAheadOfLog?: true
   /** The API version of the standard ports. */
   readonly keyView: string

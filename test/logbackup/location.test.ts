@@ -1,6 +1,7 @@
 // A store writes only to its task's location, and only while no copy of its cluster does.
 import t from 'tap'
 import type { Test } from 'tap'
+import { logContinues, logReaches } from '../../src/backup/log/running-log.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
@@ -191,6 +192,32 @@ t.test("another writer is noticed even if it is behind, and does not take the lo
     log.bucket.files.set(path, encodeCheckpoint({ ...earlier, checkpointTs }, plainCodec))
     t.match(await failureOf(c), /has another writer/)
     t.same(await log.rows(), { k: 'v' })
+  }),
+)
+
+t.test('a backup is no base if a clone has written a checkpoint at the same moment', t =>
+  withMounts(t, {}, async (c, { log }) => {
+    await log.start(c)
+    const router = {
+      get nowMs(): number {
+        return c.now
+      },
+      sleep: (ms: number) => c.sleep(ms),
+    }
+    const link = { pd: c.pd, router, timeoutMs: 0 }
+    const startMs = c.now
+    t.ok(await logContinues(link, folder, await c.pd.tso(1)), 'without a clone')
+    t.ok(c.now - startMs < 8_000, `the wait takes ${c.now - startMs} ms`)
+    await put(c, 'of the original')
+    const backupTs = await c.pd.tso(1)
+    const isBase = logContinues(link, folder, backupTs)
+    t.ok(await logReaches(link, folder, backupTs))
+    // The clone's store had checked the location before the original's write, and its own write arrives now.
+    const { path } = log.bucket.writes.findLast(write => write.path.endsWith('.json'))!
+    const checkpointTs = (log.checkpoint!.checkpointTs + 1n) as Ts
+    log.bucket.files.set(path, encodeCheckpoint({ ...log.checkpoint!, checkpointTs, heads: [] }, plainCodec))
+    t.notOk(await isBase)
+    t.match(await failureOf(c), /has another writer/)
   }),
 )
 

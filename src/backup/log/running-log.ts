@@ -21,6 +21,12 @@ import { LogFolder } from './log-folder.js'
 /** How long a log may take to reach a backup, on top of the command's timeout. PD waits about as long for a store that is down. */
 const catchUpMs = 30_000
 const pollMs = 200
+/** The checkpoints that a log must publish after the one that covers a backup. See `logContinues`. */
+const laterCheckpoints = 2
+
+type WaitingLink = Pick<ClusterLink, 'pd' | 'timeoutMs'> & {
+  readonly router: Pick<ClusterLink['router'], 'nowMs' | 'sleep'>
+}
 
 export function isAt(location: StorageLocation, { directory, s3 }: SharedLocation): boolean {
   if (location.kind === 'directory') return s3 === undefined && location.path === directory
@@ -86,11 +92,7 @@ export async function runningLog(
  * with rows that it never had.
  * @returns false if the log is paused, has ended, or does not get there in time
  */
-export async function logReaches(
-  link: Pick<ClusterLink, 'pd' | 'timeoutMs'> & { readonly router: Pick<ClusterLink['router'], 'nowMs' | 'sleep'> },
-  folder: string,
-  ts: Ts,
-): Promise<boolean> {
+export async function logReaches(link: WaitingLink, folder: string, ts: Ts): Promise<boolean> {
   const { pd, router, timeoutMs } = link
   for (const untilMs = router.nowMs + timeoutMs + catchUpMs; ; await router.sleep(pollMs, undefined)) {
     const { task } = await pd.controlLogBackup({ wantedTs: ts })
@@ -98,4 +100,18 @@ export async function logReaches(
     if (task.storedTs >= ts) return true
     if (task.isPaused || router.nowMs >= untilMs) return false
   }
+}
+
+/**
+ * Waits until the log has reached a backup's timestamp, and has stayed this cluster's since.
+ *
+ * The stores' checks of the location are no lock. A cluster and its clone can both publish one checkpoint, and the log then has the changes
+ * of the one that wrote last. A store notices that when it is about to write its next checkpoint, while another store may still write
+ * one. It then stops, and the task ends, so there is no second. Until then, a backup must not become a base.
+ */
+export async function logContinues(link: WaitingLink, folder: string, ts: Ts): Promise<boolean> {
+  if (!(await logReaches(link, folder, ts))) return false
+  for (let count = 0; count < laterCheckpoints; count++)
+    if (!(await logReaches(link, folder, await link.pd.tso(1)))) return false
+  return true
 }
