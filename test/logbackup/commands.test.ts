@@ -15,7 +15,7 @@ import type { LogBackupService, SubscribeFlushEventResponse } from '../../src/kv
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { announceRecovery } from '../../src/logbackup/announce-recovery.js'
-import { decodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { decodeCheckpoint, encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { replay } from '../../src/sim/log-backup/replay.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -160,6 +160,24 @@ await t.test(
     t.same([names.includes(ahead.name), names.includes(reached.name)], [false, true])
   },
 )
+
+await t.test('status advises a declaration of the rewind when the location is ahead of the cluster', async t => {
+  t.teardown(() => karst(command('stop')))
+  const location = join(allowed, 'overtaken')
+  const { log } = JSON.parse((await karst(command('create', location, '--continuous', '--json'))).out) as {
+    log: string
+  }
+  const checkpoints = join(location, log, 'checkpoints')
+  const path = join(checkpoints, readdirSync(checkpoints).find(name => name.endsWith('.json'))!)
+  const stored = decodeCheckpoint(readFileSync(path), logCodec)
+  const ahead = encodeCheckpoint({ ...stored, checkpointTs: (stored.checkpointTs * 2n) as Ts }, logCodec)
+  await waitFor('the end of the log', patienceMs, async () => {
+    // A write of the store that has passed its check may replace the file.
+    writeFileSync(path, ahead)
+    return (await client.pd.controlLogBackup({ wantedTs: await client.pd.tso(1) })).task!.endReason
+  })
+  t.match(await karst(command('status')), { code: 1, out: /another writer[^]*karst ctl declare-rewind --yes/ })
+})
 
 await t.test('a backup is neither finished nor resumed across an unsafe recovery', async t => {
   const storage = new DirectoryStorage(join(allowed, 'across'))
