@@ -113,9 +113,18 @@ function refuseLossy(_: string, value: unknown): unknown {
   return value
 }
 
+/** The message of `JSON.parse` quotes the text, which would bring a stored value into logs and traces. */
+function parseJson(stored: string): unknown {
+  try {
+    return JSON.parse(stored)
+  } catch {
+    throw new TypeError('expected JSON')
+  }
+}
+
 const anyJson: ValueCodec<unknown> = {
   encode: value => (JSON.stringify(value, refuseLossy) as string | undefined) ?? refuse('a JSON value', value),
-  decode: bytes => JSON.parse(strictUtf8.decode(bytes)) as unknown,
+  decode: bytes => parseJson(strictUtf8.decode(bytes)),
 }
 
 function json<V = unknown>(): ValueCodec<V>

@@ -319,6 +319,45 @@ cluster.test('an add refuses what is not a whole number, and writes nothing', as
   t.equal(await client.add('held', 0), 1)
 })
 
+cluster.test('an add refuses a sum that its codec would not read back', async t => {
+  const byte = { encode: (value: number) => Uint8Array.of(value), decode: (bytes: Uint8Array) => bytes[0]! }
+  const small = txnKeys('byte').withValues(byte).key()
+  t.equal(await client.add(small, 255), 255)
+  await t.rejects(client.add(small, 1), { code: 'InvalidValue', message: /as another value/ })
+  t.equal(await client.snapshot().get(small), 255)
+  const doubling: StandardSchema<number> = {
+    '~standard': { version: 1, validate: value => Promise.resolve({ value: 2 * (value as number) }) },
+  }
+  await t.rejects(client.add(txnKeys('doubled').withValues(codecs.json(doubling)).key(), 1), { code: 'InvalidValue' })
+})
+
+cluster.test('an add does not hide the conflict of a write that is made while it waits for its lock', async t => {
+  const key = counters.key('overtaken')
+  const txn = client.begin()
+  const stale = (await txn.get(key)) ?? 0
+  await client.add(key, 5)
+  const holder = client.begin()
+  await holder.add(key, 1)
+  const added = txn.add(key, 1)
+  await cluster.pause(50)
+  txn.put(key, stale + 1)
+  await holder.commit()
+  await added
+  await t.rejects(txn.commit(), { code: 'WriteConflict' })
+  t.equal(await client.snapshot().get(key), 6)
+})
+
+cluster.test('the error for a value that is not JSON does not quote it', async t => {
+  const plain = txnKeys('not-json')
+  await client.transact(txn => txn.put(plain.key(), 'hunter2'))
+  const error: unknown = await client
+    .snapshot()
+    .get(plain.withValues(codecs.json()).key())
+    .catch((thrown: unknown) => thrown)
+  t.match(error, { code: 'InvalidValue' })
+  t.notMatch(JSON.stringify(error), /hunter2/)
+})
+
 cluster.test('an add with a fence needs its lock', async t => {
   const fence = await client.lock('adder')
   t.equal(await client.add('fenced', 1, { fence }), 1)

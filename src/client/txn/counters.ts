@@ -75,12 +75,16 @@ export class Counters {
       const { readTs, hasRead } = timestamps
       if (!txn.isPessimistic && lockTs !== undefined && (readTs === undefined ? hasRead : lockTs > readTs))
         this.#newer.set(textKey(key), lockTs)
+      // The program has written the key while the add waited for its lock.
+      if (buffer.get(key)?.op !== undefined) this.onWrite(key, timestamps.startTs)
     }
     const own = family.attach(userKey(key))
     const stored = await txn.get(key)
     const sum = sumOf(own, stored === undefined ? undefined : { value: await family.decode(own, stored) }, amount)
     const { bytes, checking } = encodeValue(own, sum)!
-    await checking
+    // A codec of a fixed width may wrap around, and a schema may transform what it reads.
+    if ((await (checking ?? family.decode(own, bytes, 'write'))) !== sum)
+      throw new InvalidValueError(userKey(key), 'write', 'its codec would read the sum back as another value')
     txn.put(key, bytes)
     return sum
   }
