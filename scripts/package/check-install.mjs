@@ -172,7 +172,7 @@ async function check(how, folder) {
   })
   for (const script of ['cluster.mjs', 'sim.mjs']) must(user, process.execPath, join(project, script))
   for (const command of ['bench', 'verify', 'sim']) must(user, karst, command, '--help')
-  checkTypes(project, 'types.mts')
+  checkTypes(project, 'types.mts', 'released-types.mts')
   if (how.isReadOnly) assert.ok(!existsSync(join(installed, 'build')), 'the read-only installation was written to')
 }
 

@@ -21,8 +21,10 @@ export type TxnKey = Uint8Array & { readonly [owner]: 'txn' }
 export type RawKeyInput = string | (Uint8Array & { readonly [owner]?: 'raw' })
 export type TxnKeyInput = string | (Uint8Array & { readonly [owner]?: 'txn' })
 /**
- * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`. The overload that a
- * method had before typed values comes last, because `bind` and `Parameters` see only that one.
+ * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`.
+ *
+ * The overloads for typed values stand between plain ones: an argument of the type `any` selects the first overload, and `bind` and
+ * `Parameters` see only the last. scripts/package/consumer/released-types.mts checks all three.
  */
 export type UntypedKey = Plain<string | (Uint8Array & { readonly [owner]?: never })>
 

@@ -31,7 +31,7 @@ import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/w
 import { TxnClient } from './txn/txn-client.js'
 import type { AddOptions, TransactOptions, TxnFate } from './txn/txn-client.js'
 import { checkV1Keyspace, v1Keyspace } from './v1-keyspace.js'
-import type { Plain, ValueKey } from './value-keys.js'
+import type { Erased, Plain, ValueKey } from './value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
 import type { FieldsOf, WarningSink } from './warnings.js'
 
@@ -156,6 +156,10 @@ export class KarstClient {
    */
   transact<T>(
     body: (txn: Transaction) => Promise<T> | T,
+    options?: TransactOptions & { readonly withCommitTs?: false },
+  ): Promise<T>
+  transact<T>(
+    body: (txn: Transaction) => Promise<T> | T,
     options: TransactOptions & CommitTsOption,
   ): Promise<Committed<T>>
   transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T>
@@ -182,7 +186,8 @@ export class KarstClient {
   }
 
   /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
-  watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In>
+  watch(options: WatchOptions & { readonly [bound in 'prefix' | 'start' | 'end' | 'key']?: Plain<TxnKeyInput> }): Watch
+  watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In> & Erased<V>
   watch(options: WatchOptions): Watch
   watch(options: object): unknown {
     return this.#txn.watch(options)

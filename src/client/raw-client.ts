@@ -28,7 +28,7 @@ import type { Build, CallKind, CallSettings, Outcome } from './region-call.js'
 import type { Router } from './router.js'
 import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './typed-values.js'
 import { familyOf, familyOfRange } from './value-keys.js'
-import type { Input, Plain, ValueKey, ValueRange, ValueRow, ValuesOf } from './value-keys.js'
+import type { Erased, Input, Plain, SomeTyped, ValueKey, ValueRange, ValueRow, ValuesOf } from './value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
 import type { FieldsOf } from './warnings.js'
 
@@ -79,7 +79,7 @@ export type ValuePair<In> =
   | readonly [key: ValueKey<RawKey, unknown, In>, value: Input<In>]
   | { readonly key: ValueKey<RawKey, unknown, In>; readonly value: Input<In>; readonly ttlSeconds?: number }
 
-type ValueScan<V, In, Value = V> = RawScan<ValueRow<ValueKey<RawKey, V, In>, Value>>
+type ValueScan<V, In, Value = V> = RawScan<ValueRow<ValueKey<RawKey, V, In> & Erased<V>, Value>>
 type WithValues = ScanOptions & { readonly keysOnly?: false }
 
 export const readFields: FieldsOf<ReadOptions> = { timeoutMs: true, signal: true }
@@ -145,9 +145,10 @@ export class RawClient {
   }
 
   /** @returns undefined if the key does not exist or has expired */
+  get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
   get<V>(key: ValueKey<RawKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
   get<V>(key: ValueKey<RawKey, V, never>, options?: ReadOptions): Promise<V | undefined>
-  get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
   get(key: Plain<RawKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.get, options)
@@ -178,13 +179,14 @@ export class RawClient {
     })
   }
 
+  put(key: Plain<RawKeyInput>, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>
+  put(key: UntypedKey, value: Bytes, options?: PutOptions): Promise<void>
   put<In>(
     key: ValueKey<RawKey, unknown, In>,
     value: Input<In>,
     options: PutOptions & ExplainOption,
   ): Promise<Explained<undefined>>
   put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options?: PutOptions): Promise<void>
-  put(key: Plain<RawKeyInput>, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>
   put(key: Plain<RawKeyInput>, value: Bytes, options?: PutOptions): Promise<void>
   put(key: RawKeyInput, value: unknown, options?: PutOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.put, options)
@@ -255,6 +257,12 @@ export class RawClient {
    * Writes `value` if the key's value equals `expected`. With `expected` undefined, writes it if the key does not exist. Never retried
    * after an unknown outcome.
    */
+  compareAndSwap(
+    key: Plain<RawKeyInput>,
+    expected: Bytes | undefined,
+    value: Bytes,
+    options?: CasOptions,
+  ): Promise<Swap>
   compareAndSwap<V, In>(
     key: ValueKey<RawKey, V, In>,
     expected: Input<In> | undefined,
@@ -273,6 +281,7 @@ export class RawClient {
   }
 
   /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
+  putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>
   putIfAbsent<V, In>(key: ValueKey<RawKey, V, In>, value: Input<In>, options?: CasOptions): Promise<Swap<V>>
   putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>
   putIfAbsent(key: RawKeyInput, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
@@ -281,6 +290,7 @@ export class RawClient {
   }
 
   /** Deletes the key if its value equals `expected`. */
+  compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>
   compareAndDelete<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In>, options?: ReadOptions): Promise<Swap<V>>
   compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>
   compareAndDelete(key: RawKeyInput, expected: unknown, options?: ReadOptions): Promise<Swap<unknown>> {
@@ -290,7 +300,7 @@ export class RawClient {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const Keys extends readonly RawKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet<const K extends readonly RawKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
   batchGet(keys: readonly Plain<RawKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
   async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.batchGet, options)
@@ -355,6 +365,7 @@ export class RawClient {
 
   /** Scans in ascending key order: `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. */
   scan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan
+  scan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan
   scan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues): ValueScan<V, In>
   scan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan<V, In, V | undefined>
   scan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan
@@ -364,6 +375,7 @@ export class RawClient {
 
   /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan
+  reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan
   reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues): ValueScan<V, In>
   reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan<V, In, V | undefined>
   reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan

@@ -32,6 +32,16 @@ export type ValueRange<K extends Uint8Array, V, In = V> =
 /** `In`, without letting a value widen the type that its key requires. */
 export type Input<In> = [In][In extends unknown ? 0 : never]
 
+/**
+ * `any` if `V` is, and otherwise `unknown`. The compiler compares a program's wrapper of a method with each overload, after it has replaced
+ * the type parameters by `any`. An intersection with this type then accepts the wrapper's plain result.
+ */
+export type Erased<V> = 0 extends 1 & V ? V : unknown
+
+/** `Keys`, or `never` if none of them has a codec. The result of such a `batchGet` is an array, and not a tuple. */
+export type SomeTyped<Keys extends readonly unknown[]> = Keys &
+  ([Keys[number]] extends [Plain<string | Uint8Array>] ? never : unknown)
+
 /** What `batchGet` returns for these keys. */
 export type ValuesOf<Keys extends readonly unknown[]> = { -readonly [at in keyof Keys]: ValueOf<Keys[at]> | undefined }
 

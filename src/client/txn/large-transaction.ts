@@ -16,7 +16,7 @@ import { outcomeError } from '../raw-scan.js'
 import type { OnTxnEnd } from '../tracing.js'
 import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../typed-values.js'
 import { familyOfRange } from '../value-keys.js'
-import type { Input, Plain, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
+import type { Input, Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
 import { Activity } from './activity.js'
 import type { Deadline } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
@@ -113,6 +113,7 @@ export class LargeTransaction {
   // ---- writes ----
 
   /** @throws the error that ended the transaction, which may come from an earlier write */
+  put(key: UntypedKey, value: Bytes): Promise<void>
   put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): Promise<void>
   put(key: Plain<TxnKeyInput>, value: Bytes): Promise<void>
   put(key: TxnKeyInput, value: unknown, options?: unknown): Promise<void> {
@@ -173,6 +174,7 @@ export class LargeTransaction {
 
   // ---- reads: the snapshot of its beginning, with its own writes on top ----
 
+  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
   get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
   get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
@@ -189,7 +191,7 @@ export class LargeTransaction {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
   batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.batchGet, options)
@@ -211,6 +213,7 @@ export class LargeTransaction {
 
   /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
   scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
   scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
   scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
   scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
@@ -219,6 +222,7 @@ export class LargeTransaction {
   }
   /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
   reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
   reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
   reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan

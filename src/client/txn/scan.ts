@@ -7,7 +7,7 @@ import { withCallerStack } from '../caller-stack.js'
 import { InvalidArgumentError } from '../errors.js'
 import { allRows, RowIterator, scanResultNames } from '../raw-scan.js'
 import { decodeRows } from '../typed-values.js'
-import type { ValueFamily, ValueKey, ValueRow } from '../value-keys.js'
+import type { Erased, ValueFamily, ValueKey, ValueRow } from '../value-keys.js'
 import { optionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 
@@ -50,7 +50,7 @@ export function toScanSettings(options: TxnScanOptions, warnings: Warnings): Sca
 }
 
 /** A scan over keys with a codec. */
-export type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In>, Value>>
+export type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Erased<V>, Value>>
 export type WithValues = TxnScanOptions & { readonly keysOnly?: false }
 
 /** The rows of a range in one snapshot, fetched one page at a time. You can leave the loop at any row, and iterate again. */

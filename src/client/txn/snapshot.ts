@@ -9,7 +9,7 @@ import type { Explained, ExplainOption } from '../explain.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf } from '../typed-values.js'
 import { familyOfRange } from '../value-keys.js'
-import type { Plain, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
+import type { Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
 import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { FirstRead } from './first-read.js'
@@ -116,11 +116,12 @@ export class Snapshot {
   }
 
   /** @returns undefined if the key does not exist */
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
+  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
   get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
   get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>
   get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
   get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   async get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#context.warnings.checkOptions(txnNames.get, options)
@@ -138,7 +139,7 @@ export class Snapshot {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
   batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
   async batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#context.warnings.checkOptions(txnNames.batchGet, options)
@@ -156,6 +157,7 @@ export class Snapshot {
 
   /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
   scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
   scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
   scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
   scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
@@ -165,6 +167,7 @@ export class Snapshot {
 
   /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
   reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
   reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
   reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan

@@ -14,7 +14,7 @@ import { checkFenceAt, fenceCheck } from '../lock/fence-check.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../typed-values.js'
 import { familyOfRange } from '../value-keys.js'
-import type { Input, Plain, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
+import type { Input, Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../value-keys.js'
 import { Activity } from './activity.js'
 import type { Attempt } from './attempt.js'
 import type { Background } from './background.js'
@@ -182,11 +182,12 @@ export class Transaction {
    * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
    * @returns undefined if the key does not exist
    */
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
+  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
+  get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>
   get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>
   get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>
   get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
-  get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>
   get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.get, options)
@@ -217,7 +218,7 @@ export class Transaction {
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
   batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
-  batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>
+  batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
   batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.batchGet, options)
@@ -238,6 +239,7 @@ export class Transaction {
 
   /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
   scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
   scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
   scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
   scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
@@ -246,6 +248,7 @@ export class Transaction {
   }
   /** Like `scan`, in descending key order. The range is still [start, end). */
   reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan
+  reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
   reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>
   reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>
   reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan
@@ -284,6 +287,7 @@ export class Transaction {
   // ---- writes: in memory until commit ----
 
   /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
+  put(key: UntypedKey, value: Bytes): void
   put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void
   put(key: Plain<TxnKeyInput>, value: Bytes): void
   put(key: TxnKeyInput, value: unknown, options?: unknown): void {
@@ -370,6 +374,7 @@ export class Transaction {
    * Reads a key and protects it from other writers. A pessimistic transaction locks the key until it ends, and gets the latest value.
    * An optimistic one gets the snapshot's value, and its commit fails if the key has changed.
    */
+  getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>
   getForUpdate<V>(key: ValueKey<TxnKey, V, never>, options?: LockOptions): Promise<V | undefined>
   getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>
   getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<unknown> {
