@@ -240,6 +240,13 @@ type ValueRange<K extends Uint8Array, V, In = V> = {
 };
 /** `In`, without letting a value widen the type that its key requires. */
 type Input<In> = [In][In extends unknown ? 0 : never];
+/**
+ * `any` if `V` is, and otherwise `unknown`. The compiler compares a program's wrapper of a method with each overload, after it has replaced
+ * the type parameters by `any`. An intersection with this type then accepts the wrapper's plain result.
+ */
+type Erased<V> = 0 extends 1 & V ? V : unknown;
+/** `Keys`, or `never` if none of them has a codec. The result of such a `batchGet` is an array, and not a tuple. */
+type SomeTyped<Keys extends readonly unknown[]> = Keys & ([Keys[number]] extends [Plain<string | Uint8Array>] ? never : unknown);
 /** What `batchGet` returns for these keys. */
 type ValuesOf<Keys extends readonly unknown[]> = {
     -readonly [at in keyof Keys]: ValueOf<Keys[at]> | undefined;
@@ -281,8 +288,10 @@ type TxnKeyInput = string | (Uint8Array & {
     readonly [owner]?: 'txn';
 });
 /**
- * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`. The overload that a
- * method had before typed values comes last, because `bind` and `Parameters` see only that one.
+ * A key that both APIs take. An overload with it keeps a method callable on a union such as `RawClient | Snapshot`.
+ *
+ * The overloads for typed values stand between plain ones: an argument of the type `any` selects the first overload, and `bind` and
+ * `Parameters` see only the last. scripts/package/consumer/released-types.mts checks all three.
  */
 type UntypedKey = Plain<string | (Uint8Array & {
     readonly [owner]?: never;
@@ -4663,7 +4672,7 @@ type ValuePair<In> = readonly [key: ValueKey<RawKey, unknown, In>, value: Input<
     readonly value: Input<In>;
     readonly ttlSeconds?: number;
 };
-type ValueScan$1<V, In, Value = V> = RawScan<ValueRow<ValueKey<RawKey, V, In>, Value>>;
+type ValueScan$1<V, In, Value = V> = RawScan<ValueRow<ValueKey<RawKey, V, In> & Erased<V>, Value>>;
 type WithValues$1 = ScanOptions & {
     readonly keysOnly?: false;
 };
@@ -4687,13 +4696,15 @@ declare class RawClient {
     /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
     static overSharedSpace(raw: RawClient): RawClient;
     /** @returns undefined if the key does not exist or has expired */
+    get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
     get<V>(key: ValueKey<RawKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
     get<V>(key: ValueKey<RawKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<RawKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
     get(key: Plain<RawKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
+    put(key: Plain<RawKeyInput>, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>;
+    put(key: UntypedKey, value: Bytes, options?: PutOptions): Promise<void>;
     put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options: PutOptions & ExplainOption): Promise<Explained<undefined>>;
     put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options?: PutOptions): Promise<void>;
-    put(key: Plain<RawKeyInput>, value: Bytes, options: PutOptions & ExplainOption): Promise<Explained<undefined>>;
     put(key: Plain<RawKeyInput>, value: Bytes, options?: PutOptions): Promise<void>;
     delete(key: RawKeyInput, options?: WriteOptions): Promise<void>;
     /** @returns the seconds left, 0 if the key does not expire, or undefined if it does not exist */
@@ -4702,17 +4713,20 @@ declare class RawClient {
      * Writes `value` if the key's value equals `expected`. With `expected` undefined, writes it if the key does not exist. Never retried
      * after an unknown outcome.
      */
+    compareAndSwap(key: Plain<RawKeyInput>, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap>;
     compareAndSwap<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In> | undefined, value: Input<In>, options?: CasOptions): Promise<Swap<V>>;
     compareAndSwap(key: Plain<RawKeyInput>, expected: Bytes | undefined, value: Bytes, options?: CasOptions): Promise<Swap>;
     /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
+    putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>;
     putIfAbsent<V, In>(key: ValueKey<RawKey, V, In>, value: Input<In>, options?: CasOptions): Promise<Swap<V>>;
     putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>;
     /** Deletes the key if its value equals `expected`. */
+    compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>;
     compareAndDelete<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In>, options?: ReadOptions): Promise<Swap<V>>;
     compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const Keys extends readonly RawKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet<const K extends readonly RawKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
     batchGet(keys: readonly Plain<RawKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /**
      * Writes many pairs. Only each single request is atomic: up to 1024 keys or 512 KiB in one region. If a key appears twice, the last
@@ -4724,11 +4738,13 @@ declare class RawClient {
     batchDelete(keys: readonly RawKeyInput[], options?: WriteOptions): Promise<void>;
     /** Scans in ascending key order: `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan;
+    scan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
     scan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues$1): ValueScan$1<V, In>;
     scan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan$1<V, In, V | undefined>;
     scan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
     reverseScan(range?: KeyRangeInput<UntypedKey>, options?: ScanOptions): RawScan;
+    reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
     reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options?: WithValues$1): ValueScan$1<V, In>;
     reverseScan<V, In>(range: ValueRange<RawKey, V, In>, options: ScanOptions): ValueScan$1<V, In, V | undefined>;
     reverseScan(range?: KeyRangeInput<Plain<RawKeyInput>>, options?: ScanOptions): RawScan;
@@ -5016,7 +5032,7 @@ interface TxnScanOptions {
 }
 type ScanSettings = TxnScanOptions & Required<Pick<TxnScanOptions, 'limit' | 'keysOnly' | 'pageRows'>>;
 /** A scan over keys with a codec. */
-type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In>, Value>>;
+type ValueScan<V, In, Value = V> = TxnScan<ValueRow<ValueKey<TxnKey, V, In> & Erased<V>, Value>>;
 type WithValues = TxnScanOptions & {
     readonly keysOnly?: false;
 };
@@ -5187,23 +5203,26 @@ declare class Snapshot {
     /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
     get ts(): bigint | undefined;
     /** @returns undefined if the key does not exist */
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
     get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
     get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
     get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
     get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
     batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
     scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
     scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
     reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
     reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
     reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
@@ -5381,27 +5400,31 @@ declare class Transaction {
      * Reads a key from the snapshot, or the value that this transaction wrote or locked. It does not protect the key from other writers.
      * @returns undefined if the key does not exist
      */
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
+    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
+    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
     get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & ExplainOption): Promise<Explained<V | undefined>>;
     get<V>(key: ValueKey<TxnKey, V, never>, options: ReadOptions & CommitTsOption): Promise<Versioned<V>>;
     get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>;
-    get(key: Plain<TxnKeyInput>, options: ReadOptions & CommitTsOption): Promise<Versioned<Uint8Array>>;
     get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
     batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
     scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
     scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
     reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
     reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
     reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
+    put(key: UntypedKey, value: Bytes): void;
     put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void;
     put(key: Plain<TxnKeyInput>, value: Bytes): void;
     /**
@@ -5422,6 +5445,7 @@ declare class Transaction {
      * Reads a key and protects it from other writers. A pessimistic transaction locks the key until it ends, and gets the latest value.
      * An optimistic one gets the snapshot's value, and its commit fails if the key has changed.
      */
+    getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>;
     getForUpdate<V>(key: ValueKey<TxnKey, V, never>, options?: LockOptions): Promise<V | undefined>;
     getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>;
     /** Protects many keys as `getForUpdate` does. If it fails, it has locked none of them, except perhaps the transaction's first key. */
@@ -5657,6 +5681,8 @@ declare class QueueView {
     /** The view includes the commits up to this timestamp. 0: nothing was read yet. */
     ts: bigint;
     holder: Holder | undefined;
+    /** The holder, unless it is known to be dead. */
+    get leader(): Holder | undefined;
     get tickets(): Iterable<bigint>;
     /**
      * The ticket at which a scan can begin. Below it lie the deleted entries of earlier contenders, which stay until GC. An entry that
@@ -5667,6 +5693,8 @@ declare class QueueView {
     get expiresAtMs(): number;
     load({ ts, holder, entries }: QueueState, nowMs: number): void;
     set(ticket: bigint, entry: Entry | undefined, nowMs: number): void;
+    /** For a client that may not write: records that the entries which had expired at `atMs` are dead, although they remain. */
+    markDead(atMs: number): void;
     /** Whether this version of an entry may be deleted. */
     hasExpired(ticket: bigint, { beat }: Entry, nowMs: number): boolean;
     /**
@@ -5865,22 +5893,26 @@ declare class LargeTransaction {
     constructor(services: TxnServices, options: LargeTxnOptions, onEnd?: OnTxnEnd);
     get isOpen(): boolean;
     /** @throws the error that ended the transaction, which may come from an earlier write */
+    put(key: UntypedKey, value: Bytes): Promise<void>;
     put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): Promise<void>;
     put(key: Plain<TxnKeyInput>, value: Bytes): Promise<void>;
     delete(key: TxnKeyInput): Promise<void>;
+    get(key: UntypedKey, options?: ReadOptions): Promise<Uint8Array | undefined>;
     get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>;
     get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>;
     /** @returns the values in the order of `keys`, with undefined for each missing key */
     batchGet(keys: readonly UntypedKey[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
-    batchGet<const Keys extends readonly TxnKeyInput[]>(keys: Keys, options?: ReadOptions): Promise<ValuesOf<Keys>>;
+    batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>;
     batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>;
     /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
     scan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     scan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
     scan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
     scan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     /** Like `scan`, in descending key order. The range is still [start, end). */
     reverseScan(range?: KeyRangeInput<UntypedKey>, options?: TxnScanOptions): TxnScan;
+    reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
     reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options?: WithValues): ValueScan<V, In>;
     reverseScan<V, In>(range: ValueRange<TxnKey, V, In>, options: TxnScanOptions): ValueScan<V, In, V | undefined>;
     reverseScan(range?: KeyRangeInput<Plain<TxnKeyInput>>, options?: TxnScanOptions): TxnScan;
@@ -5956,6 +5988,9 @@ declare class KarstClient {
      * It resolves only if the transaction committed, or if `body` called `commit` or `rollback` itself. The commit waits for calls
      * that `body` did not await, and fails if one of them fails.
      */
+    transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions & {
+        readonly withCommitTs?: false;
+    }): Promise<T>;
     transact<T>(body: (txn: Transaction) => Promise<T> | T, options: TransactOptions & CommitTsOption): Promise<Committed<T>>;
     transact<T>(body: (txn: Transaction) => Promise<T> | T, options?: TransactOptions): Promise<T>;
     /**
@@ -5970,7 +6005,10 @@ declare class KarstClient {
      */
     snapshot(ts?: bigint, options?: SnapshotOptions): Snapshot;
     /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
-    watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In>;
+    watch(options: WatchOptions & {
+        readonly [bound in 'prefix' | 'start' | 'end' | 'key']?: Plain<TxnKeyInput>;
+    }): Watch;
+    watch<V, In>(options: ValueWatchOptions<V, In>): ValueWatch<V, In> & Erased<V>;
     watch(options: WatchOptions): Watch;
     /**
      * Acquires a distributed lock. Waiters are served in order. The client renews the lock until it is released, and it expires if this
