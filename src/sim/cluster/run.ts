@@ -1,3 +1,5 @@
+import { conditionTable } from '../../common/cluster/conditions.js'
+import type { ConditionRow } from '../../common/cluster/conditions.js'
 import { gcRoundMs } from '../../server/pd/gc-worker.js'
 import { defaultStoreConfig } from '../../store/config.js'
 import { runUnlessCut } from '../cut.js'
@@ -261,7 +263,10 @@ const isMoving = (world: ClusterWorld): boolean =>
   (world.plan.placement === undefined &&
     world.leaders().some(({ region }) => region.peers.some(peer => peer.role !== 'voter')))
 
-/** PD retries a failed merge after a back-off that is longer than `settleMs`. */
+/** The condition of a disk that outlasts its fault for a while. */
+const isHeld = ({ group, holdMs }: ConditionRow): boolean => group === 'disk-speed' && holdMs !== undefined
+
+/** PD retries a failed merge after a back-off, or begins one when a store's condition has ended. Both take longer than `settleMs`. */
 function isMergeDue(world: ClusterWorld): boolean {
   const leadership = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd?.leadership
   return (
@@ -269,9 +274,14 @@ function isMergeDue(world: ClusterWorld): boolean {
     world.leaders().some(({ region }) => {
       const record = leadership.tree.byId(region.regionId)
       if (record === undefined) return false
+      if (leadership.operators.pendingOf(region.regionId)?.name === 'mergeRegion') return true
+      const reason = leadership.merger.explain(record)
       return (
-        leadership.operators.pendingOf(region.regionId)?.name === 'mergeRegion' ||
-        leadership.merger.explain(record).startsWith('it will merge')
+        reason.startsWith('it will merge') ||
+        region.peers.some(({ storeId }) => {
+          const { trouble, conditions } = leadership.coordinator.cluster.conditions.of(storeId)
+          return reason === trouble && conditions.some(({ kind }) => isHeld(conditionTable[kind]))
+        })
       )
     })
   )
