@@ -22,7 +22,7 @@ export interface TableProgress {
 }
 
 export interface BatchOptions {
-  /** The time limit for each request, with its retries. Default: the client's timeout. */
+  /** The time limit for each request, with its retries. Default 30 s. */
   readonly timeoutMs?: number
   /** Interrupts the call. What it has done stays, and the same call resumes it. */
   readonly signal?: AbortSignal
@@ -39,6 +39,8 @@ export interface Batch {
 }
 
 const batchRowsDefault = 256
+/** Longer than the 20 s for which the locks of a crashed process remain by default. */
+const timeoutMsDefault = 30_000
 
 /** One call, such as `addIndex`. */
 export class Batches {
@@ -56,11 +58,11 @@ export class Batches {
     checkOptions(options)
     const names = optionNames<BatchOptions>(call, { ...readFields, batchRows: true, onProgress: true })
     Snapshot.accessOf(client.snapshot()).warnings.checkOptions(names, options)
-    const { timeoutMs, signal, batchRows = batchRowsDefault, onProgress } = options
+    const { timeoutMs = timeoutMsDefault, signal, batchRows = batchRowsDefault, onProgress } = options
     checkSignal(signal)
     if (onProgress !== undefined && typeof onProgress !== 'function')
       throw new InvalidArgumentError(`onProgress must be a function, not ${describe(onProgress)}`)
-    this.each = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal !== undefined && { signal }) }
+    this.each = { timeoutMs, ...(signal !== undefined && { signal }) }
     this.#rowsMax = whole('batchRows', batchRows, tableLimits.batchRowsMax)
     this.#onProgress = onProgress
   }

@@ -115,6 +115,17 @@ test('a query uses the indexes that were complete at its snapshot', async t => {
   }
 })
 
+test('a change waits longer than the locks of a crashed process last', async t => {
+  const parts = await createParts(client, 'locked', 4)
+  await parts.addIndex('byCode', byCode)
+  const [entry] = await keysUnder(client, `${await prefixOf(client, 'locked')}_i`)
+  const holder = other.begin({ pessimistic: true })
+  await holder.getForUpdate(bytesOf(entry!))
+  const [isDropped] = await Promise.all([parts.dropIndex('byCode'), pause(21_000).then(() => holder.rollback())])
+  t.equal(isDropped, true)
+  t.equal((await keysUnder(client, await prefixOf(client, 'locked'))).length, 4)
+})
+
 test('an interrupted build or drop is resumed, also by two processes at once', async t => {
   const parts = await createParts(client, 'resumed', 10)
   const second = await openTable(other, { ...partsDefinition, name: 'resumed' })
