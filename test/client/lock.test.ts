@@ -197,6 +197,18 @@ test('an abort ends only the wait; close releases the locks and ends the waits',
   )
 })
 
+test('a call whose grants all outlast their lease rejects, and leaves no record', async t => {
+  let dueAtMs: number | undefined
+  const slow = world.client(name => {
+    if (name !== 'KvPrewrite') return 'served'
+    if (cluster.nowMs < (dueAtMs ??= cluster.nowMs + 0.9 * ttlMs)) return 'broken'
+    dueAtMs = undefined
+    return 'served'
+  })
+  await t.rejects(slow.lock('sluggish', { ttlMs }), { code: 'LockLost', message: /its ttlMs is 1000/ })
+  while ((await recordsOf('sluggish')) > 0) await pause(200)
+})
+
 test('an election is observed through a proclamation, a resignation and a death', async t => {
   const election = two.election('vote')
   using leaders = election.observe()
@@ -209,6 +221,7 @@ test('an election is observed through a proclamation, a resignation and a death'
   const second = client.election('vote').campaign('b', { ttlMs })
   await Promise.all([first.proclaim('a1'), first.proclaim('a2')])
   t.same(await election.leader(), { name: 'vote', token: first.token, value: 'a2' })
+  t.equal(JSON.stringify(await election.leader()), `{"name":"vote","token":"${first.token}","value":"a2"}`)
   t.equal(await next(), 'a2')
   await first.resign()
   await t.rejects(first.proclaim('late'), { code: 'LockLost' })

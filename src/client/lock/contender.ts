@@ -77,6 +77,8 @@ export class Contender {
         return false
       }
       this.token = token
+      // The last of several slow grants may have outlasted its own lease.
+      this.signal.throwIfAborted()
       this.#armExpiry()
       void this.#keep()
       return true

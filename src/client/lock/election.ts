@@ -177,8 +177,13 @@ export class Election {
   }
 }
 
-const leaderOf = ({ name, view: { leader } }: LockQueue): Leader | undefined =>
-  leader && { name, token: leader.token, value: leader.value }
+/** JSON has the token in decimal digits, as for a Lock. `toJSON` is not enumerable, so a leader still compares as a plain object. */
+function leaderOf({ name, view: { leader } }: LockQueue): Leader | undefined {
+  if (leader === undefined) return undefined
+  const { token, value } = leader
+  const toJSON = (): Fence & { readonly value: string } => ({ name, token: String(token), value })
+  return Object.defineProperty({ name, token, value }, 'toJSON', { value: toJSON })
+}
 
 const isInDoubt = (queue: LockQueue): boolean =>
   queue.view.leader !== undefined && queue.isOverdue(queue.view.leader.ticket)
