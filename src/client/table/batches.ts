@@ -22,7 +22,7 @@ export interface TableProgress {
 }
 
 export interface BatchOptions {
-  /** The time limit for each request, with its retries. Default 30 s. */
+  /** The time limit for each request, with its retries. Default: 30 s, or the client's timeout if that is longer. */
   readonly timeoutMs?: number
   /** Interrupts the call. What it has done stays, and the same call resumes it. */
   readonly signal?: AbortSignal
@@ -41,6 +41,8 @@ export interface Batch {
 const batchRowsDefault = 256
 /** Longer than the 20 s for which the locks of a crashed process remain by default. */
 const timeoutMsDefault = 30_000
+/** A batch that is retried takes pessimistic locks. If its process dies, they must expire before the table's writers time out. */
+const lockTtlMs = 3_000
 
 /** One call, such as `addIndex`. */
 export class Batches {
@@ -57,8 +59,10 @@ export class Batches {
   ) {
     checkOptions(options)
     const names = optionNames<BatchOptions>(call, { ...readFields, batchRows: true, onProgress: true })
-    Snapshot.accessOf(client.snapshot()).warnings.checkOptions(names, options)
-    const { timeoutMs = timeoutMsDefault, signal, batchRows = batchRowsDefault, onProgress } = options
+    const access = Snapshot.accessOf(client.snapshot())
+    access.warnings.checkOptions(names, options)
+    const { timeoutMs = Math.max(timeoutMsDefault, access.deadline({}).timeoutMs) } = options
+    const { signal, batchRows = batchRowsDefault, onProgress } = options
     checkSignal(signal)
     if (onProgress !== undefined && typeof onProgress !== 'function')
       throw new InvalidArgumentError(`onProgress must be a function, not ${describe(onProgress)}`)
@@ -68,7 +72,10 @@ export class Batches {
   }
 
   transact<T>(body: (txn: Transaction) => Promise<T> | T): Promise<T> {
-    return this.client.transact(body, this.each)
+    const { timeoutMs = 0 } = this.each
+    // The default of `withinMs` would cut a longer timeout short.
+    const within = timeoutMs > timeoutMsDefault && { withinMs: timeoutMs }
+    return this.client.transact(body, { ...this.each, ...within, lockTtlMs })
   }
 
   async report(phase: TableProgress['phase'], done: number): Promise<void> {

@@ -1,5 +1,5 @@
 /** A table's changes as typed rows: an ordinary watch of the rows' keys, with a decoder. */
-import { checkOptions } from '../arguments.js'
+import { checkOptions, timeoutMsMax } from '../arguments.js'
 import type { KarstClient } from '../client.js'
 import { InvalidArgumentError } from '../errors.js'
 import { Snapshot } from '../txn/snapshot.js'
@@ -53,9 +53,11 @@ export function watchRows<Row, Key extends keyof Row>(
   }
   const checkStart = async (ts: bigint, signal: AbortSignal): Promise<void> => {
     const snapshot = client.snapshot(ts)
-    await versions.forReads(Snapshot.accessOf(snapshot), { signal })
+    // Like the watch itself, these reads wait through an outage.
+    const patient = { signal, timeoutMs: timeoutMsMax }
+    await versions.forReads(Snapshot.accessOf(snapshot), patient)
     // A consumer that resumes from an earlier table of this name has rows for which no delete would ever arrive.
-    const record = options.from === undefined ? undefined : await snapshot.get(bytesOf(catalogKey(name)), { signal })
+    const record = options.from === undefined ? undefined : await snapshot.get(bytesOf(catalogKey(name)), patient)
     if (record !== undefined && decodeTable(name, record).id !== id)
       throw new TableDroppedError(name, 'was dropped and created again after this position: start again with withState')
   }

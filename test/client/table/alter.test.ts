@@ -126,6 +126,42 @@ test('a change waits longer than the locks of a crashed process last', async t =
   t.equal((await keysUnder(client, await prefixOf(client, 'locked'))).length, 4)
 })
 
+test("a change waits for as long as its client's longer timeout", async t => {
+  const parts = await createParts(world.client(undefined, undefined, { timeoutMs: 60_000 }), 'patient', 4)
+  await parts.addIndex('byCode', byCode)
+  const [entry] = await keysUnder(client, `${await prefixOf(client, 'patient')}_i`)
+  const holder = other.begin({ pessimistic: true })
+  await holder.getForUpdate(bytesOf(entry!))
+  const [isDropped] = await Promise.all([parts.dropIndex('byCode'), pause(32_000).then(() => holder.rollback())])
+  t.equal(isDropped, true)
+})
+
+test('the locks of a change that has crashed in a retry expire before other transactions time out', async t => {
+  let hasCrashed = false
+  let hasLocked = false
+  const doomed = world.client(name => {
+    hasLocked ||= name === 'KvPessimisticLock'
+    hasCrashed ||= hasLocked && name === 'KvPrewrite'
+    return hasCrashed ? 'deaf' : 'served'
+  })
+  const parts = await createParts(doomed, 'doomed', 4)
+  await parts.addIndex('byShelf', byShelf)
+  const entry = bytesOf((await keysUnder(client, `${await prefixOf(client, 'doomed')}_i`))[0]!)
+  const rival = other.begin({ pessimistic: true })
+  rival.put(entry, (await rival.getForUpdate(entry))!)
+  hasLocked = false
+  const stop = new AbortController()
+  const dropping = failureOf(parts.dropIndex('byShelf', { signal: stop.signal }))
+  await pause(200)
+  await rival.commit()
+  await pause(1_000)
+  t.ok(hasCrashed)
+  await t.resolves(other.transact(txn => txn.getForUpdate(entry), { pessimistic: true }))
+  stop.abort()
+  await dropping
+  doomed.close()
+})
+
 test('an interrupted build or drop is resumed, also by two processes at once', async t => {
   const parts = await createParts(client, 'resumed', 10)
   const second = await openTable(other, { ...partsDefinition, name: 'resumed' })
@@ -278,6 +314,22 @@ test('a watch does not resume from the position of an earlier table of its name'
     t.match(await whole[Symbol.asyncIterator]().next(), { value: { row: partOf(0) } })
     whole.close()
   }
+})
+
+test('a watch that is resumed during an outage waits for its end', async t => {
+  let isDown = false
+  const parts = await createParts(
+    world.client(() => (isDown ? 'deaf' : 'served')),
+    'outage',
+    1,
+    false,
+  )
+  const from = await client.pd.tso(1)
+  await client.transact(txn => parts.insert(txn, partOf(1)))
+  isDown = true
+  using watch = parts.watch({ from })
+  const [next] = await Promise.all([watch[Symbol.asyncIterator]().next(), pause(12_000).then(() => (isDown = false))])
+  t.match(next, { value: { row: partOf(1) } })
 })
 
 test('a transaction from before a table was created is repeated', async t => {
