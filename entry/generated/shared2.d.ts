@@ -272,7 +272,7 @@ interface TableProgress {
     readonly done: number;
 }
 interface BatchOptions {
-    /** The time limit for each request, with its retries. Default: the client's timeout. */
+    /** The time limit for each request, with its retries. Default: 30 s, or the client's timeout if that is longer. */
     readonly timeoutMs?: number;
     /** Interrupts the call. What it has done stays, and the same call resumes it. */
     readonly signal?: AbortSignal;
