@@ -226,9 +226,9 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
   const places = (): string =>
     `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
   for (const untilMs = world.scheduler.now + convergeMsMax; ; ) {
-    const before = places()
+    const [before, wasRecovering] = [places(), isRecovering(world)]
     await comeToRest(world, runUntil)
-    if (places() === before) return
+    if (places() === before && !wasRecovering) return
     if (world.scheduler.now > untilMs)
       throw new OracleFailure('balancing comes to an end', file, `${before}; then ${places()}`)
   }
@@ -265,6 +265,12 @@ const isMoving = (world: ClusterWorld): boolean =>
 
 /** The condition of a disk that outlasts its fault for a while. */
 const isHeld = ({ group, holdMs }: ConditionRow): boolean => group === 'disk-speed' && holdMs !== undefined
+
+const isRecovering = ({ pdHosts }: ClusterWorld): boolean =>
+  pdHosts.some(
+    ({ node, pd }) =>
+      node.isAlive && pd?.leadership?.health.findings().some(({ kind }) => isHeld(conditionTable[kind])),
+  )
 
 /** PD retries a failed merge after a back-off, or begins one when a store's condition has ended. Both take longer than `settleMs`. */
 function isMergeDue(world: ClusterWorld): boolean {
