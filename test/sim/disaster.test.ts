@@ -21,6 +21,11 @@ t.test('backups and consumers are right after each kind of disaster', async t =>
   }
 })
 
+t.test('a watch advances although its client has cached routes from before a rewind', async t => {
+  const { faults } = await mustPass(t, 'disaster', 7_900_431, false, true)
+  t.ok(faults.rewindDeclared)
+})
+
 t.test('the drill is deterministic', { skip: !isLong }, async t => {
   const { outcome, otherHash } = await runTwice('disaster', { seed: 11, untilMs: undefined, print: undefined })
   t.same([outcome.failure, otherHash], [undefined, undefined])

@@ -186,6 +186,7 @@ export class WatchFeed {
     const { start, end, cursor, bounds } = stretch
     stretch.bounds = undefined
     const isOurs = (): boolean => stretch.poll === poll && !this.#isClosed
+    let regionEnd: Uint8Array = emptyBytes
     const settings = {
       kind: 'read',
       timeoutMs: pollMsMax,
@@ -196,6 +197,7 @@ export class WatchFeed {
       'KvWatch',
       { key: start, isBefore: false },
       (context, { region: { endKey } }) => {
+        regionEnd = endKey
         if (endKey.length > 0 && compareBytes(endKey, end) < 0) return undefined
         const withOldValues = this.#withOldValues || undefined
         return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds, withOldValues }
@@ -205,7 +207,7 @@ export class WatchFeed {
         if (!isOurs()) return
         stretch.poll = undefined
         if (outcome.kind === 'done') this.#learn(stretch, outcome.route.region.regionId, outcome.value)
-        else if (outcome.kind === 'reroute') this.#cut(stretch)
+        else if (outcome.kind === 'reroute') this.#cut(stretch, regionEnd)
         else this.#trouble(stretch, outcomeError(outcome))
       },
     )
@@ -254,9 +256,11 @@ export class WatchFeed {
     )
   }
 
-  /** Splits a stretch that spans several regions. */
-  #cut(stretch: Stretch): void {
-    const endKey = this.#calls.router.find({ key: stretch.start, isBefore: false })?.region.endKey ?? emptyBytes
+  /**
+   * Splits a stretch that spans several regions.
+   * @param endKey  from the route that the poll got. The cache may lack it: after a rewind it has newer epochs than the cluster.
+   */
+  #cut(stretch: Stretch, endKey: Uint8Array): void {
     if (endKey.length > 0 && compareBytes(endKey, stretch.end) < 0) {
       const rest = newStretch(endKey, stretch.end, stretch.cursor)
       // Divide the buffered changes between the two stretches.
