@@ -16,7 +16,13 @@ export type RegionError =
       readonly endKey: Uint8Array
     }
   | { readonly kind: 'EpochNotMatch'; readonly currentRegions: readonly Region[] }
-  | { readonly kind: 'ServerIsBusy'; readonly reason: string; readonly backoffMs: number }
+  | {
+      readonly kind: 'ServerIsBusy'
+      readonly reason: string
+      readonly backoffMs: number
+      /** Set only if the server is overloaded: how long requests like this one are waiting there. */
+      readonly estimatedWaitMs?: number
+    }
   | { readonly kind: 'StaleCommand' }
   | { readonly kind: 'StoreNotMatch'; readonly requestStoreId: StoreId; readonly actualStoreId: StoreId }
   | {

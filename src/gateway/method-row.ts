@@ -1,4 +1,5 @@
 /** The columns of the table of gRPC methods (methods.ts). To add one, declare it here: the compiler then lists the rows that lack it. */
+import type { Priority } from '../common/flow/priority.js'
 import type { Role } from '../common/roles.js'
 import type { Services } from '../kvproto/generated/services.js'
 import type { BatchedRequest } from '../kvproto/generated/tikvpb.js'
@@ -27,6 +28,8 @@ export interface MethodRow<Field extends PropertyKey = string, Size = 'small' | 
   readonly server: 'store' | 'pd' | 'both'
   /** The role that the client's certificate needs under TLS. A command in BatchCommands needs that of its unary method. */
   readonly role: Role
+  /** When an overloaded server refuses it. A command in BatchCommands has the priority of its unary method. */
+  readonly priority: Priority
   /** Whether it changes state that outlives it. */
   readonly writes: boolean
   /** `large`: the response holds values, or a list that grows with the data. */

@@ -35,6 +35,8 @@ export interface RequestExtras {
   readonly readMode: 'leader' | 'replica' | 'stale'
   /** Include the waterfall in responses that are `Explainable`. */
   readonly explain: boolean
+  /** An earlier request of this transaction or scan has been served, so an overloaded store runs this one before new work. */
+  readonly continues: boolean
 }
 
 export interface Explainable {
@@ -48,4 +50,5 @@ export const noExtras: RequestExtras = {
   priority: 'normal',
   readMode: 'leader',
   explain: false,
+  continues: false,
 }

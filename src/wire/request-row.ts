@@ -1,4 +1,5 @@
 /** The columns of the table of requests (requests.ts). To add one, declare it here: the compiler then lists the rows that lack it. */
+import type { Priority } from '../common/flow/priority.js'
 import type { Role } from '../common/roles.js'
 import type { SchemaKinds } from './generated/messages.js'
 import type { Requests, RpcName } from './messages.js'
@@ -71,6 +72,8 @@ export interface RequestRow<N extends RpcName> {
   readonly role: Role
   readonly from: Sender
   readonly work: Work
+  /** When an overloaded server refuses it. */
+  readonly priority: Priority
   /** Whether it changes state that outlives it. If the handler of such a request throws, the outcome is Undetermined. */
   readonly writes: boolean
   /** The size of its response, which decides how memory is reserved for it. */

@@ -40,6 +40,7 @@ const noError: FlatServerError = {
   version: undefined,
   keys: undefined,
   code: undefined,
+  estimatedWaitMs: undefined,
 }
 
 export function flattenServerError(error: ServerError): FlatServerError {
@@ -71,8 +72,10 @@ export function restoreServerError(flat: FlatServerError): ServerError {
       }
     case 'EpochNotMatch':
       return { kind, currentRegions: flat.currentRegions ?? [] }
-    case 'ServerIsBusy':
-      return { kind, reason, backoffMs: flat.backoffMs ?? 0 }
+    case 'ServerIsBusy': {
+      const { backoffMs = 0, estimatedWaitMs } = flat
+      return estimatedWaitMs === undefined ? { kind, reason, backoffMs } : { kind, reason, backoffMs, estimatedWaitMs }
+    }
     case 'StaleCommand':
     case 'MaxTimestampNotSynced':
     case 'DeadlineExceeded':

@@ -30,7 +30,15 @@ export const context: RequestContext = {
   epoch: { confVer: 3, version: top },
   peerId: peerId(5),
   timeoutMs: 4_000,
-  extras: { storeId: storeId(top), term: term(9), apiVersion: 2, priority: 'low', readMode: 'stale', explain: true },
+  extras: {
+    storeId: storeId(top),
+    term: term(9),
+    apiVersion: 2,
+    priority: 'low',
+    readMode: 'stale',
+    explain: true,
+    continues: true,
+  },
 }
 const noContext: RequestContext = {
   regionId: regionId(0),

@@ -485,6 +485,7 @@ export function writeRequestExtras(w: FrameWriter, v: RequestExtras): number {
   w.setU8(t + 24, layouts.priorityNumbers[v.priority])
   w.setU8(t + 25, layouts.readModeNumbers[v.readMode])
   w.setU8(t + 26, v.explain ? 1 : 0)
+  w.setU8(t + 27, v.continues ? 1 : 0)
   return t
 }
 
@@ -497,6 +498,7 @@ export function readRequestExtras(r: BodyReader, t: number): RequestExtras {
     priority: layouts.priorityNames[r.fieldU8(t, vt, 10)]!,
     readMode: layouts.readModeNames[r.fieldU8(t, vt, 12)]!,
     explain: r.fieldU8(t, vt, 14) !== 0,
+    continues: r.fieldU8(t, vt, 16) !== 0,
   }
 }
 
@@ -529,26 +531,27 @@ export interface FlatServerError {
   readonly version: number | undefined
   readonly keys: readonly Uint8Array[] | undefined
   readonly code: string | undefined
+  readonly estimatedWaitMs: number | undefined
 }
 
 export function writeServerError(w: FrameWriter, union: ServerError): number {
   const v: FlatServerError = flattenServerError(union)
   const t = w.table(layouts.serverErrorLayout)
-  w.setU8(t + 188, layouts.errorKindNumbers[v.kind])
+  w.setU8(t + 196, layouts.errorKindNumbers[v.kind])
   if (v.regionId === undefined) w.absent(t, 6)
   else w.setU64(t + 4, v.regionId)
   if (v.leader === undefined) w.absent(t, 8)
   else writePeerRef(w, t + 12, v.leader)
   if (v.key === undefined) w.absent(t, 10)
-  else w.bytes(t + 140, v.key)
+  else w.bytes(t + 148, v.key)
   if (v.startKey === undefined) w.absent(t, 12)
-  else w.bytes(t + 144, v.startKey)
+  else w.bytes(t + 152, v.startKey)
   if (v.endKey === undefined) w.absent(t, 14)
-  else w.bytes(t + 148, v.endKey)
+  else w.bytes(t + 156, v.endKey)
   if (v.currentRegions === undefined) w.absent(t, 16)
-  else blocks.writeRegions(w, t + 152, v.currentRegions)
+  else blocks.writeRegions(w, t + 160, v.currentRegions)
   if (v.reason === undefined) w.absent(t, 18)
-  else w.string(t + 156, v.reason)
+  else w.string(t + 164, v.reason)
   if (v.backoffMs === undefined) w.absent(t, 20)
   else w.setU64(t + 36, v.backoffMs)
   if (v.requestStoreId === undefined) w.absent(t, 22)
@@ -564,17 +567,17 @@ export function writeServerError(w: FrameWriter, union: ServerError): number {
   if (v.storePeerId === undefined) w.absent(t, 32)
   else w.setU64(t + 84, v.storePeerId)
   if (v.storeIds === undefined) w.absent(t, 34)
-  else w.u64s(t + 160, v.storeIds)
+  else w.u64s(t + 168, v.storeIds)
   if (v.limit === undefined) w.absent(t, 36)
-  else w.string(t + 164, v.limit)
+  else w.string(t + 172, v.limit)
   if (v.actual === undefined) w.absent(t, 38)
-  else w.string(t + 168, v.actual)
+  else w.string(t + 176, v.actual)
   if (v.max === undefined) w.absent(t, 40)
   else w.setU64(t + 92, v.max)
   if (v.requested === undefined) w.absent(t, 42)
-  else w.string(t + 172, v.requested)
+  else w.string(t + 180, v.requested)
   if (v.what === undefined) w.absent(t, 44)
-  else w.string(t + 176, v.what)
+  else w.string(t + 184, v.what)
   if (v.actualValue === undefined) w.absent(t, 46)
   else w.setU64(t + 100, v.actualValue)
   if (v.peerId === undefined) w.absent(t, 48)
@@ -586,9 +589,11 @@ export function writeServerError(w: FrameWriter, union: ServerError): number {
   if (v.version === undefined) w.absent(t, 54)
   else w.setU64(t + 132, v.version)
   if (v.keys === undefined) w.absent(t, 56)
-  else blocks.writeKeys(w, t + 180, v.keys)
+  else blocks.writeKeys(w, t + 188, v.keys)
   if (v.code === undefined) w.absent(t, 58)
-  else w.string(t + 184, v.code)
+  else w.string(t + 192, v.code)
+  if (v.estimatedWaitMs === undefined) w.absent(t, 60)
+  else w.setU64(t + 140, v.estimatedWaitMs)
   return t
 }
 
@@ -623,6 +628,7 @@ export function readServerError(r: BodyReader, t: number): ServerError {
     version: r.fieldU64OrNone(t, vt, 54) as never,
     keys: blocks.readKeys(r, r.target(t, vt, 56)),
     code: r.stringOrNone(t, vt, 58),
+    estimatedWaitMs: r.fieldU64OrNone(t, vt, 60) as never,
   }
   return restoreServerError(flat)
 }

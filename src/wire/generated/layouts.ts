@@ -455,7 +455,7 @@ export const requestContextLayout: Layout = {
 }
 
 export const requestExtrasLayout: Layout = {
-  name: 'RequestExtras', isResponse: false, tableBytes: 28, vtable: [16, 28, 4, 12, 20, 24, 25, 26],
+  name: 'RequestExtras', isResponse: false, tableBytes: 28, vtable: [18, 28, 4, 12, 20, 24, 25, 26, 27],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'term', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -463,11 +463,12 @@ export const requestExtrasLayout: Layout = {
     { path: 'priority', slot: 10, bytes: 1, kind: FieldKind.Name, required: false, names: priorityNames, struct: undefined, table: undefined },
     { path: 'readMode', slot: 12, bytes: 1, kind: FieldKind.Name, required: false, names: readModeNames, struct: undefined, table: undefined },
     { path: 'explain', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'continues', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const serverErrorLayout: Layout = {
-  name: 'ServerError', isResponse: false, tableBytes: 192, vtable: [60, 192, 188, 4, 12, 140, 144, 148, 152, 156, 36, 44, 52, 60, 68, 76, 84, 160, 164, 168, 92, 172, 176, 100, 108, 116, 124, 132, 180, 184],
+  name: 'ServerError', isResponse: false, tableBytes: 200, vtable: [62, 200, 196, 4, 12, 148, 152, 156, 160, 164, 36, 44, 52, 60, 68, 76, 84, 168, 172, 176, 92, 180, 184, 100, 108, 116, 124, 132, 188, 192, 140],
   fields: [
     { path: 'kind', slot: 4, bytes: 1, kind: FieldKind.Name, required: false, names: errorKindNames, struct: undefined, table: undefined },
     { path: 'regionId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -497,6 +498,7 @@ export const serverErrorLayout: Layout = {
     { path: 'version', slot: 54, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'keys', slot: 56, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'code', slot: 58, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'estimatedWaitMs', slot: 60, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
