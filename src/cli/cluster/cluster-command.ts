@@ -1,40 +1,15 @@
 /** `karst cluster`: its subcommands, flags and output. */
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
-import { durationOption, integerOption } from '../arguments.js'
-import { isConfirmed } from '../confirm.js'
-import { exitCodes, printAdvice, printJson, printLine, printNote, printTable } from '../output.js'
-import { withConnectionFlags } from '../pasting.js'
-import { clusterVariable } from './cluster-option.js'
+import { integerOption } from '../arguments.js'
+import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 import { readPackage } from './debian-package.js'
-import type { World } from './executor.js'
 import { ClusterFolder, createFolder, topologyPath } from './folder.js'
-import { withHostLocks } from './host-locks.js'
-import { ports, withPort } from './layout.js'
-import { openLiveCluster } from './live-cluster.js'
 import { deploy, render, renewCertificates, restart, restartAwaitsHealth, status, upgrade } from './operations.js'
-import type { Session } from './operations.js'
-import { openSsh } from './ssh.js'
-import { addressesOf } from './state.js'
-import { isHostAddress } from './topology.js'
+import { change, dashboardOf, defaultFolder, hostArgument, subcommandsOf, worldOf } from './subcommand.js'
+import type { ChangeOptions, Options } from './subcommand.js'
 
-interface Options {
-  readonly cluster: string
-  readonly json?: true
-}
-
-interface ChangeOptions extends Options {
-  readonly timeout: number
-  readonly dryRun?: true
-  readonly yes?: true
-  readonly force?: true
-  readonly skip?: readonly string[]
-}
-
-const defaultFolder = 'karst-cluster'
 const statusMsMax = 30_000
 
 const help = `
@@ -49,46 +24,13 @@ Examples:
 A command that halts or is interrupted continues when you run it again. None deletes data.
 Exit codes: 0 success, 1 refused, halted or unhealthy, 2 usage error or invalid topology.`
 
-function hostArgument(text: string, before: readonly string[] = []): readonly string[] {
-  if (!isHostAddress(text))
-    throw new InvalidArgumentError('Expected an IP address or a DNS name in lower case, without a port.')
-  return [...before, text]
-}
-
-function folderOption(text: string): string {
-  return text === '' ? defaultFolder : text
-}
-
 export function register(program: Command): void {
   const cluster = program
     .command('cluster')
     .description('deploy, restart and upgrade a cluster of hosts over ssh')
     .addHelpText('after', help)
-  const add = (name: string, about: string): Command =>
-    cluster
-      .command(name)
-      .description(about)
-      .addOption(
-        new Option('--cluster <dir>', "the cluster's folder")
-          .env(clusterVariable)
-          .argParser(folderOption)
-          .default(defaultFolder),
-      )
-      .option('--json', 'print one JSON object on stdout')
-  const changing = (name: string, about: string): Command =>
-    add(name, about)
-      .option('--dry-run', 'check the hosts and show the plan, but change no host')
-      .option('--yes', 'do not ask on a terminal')
-      .addOption(
-        new Option('--timeout <duration>', 'time limit for each step')
-          .argParser(durationOption)
-          .default(600_000, '10m'),
-      )
-  const stopping = (name: string, about: string): Command =>
-    changing(name, about).option(
-      '--force',
-      'restart services even if that is not safe; the cluster may be unavailable meanwhile',
-    )
+  const subcommands = subcommandsOf(cluster)
+  const { add, changing, stopping } = subcommands
 
   add('init', 'write a topology file for these hosts')
     .argument('<addresses...>', 'IP addresses or DNS names', hostArgument)
@@ -137,82 +79,22 @@ function init(addresses: readonly string[], { cluster: folder, json }: Options):
   printLine(`wrote ${topologyPath(folder)}\nEdit it, then run: karst cluster deploy PACKAGE${flag}`)
 }
 
-const worldOf = (
-  { path, topology, state }: ClusterFolder,
-  timeoutMs: number,
-  holdsLocks = (): boolean => false,
-): World => ({
-  holdsLocks,
-  remote: openSsh(topology.ssh, path, timeoutMs, printNote),
-  cluster: openLiveCluster(path, state?.isFounded ? state.tls : topology.tls, timeoutMs),
-  nowMs: Date.now,
-  sleep,
-  say: text => printNote(withConnectionFlags(text)),
-})
-
-async function change(
-  options: ChangeOptions,
-  run: (session: Session) => Promise<boolean>,
-  awaitsHealth = true,
-): Promise<void> {
-  const folder = new ClusterFolder(options.cluster)
-  const { json, timeout: timeoutMs } = options
-  let shown = { plan: [] as readonly string[], warnings: [] as readonly string[] }
-  const approve: Session['approve'] = async (plan, warnings) => {
-    shown = { plan, warnings }
-    for (const warning of warnings) printNote(`warning: ${warning}`)
-    const mustAsk = process.stdin.isTTY && plan.length > 0 && !options.yes && !options.dryRun
-    const text = plan.length === 0 ? 'nothing to change' : ['plan:', ...plan].join('\n  ')
-    if (!json) printLine(text)
-    else if (mustAsk) printNote(text)
-    return !options.dryRun && (!mustAsk || (await isConfirmed()))
-  }
-  const remaining: string[] = []
-  const onDone: Session['onDone'] = problems => {
-    remaining.push(...problems)
-  }
-  const runWith = (holdsLocks?: () => boolean): Promise<boolean> =>
-    run({
-      folder,
-      world: worldOf(folder, timeoutMs, holdsLocks),
-      timeoutMs,
-      force: options.force === true,
-      approve,
-      onDone,
-    })
-  const hosts = folder.topology.hosts.filter(({ address }) => !options.skip?.includes(address))
-  const isApplied = await folder.locked(() =>
-    options.dryRun ? runWith() : withHostLocks({ ...folder.topology, hosts }, folder.path, runWith),
-  )
-  const ok = isApplied || options.dryRun === true
-  if (!ok) process.exitCode = exitCodes.failed
-  for (const problem of remaining) printNote(`warning: ${problem}`)
-  if (json) printJson({ ok, isApplied, ...shown })
-  else if (!isApplied) printLine('no host was changed')
-  else if (remaining.length > 0) printLine(`done, but the problems above remain. Dashboard: ${dashboardOf(folder)}`)
-  else
-    printLine(
-      awaitsHealth
-        ? `the cluster is healthy. Dashboard: ${dashboardOf(folder)}`
-        : 'done; the other hosts were not checked',
-    )
-}
-
-const dashboardOf = ({ topology }: ClusterFolder): string =>
-  `${topology.tls ? 'https' : 'http'}://${withPort(addressesOf(topology, 'pd')[0]!, ports.pd.status)}/`
-
 async function showStatus(options: Options): Promise<void> {
   const folder = new ClusterFolder(options.cluster)
   const found = await status(folder, worldOf(folder, statusMsMax))
   const { hosts, certificatesExpireAt, problems, notes } = found
   if (problems.length > 0) process.exitCode = exitCodes.failed
   if (options.json) return printJson({ isWell: problems.length === 0, ...found, dashboard: dashboardOf(folder) })
+  const others = [...new Set(hosts.flatMap(host => Object.keys(host.services)))].filter(
+    name => !['pd', 'node'].includes(name),
+  )
   printTable(
-    ['host', 'PD', 'node', 'stores', 'version'],
+    ['host', 'PD', 'node', ...others, 'stores', 'version'],
     hosts.map(({ address, services, stores, version, isPdLeader }) => [
       address,
-      `${services.pd ?? '-'}${isPdLeader ? ', leader' : ''}`,
-      services.node ?? '-',
+      `${services['pd'] ?? '-'}${isPdLeader ? ', leader' : ''}`,
+      services['node'] ?? '-',
+      ...others.map(name => services[name] ?? '-'),
       stores.join(','),
       version,
     ]),

@@ -43,6 +43,21 @@ export interface ExecutorOptions {
   readonly save: (state: State) => void
 }
 
+/** What a `Task` may use. */
+export interface StepContext {
+  readonly world: World
+  readonly force: boolean
+  readonly state: () => State
+  /** Saves a change of the state. */
+  readonly update: (change: Partial<State>) => void
+  /** Runs a script as root while this command holds its locks, and reports the output. */
+  readonly script: (host: Host, script: string) => Promise<void>
+  /** Replaces files on a host that has karst's package, and raises the serial. */
+  readonly configure: (host: Host, files: readonly RenderedFile[]) => Promise<void>
+  /** Repeats `attempt` until it neither returns a list of obstacles nor throws a CommandError, for at most --timeout. */
+  readonly until: (what: string, attempt: () => Promise<unknown>) => Promise<void>
+}
+
 const pollMs = 1_000
 /** A wait reports its reason after this long, and then this often. */
 const reportMs = 10_000
@@ -85,9 +100,9 @@ export class Executor {
     this.#state = plan.state
   }
 
-  async run(): Promise<void> {
+  async run(stages = this.#plan.stages): Promise<void> {
     this.#update({})
-    for (const stage of this.#plan.stages) {
+    for (const stage of stages) {
       await forAll(stage, async step => {
         this.#world.say(`${step.host.address}: ${actionText(step)}`)
         await this.#take(step)
@@ -116,6 +131,19 @@ export class Executor {
     const { remote } = this.#world
     const { address } = step.host
     switch (step.kind) {
+      case 'task':
+        return await step.run({
+          world: this.#world,
+          force: this.#options.force,
+          state: () => this.#state,
+          update: change => this.#update(change),
+          script: async (host, script) => {
+            this.#checkLocks()
+            await this.#script(host, script)
+          },
+          configure: (host, files) => this.#configure(host, files, []),
+          until: (what, attempt) => this.#until(what, attempt),
+        })
       case 'install':
       case 'stage': {
         const { kind, host, release } = step

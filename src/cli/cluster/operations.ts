@@ -1,40 +1,26 @@
 /** The commands of `karst cluster`. Each one surveys the hosts, plans, shows the plan and carries it out. */
-import { CommandError, exitCodes } from '../output.js'
-import { checkOwner, clockOffsetMsMax, Findings } from './checks.js'
-import { Executor, forAll } from './executor.js'
+import { checkOwner, Findings } from './checks.js'
+import { forAll } from './executor.js'
 import type { World } from './executor.js'
+import { extensions } from './extensions.js'
 import { writeFiles } from './folder.js'
 import type { ClusterFolder } from './folder.js'
 import { instanceOf, slugOf } from './layout.js'
-import type { Service } from './layout.js'
 import type { Health } from './live-cluster.js'
 import { configureStep, planDeployment, stateFor, tlsProblem } from './plan-deploy.js'
 import { planRenewal, planRestart, planUpgrade } from './plan-rolling.js'
-import type { RollingInput } from './plan-rolling.js'
-import { isActive, parseFacts, probeScript, stateOf } from './probe.js'
-import { dataDirsOf, hostFiles } from './render.js'
+import { stateOf } from './probe.js'
+import { hostFiles } from './render.js'
 import type { DebianPackage } from './scripts.js'
+import { carryOut, checkSkipped, liveView, messageOf, probe, refused, rollingInput, survey } from './session.js'
+import type { Session } from './session.js'
 import { mustState } from './state.js'
-import type { State } from './state.js'
-import { planLines, serviceNames } from './steps.js'
-import type { Plan, Survey, Surveyed } from './steps.js'
-import type { Host } from './topology.js'
-
-export interface Session {
-  readonly folder: ClusterFolder
-  readonly world: World
-  readonly timeoutMs: number
-  readonly force: boolean
-  /** Shows a plan. @returns whether to carry it out */
-  readonly approve: (lines: readonly string[], warnings: readonly string[]) => Promise<boolean>
-  /** Receives the problems that the cluster still has after a plan, none of which held it up. */
-  readonly onDone?: (problems: readonly string[]) => void
-}
+import { serviceNames } from './steps.js'
 
 export interface HostStatus {
   readonly address: string
   /** systemd's state of each service; `unknown` if the host is unreachable. */
-  readonly services: Partial<Record<Service, string>>
+  readonly services: Partial<Record<string, string>>
   readonly version: string
   readonly stores: readonly number[]
   readonly isPdLeader: boolean
@@ -50,85 +36,6 @@ export interface Status {
 
 /** As for the alert KarstCertificateExpiring. */
 const expiryWarningMs = 14 * 24 * 3_600_000
-
-const refused = (problems: readonly string[]): CommandError =>
-  new CommandError('Refused', ['nothing was changed:', ...problems].join('\n  '), exitCodes.failed, { problems })
-
-function messageOf(error: unknown): string {
-  if (error instanceof CommandError) return error.message
-  throw error
-}
-
-async function probe({ remote, nowMs }: World, host: Host, state: State | undefined): Promise<Surveyed> {
-  const earlier = state?.hosts.find(({ address }) => address === host.address)?.disks ?? []
-  const [disks, sentMs] = [[...new Set([...dataDirsOf(host), ...earlier])], nowMs()]
-  const output = await remote.run(host, probeScript(host.address, disks))
-  return { host, facts: parseFacts(output, disks, sentMs, nowMs()) }
-}
-
-async function liveView({ cluster }: World, { members }: Health): Promise<Survey['live']> {
-  return members.some(member => member.isLeader) ? { members, nodes: await cluster.nodes() } : undefined
-}
-
-async function survey({ world, folder }: Session, wanted: readonly Host[]): Promise<Survey> {
-  const { state } = folder
-  world.say(`checking ${wanted.length} hosts`)
-  const hosts = await forAll(wanted, host => probe(world, host, state)).catch((error: unknown) => {
-    throw new CommandError(
-      (error as CommandError).code,
-      `nothing was changed:\n${messageOf(error)}`.replace(/\n(?=\S)/g, '\n  '),
-    )
-  })
-  const mayServe =
-    state !== undefined && (state.isFounded || hosts.some(({ host, facts }) => isActive(facts, host.address, 'pd')))
-  const live = mayServe
-    ? await world.cluster
-        .health()
-        .then(health => liveView(world, health))
-        .catch(messageOf)
-    : undefined
-  return { hosts, live: typeof live === 'string' ? undefined : live }
-}
-
-interface Course {
-  /** Runs after the approval. */
-  readonly prepare?: () => void
-  readonly awaitsHealth?: boolean
-}
-
-/** @returns whether the plan was carried out */
-async function carryOut(session: Session, plan: Plan, { hosts }: Survey, course: Course = {}): Promise<boolean> {
-  const { folder, world, timeoutMs, force } = session
-  if (plan.problems.length > 0) throw refused(plan.problems)
-  if (!(await session.approve(planLines(plan), plan.warnings))) return false
-  if (course.prepare !== undefined) {
-    course.prepare()
-    folder.writeClientFiles()
-    // A host whose clock is behind would find a new certificate not valid yet.
-    await world.sleep(
-      Math.min(2 * clockOffsetMsMax, Math.max(0, ...hosts.map(({ facts }) => -facts.clockOffsetMs.min))),
-    )
-  }
-  const save = (state: State): void => folder.save(state)
-  const executor = new Executor(world, plan, { timeoutMs, force, credentials: folder.credentials, save })
-  try {
-    await executor.run()
-    const remaining = course.awaitsHealth === false ? [] : await executor.untilHealthy()
-    session.onDone?.(remaining)
-  } catch (error) {
-    const advice = 'Halted. Fix the cause and run the same command again: it continues from here.'
-    const message = `${messageOf(error)}\n${advice} \`karst cluster status\` shows each host.`
-    throw new CommandError((error as CommandError).code, message)
-  }
-  return true
-}
-
-function checkSkipped({ topology, state }: ClusterFolder, skipped: readonly string[]): void {
-  const unknown = skipped.filter(
-    address => ![topology.hosts, state?.hosts ?? []].every(hosts => hosts.some(host => host.address === address)),
-  )
-  if (unknown.length > 0) throw refused([`--skip takes deployed hosts of the topology, not ${unknown.join(', ')}`])
-}
 
 /** @param skipped  hosts to leave alone, such as a lost one whose replacement is being added */
 export async function deploy(
@@ -146,17 +53,11 @@ export async function deploy(
     topology.hosts.filter(host => !skipped.includes(host.address)),
   )
   const plan = planDeployment({ topology, state, survey: found, credentials: folder.credentials, release, force })
-  return await carryOut(session, plan, found, { prepare: () => folder.issue(), awaitsHealth: skipped.length === 0 })
-}
-
-/** Hosts that were only added to the topology are not part of the cluster yet. */
-async function rollingInput(session: Session, skipped: readonly string[] = []): Promise<RollingInput> {
-  const { folder, force } = session
-  const state = folder.state ?? mustState(folder.path)
-  const hosts = folder.topology.hosts.filter(
-    host => !skipped.includes(host.address) && state.hosts.some(({ address }) => address === host.address),
-  )
-  return { state, survey: await survey(session, hosts), credentials: folder.credentials, skipped, force }
+  return await carryOut(session, plan, found, {
+    request: { command: 'deploy', release },
+    prepare: () => folder.issue(),
+    awaitsHealth: skipped.length === 0,
+  })
 }
 
 /** A forced restart of some hosts is a repair, and other hosts may stay down. */
@@ -167,13 +68,16 @@ export async function restart(session: Session, addresses: readonly string[]): P
   const others = session.folder.topology.hosts.flatMap(({ address }) => (addresses.includes(address) ? [] : address))
   const input = await rollingInput(session, addresses.length === 0 ? [] : others)
   return await carryOut(session, planRestart(input, addresses), input.survey, {
+    request: { command: 'restart' },
     awaitsHealth: restartAwaitsHealth(session.force, addresses),
   })
 }
 
 export async function upgrade(session: Session, release: DebianPackage): Promise<boolean> {
   const input = await rollingInput(session)
-  return await carryOut(session, planUpgrade(input, release), input.survey)
+  return await carryOut(session, planUpgrade(input, release), input.survey, {
+    request: { command: 'upgrade', release },
+  })
 }
 
 export async function renewCertificates(
@@ -187,6 +91,7 @@ export async function renewCertificates(
   checkSkipped(folder, skipped)
   const input = await rollingInput(session, skipped)
   return await carryOut(session, planRenewal(input), input.survey, {
+    request: { command: 'renew-certificates' },
     awaitsHealth: skipped.length === 0,
     prepare: () => folder.issue({ renew: true, days }),
   })
@@ -228,12 +133,17 @@ export async function status(folder: ClusterFolder, world: World): Promise<Statu
   const state = folder.state ?? mustState(folder.path)
   const found = new Findings()
   const [probes, health] = await Promise.all([
-    forAll(topology.hosts, host => probe(world, host, state).catch(messageOf)),
+    forAll(topology.hosts, host => probe(world, host, { state, topology }).catch(messageOf)),
     world.cluster
       .health()
       .catch((error: unknown): Health => ({ problems: [messageOf(error)], obstacles: [], members: [] })),
   ])
   const nodes = (await liveView(world, health).catch(() => undefined))?.nodes ?? []
+  const reached = probes.filter(one => typeof one !== 'string')
+  const others = await forAll(
+    extensions,
+    async one => (await one.status?.({ folder, world, state, hosts: reached, found })) ?? [],
+  )
   const hosts = topology.hosts.map((host, at): HostStatus => {
     const [{ address }, one] = [host, probes[at]!]
     const states = host.services.map(
@@ -254,7 +164,10 @@ export async function status(folder: ClusterFolder, world: World): Promise<Statu
     const { version = '', stagedPdVersion = '' } = typeof one === 'string' ? {} : one.facts
     return {
       address,
-      services: Object.fromEntries(states),
+      services: Object.fromEntries([
+        ...states,
+        ...others.flat().flatMap(other => (other.address === address ? [[other.service, other.state] as const] : [])),
+      ]),
       version: stagedPdVersion === '' ? version : `${version} (PD ${stagedPdVersion})`,
       stores: own.flatMap(node => node.stores.flatMap(store => (store.host === address ? store.id : []))),
       isPdLeader: health.members.some(({ name, isLeader }) => isLeader && name === instanceOf(address, 'pd')),

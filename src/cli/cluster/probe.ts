@@ -50,6 +50,8 @@ export interface Facts {
   readonly disks: ReadonlyMap<string, DiskFacts>
   /** The host's clock minus this machine's lies between these. */
   readonly clockOffsetMs: { readonly min: number; readonly max: number }
+  /** The other words of each line of the output that starts with `word`. */
+  readonly lines: (word: string) => string[][]
 }
 
 export const stateOf = (facts: Facts, address: string, service: Service): string =>
@@ -57,8 +59,11 @@ export const stateOf = (facts: Facts, address: string, service: Service): string
 export const isActive = (facts: Facts, address: string, service: Service): boolean =>
   ['active', 'reloading'].includes(stateOf(facts, address, service))
 
-/** Each line of the output is a word and a value. Disks are reported in the order given. */
-export function probeScript(address: string, disks: readonly string[]): string {
+/**
+ * Each line of the output is a word and a value. Disks are reported in the order given.
+ * @param more  further lines of script, which may pipe into `each WORD`
+ */
+export function probeScript(address: string, disks: readonly string[], more: readonly string[] = []): string {
   const texts = [...services.map(service => configPathOf(address, service)), disksDropInOf(address)]
   const hashed = [hostPaths.secret, hostPaths.ca, hostPaths.cert, hostPaths.key, founderDropInOf(address), ...texts]
   return `${waitForOtherScripts}
@@ -91,6 +96,7 @@ sed -n 's/^Max open files/files/p' /proc/1/limits
 sha256sum ${hashed.map(shellWord).join(' ')} | each hash
 for file in ${texts.map(shellWord).join(' ')}; do [ -e "$file" ] && echo "text $file $(base64 -w 0 "$file")"; done
 ${disks.map(disk => `disk ${shellWord(disk)} ${shellWord(posix.dirname(disk))}`).join('\n')}
+${more.join('\n')}
 echo clock "$(date +%s%3N)"`
 }
 
@@ -129,5 +135,6 @@ export function parseFacts(output: string, disks: readonly string[], sentMs: num
       ]),
     ),
     clockOffsetMs: { min: clockMs - receivedMs, max: clockMs - sentMs },
+    lines: all,
   }
 }

@@ -1,4 +1,5 @@
 /** A plan: the steps that a command will take, and how they are shown. */
+import type { StepContext } from './executor.js'
 import type { Service } from './layout.js'
 import type { Health, LiveNode } from './live-cluster.js'
 import type { Facts } from './probe.js'
@@ -27,7 +28,19 @@ export interface Stop {
   readonly running: readonly Service[]
 }
 
+/** A step that brings its own code. It must be safe to run again after an interruption. */
+export interface Task {
+  readonly kind: 'task'
+  /** The subject of its line in the plan: a host's address, or a word such as `cluster`. */
+  readonly host: Pick<Host, 'address'>
+  readonly text: string
+  /** Further lines for the plan. */
+  readonly changes?: readonly string[]
+  readonly run: (context: StepContext) => Promise<void>
+}
+
 export type Step =
+  | Task
   | { readonly kind: 'install' | 'stage'; readonly host: Host; readonly release: DebianPackage }
   | {
       readonly kind: 'configure'
@@ -55,6 +68,8 @@ export interface Plan {
   readonly state: State
   /** Stages run one after another, and the steps of a stage together. A stage with a `Stop` has no other step. */
   readonly stages: readonly (readonly Step[])[]
+  /** Stages that run after the wait for the cluster's health. */
+  readonly after?: Plan['stages']
 }
 
 export const serviceNames = { pd: 'PD', node: 'the node' } as const
@@ -62,6 +77,8 @@ const namesOf = (services: readonly Service[]): string => services.map(service =
 
 export function actionText(step: Step): string {
   switch (step.kind) {
+    case 'task':
+      return step.text
     case 'install':
       return `install karst ${step.release.version}`
     case 'stage':
@@ -88,10 +105,10 @@ export function actionText(step: Step): string {
   }
 }
 
-export const planLines = ({ stages }: Plan): string[] =>
-  stages
+export const planLines = ({ stages, after = [] }: Plan): string[] =>
+  [...stages, ...after]
     .flat()
     .flatMap(step => [
       `${step.host.address}: ${actionText(step)}`,
-      ...(step.kind === 'configure' ? step.changes.map(line => `    ${line}`) : []),
+      ...('changes' in step ? step.changes : []).map(line => `    ${line}`),
     ])
