@@ -22,6 +22,8 @@ export interface Request {
 export interface ExtensionInput extends Request {
   /** Its `state` is still the one from before this command. Certificates are renewed after the planning, so read them in a step. */
   readonly folder: ClusterFolder
+  /** Only for reading: the plan is not approved yet. */
+  readonly world: World
   /** The state that the command saves before its first step. */
   readonly state: State
   /** Has only the hosts that the command may change. */
@@ -57,6 +59,6 @@ export interface ServiceStatus {
 export interface Extension {
   /** Read-only shell lines for the probe. `Facts.lines` has their output, by its first word. */
   readonly probe?: (host: Host, topology: Topology) => string
-  readonly plan?: (input: ExtensionInput) => ExtensionPlan
+  readonly plan?: (input: ExtensionInput) => ExtensionPlan | Promise<ExtensionPlan>
   readonly status?: (input: StatusInput) => Promise<readonly ServiceStatus[]>
 }

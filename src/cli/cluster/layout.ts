@@ -3,6 +3,12 @@
 export const services = ['pd', 'node'] as const
 export type Service = (typeof services)[number]
 
+/** The other services that a host may list. They hold none of the cluster's data, and services/ manages them. */
+export const addons = ['tidb', 'monitor'] as const
+export type Addon = (typeof addons)[number]
+
+export const tidbPorts = { sql: 4000, status: 10080 } as const
+
 export const ports = {
   pd: { client: 2379, peer: 2380, status: 3380 },
   /** Those of the first store. A node skips taken ports for its further stores. */
@@ -45,3 +51,40 @@ export const founderDropInOf = (address: string): string =>
 /** The drop-in that runs a PD member from the unpacked release during an upgrade. */
 export const upgradeDropInOf = (address: string): string =>
   `/etc/systemd/system/${unitOf(address, 'pd')}.d/karst-upgrade.conf`
+/** The drop-in that lets a node write to the directory of the backup. */
+export const backupDropInOf = (address: string): string =>
+  `/etc/systemd/system/${unitOf(address, 'node')}.d/karst-backup.conf`
+
+/** Every host runs an exporter as soon as one has the service `monitor`. */
+export type AddonCertificateKind = Addon | 'exporter'
+
+/** The name of each unit, of its user, and of its folders in /etc and /var/lib. */
+export const addonNames = { tidb: 'karst-tidb', monitor: 'karst-prometheus', exporter: 'karst-node-exporter' } as const
+
+export const addonCertificateOf = (address: string, kind: AddonCertificateKind): string => `${kind}-${slugOf(address)}`
+export const addonCertificatePaths = (kind: AddonCertificateKind): Readonly<Record<'ca' | 'cert' | 'key', string>> => ({
+  ca: `/etc/${addonNames[kind]}/ca.pem`,
+  cert: `/etc/${addonNames[kind]}/cert.pem`,
+  key: `/etc/${addonNames[kind]}/key.pem`,
+})
+
+export interface AddonCertificate {
+  /** Its name in the cluster's folder. */
+  readonly name: string
+  readonly kind: AddonCertificateKind
+  readonly address: string
+  /** Its role in karst. An exporter has none. */
+  readonly role: 'admin' | 'read-only' | undefined
+}
+
+export function addonCertificates({
+  hosts,
+}: {
+  readonly hosts: readonly { readonly address: string; readonly addons?: readonly Addon[] }[]
+}): AddonCertificate[] {
+  const roles = { tidb: 'admin', monitor: 'read-only', exporter: undefined } as const
+  const exporters = hosts.some(host => host.addons?.includes('monitor')) ? (['exporter'] as const) : []
+  return hosts.flatMap(({ address, addons: own = [] }) =>
+    [...own, ...exporters].map(kind => ({ name: addonCertificateOf(address, kind), kind, address, role: roles[kind] })),
+  )
+}

@@ -59,6 +59,7 @@ export function stateFor(topology: Topology, before: State | undefined): State {
     hosts: topology.hosts.map(host => ({
       address: host.address,
       services: host.services,
+      ...(host.addons.length > 0 && { addons: host.addons }),
       disks: dataDirsOf(host),
       joins: joins(host.address),
     })),

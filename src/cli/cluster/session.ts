@@ -3,7 +3,7 @@ import { CommandError, exitCodes } from '../output.js'
 import { clockOffsetMsMax, Findings } from './checks.js'
 import { Executor, forAll } from './executor.js'
 import type { World } from './executor.js'
-import type { Request } from './extension.js'
+import type { ExtensionPlan, Request } from './extension.js'
 import { extensions } from './extensions.js'
 import type { ClusterFolder } from './folder.js'
 import type { Health } from './live-cluster.js'
@@ -79,10 +79,16 @@ export interface Course {
   readonly awaitsHealth?: boolean
 }
 
-function extended({ folder, force }: Session, plan: Plan, surveyed: Survey, request: Request): Plan {
+async function extended(
+  { folder, world, force }: Session,
+  plan: Plan,
+  surveyed: Survey,
+  request: Request,
+): Promise<Plan> {
   const found = new Findings()
-  const input = { ...request, folder, state: plan.state, survey: surveyed, force, found }
-  const parts = extensions.flatMap(extension => extension.plan?.(input) ?? [])
+  const input = { ...request, folder, world, state: plan.state, survey: surveyed, force, found }
+  const parts: ExtensionPlan[] = []
+  for (const extension of extensions) parts.push((await extension.plan?.(input)) ?? {})
   return {
     problems: [...plan.problems, ...found.problems],
     warnings: [...plan.warnings, ...found.warnings],
@@ -96,7 +102,7 @@ function extended({ folder, force }: Session, plan: Plan, surveyed: Survey, requ
 export async function carryOut(session: Session, own: Plan, surveyed: Survey, course: Course = {}): Promise<boolean> {
   const { folder, world, timeoutMs, force } = session
   const { hosts } = surveyed
-  const plan = course.request === undefined ? own : extended(session, own, surveyed, course.request)
+  const plan = course.request === undefined ? own : await extended(session, own, surveyed, course.request)
   if (plan.problems.length > 0) throw refused(plan.problems)
   if (!(await session.approve(planLines(plan), plan.warnings))) return false
   if (course.prepare !== undefined) {

@@ -4,11 +4,13 @@ import { isObject, parseJson } from '../../common/encoding/json.js'
 import { readFileIfThere } from '../../server/data/files.js'
 import type { CertificateFiles } from '../../server/network/certificate-authority.js'
 import { CommandError, exitCodes } from '../output.js'
-import type { Service } from './layout.js'
+import type { Addon, Service } from './layout.js'
 
 export interface HostRecord {
   readonly address: string
   readonly services: readonly Service[]
+  /** Absent if the host has none. */
+  readonly addons?: readonly Addon[]
   readonly disks: readonly string[]
   /** Whether the host's PD member joins an existing group, instead of being one of the founders. */
   readonly joins: boolean

@@ -1,30 +1,31 @@
 /** topology.toml, the one file that an operator edits: its template, and its validation. */
-import { isIP } from 'node:net'
-import { posix } from 'node:path'
-import { nearest } from '../../common/did-you-mean.js'
-import { show } from '../../server/config/fields.js'
 import { loadConfig, mistakeText } from '../../server/config/load.js'
-import { nodeSchema, storesKey } from '../../server/config/node-schema.js'
-import { pdSchema } from '../../server/config/pd-schema.js'
 import { readToml } from '../../server/config/toml.js'
 import type { TomlEntry } from '../../server/config/toml.js'
 import { CommandError, exitCodes } from '../output.js'
-import { services, slugOf } from './layout.js'
-import type { Service } from './layout.js'
+import { addons, services, slugOf } from './layout.js'
+import type { Addon, Service } from './layout.js'
+import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
+import type { BackupSection, MonitorSection } from './services/sections.js'
+import { expected, listOf, Reader, schemas } from './topology-reader.js'
+import type { Settings } from './topology-reader.js'
 
-export type Settings = Readonly<Record<string, unknown>>
+export { isHostAddress } from './topology-reader.js'
+export type { Settings } from './topology-reader.js'
 
 export interface Host {
   /** The IP address or DNS name at which the host's services listen. */
   readonly address: string
   /** The destination that `ssh` gets. */
   readonly ssh: string
+  /** Empty if the host has only addons. */
   readonly services: readonly Service[]
+  readonly addons: readonly Addon[]
   readonly labels: Readonly<Record<string, string>>
   /** The node's data directories. Empty: the folder of its systemd unit. */
   readonly disks: readonly string[]
   /** The cluster's settings, overridden by the host's own. */
-  readonly settings: Readonly<Record<Service, Settings>>
+  readonly settings: Readonly<Record<Service | 'tidb', Settings>>
 }
 
 export interface Topology {
@@ -32,122 +33,21 @@ export interface Topology {
   readonly ssh: { readonly user?: string; readonly port?: number; readonly config?: string }
   /** The names of the client certificates, by role. */
   readonly clients: Readonly<Record<'admin' | 'read-write' | 'read-only', readonly string[]>>
+  /** The hosts on which the operator runs TiDB or its tools by hand. */
   readonly tidbHosts: readonly string[]
+  /** The tidb-server to install, relative to the cluster's folder. Undefined: the pinned one. */
+  readonly tidbProgram: string | undefined
+  readonly monitor: MonitorSection
+  readonly backup: BackupSection | undefined
   readonly hosts: readonly Host[]
 }
 
 export const hostsMax = 1_000
 export const pdMembersMax = 7
 
-const schemas = { pd: pdSchema, node: nodeSchema }
-/** Keys that follow from the topology, and so may not be set. */
-const derivedKey = new RegExp(
-  '^(name|data-dir|join|initial-cluster|(advertise-)?(client|peer)-urls|status-addr|storage\\.data-dir|pd\\.endpoints|' +
-    'server\\.((advertise-)?(status-|standard-grpc-)?addr|labels(\\..*)?)|' +
-    'security\\.((ca|cacert|cert|key)-path|[\\w-]+-cn|cluster-secret-file|tidb-hosts))$',
-)
-const dnsName = /^(?![\d.]+$)[a-z\d]([a-z\d.-]{0,198}[a-z\d])?$/
-/** The units' sandbox hides or replaces the first of these folders, and the package or PD uses the others. */
-const hiddenFolder =
-  /^\/(home|root|tmp|var\/tmp|run|dev|proc|sys|(etc|opt|var\/log)\/karst|opt\/karst-staging)(\/|$)|^\/var\/lib\/karst($|\/pd-)/
+type Shared = Readonly<Record<Service, readonly TomlEntry[]>> & { readonly tidb: Settings }
 
-export const isHostAddress = (text: string): boolean =>
-  isIP(text) === 0 ? dnsName.test(text) : !/^(0\.0\.0\.0|::)$|%/.test(text)
-
-/** A rule for one value: what is expected, and a test. */
-type Expected<T> = readonly [string, (value: unknown) => value is T]
-const text = (about: string, test: (value: string) => boolean): Expected<string> => [
-  about,
-  (value): value is string => typeof value === 'string' && test(value),
-]
-const listOf = <T>([about, test]: Expected<T>): Expected<T[]> => [
-  `a list without repeats, each entry ${about}`,
-  (value): value is T[] => Array.isArray(value) && value.every(test) && new Set(value).size === value.length,
-]
-
-const expected = {
-  boolean: ['true or false', value => typeof value === 'boolean'] as Expected<boolean>,
-  port: [
-    'a port',
-    (value): value is number => Number.isInteger(value) && Number(value) > 0 && Number(value) < 65_536,
-  ] as Expected<number>,
-  address: text('an IP address or a DNS name in lower case, without a port', isHostAddress),
-  sshWord: text('a name of letters, digits and _ . : @ -', value => /^\w[\w.:@-]*$/.test(value)),
-  file: text('a path', value => /^\P{Cc}+$/u.test(value)),
-  label: text('a string', () => true),
-  service: text('"pd" or "node"', value => value === 'pd' || value === 'node') as Expected<Service>,
-  client: text(
-    'a name of up to 64 lower-case letters, digits and - that is not "ca", does not start with "node" or end in "-key"',
-    value => /^(?!ca$|node|.*-key$)[a-z\d][a-z\d-]{0,63}$/.test(value),
-  ),
-  disk: text(
-    "an absolute path without a final slash, outside /home, /root, /tmp, /var/tmp, /run and the package's own folders",
-    value => /^\/\P{Cc}*[^/\p{Cc}]$/u.test(value) && posix.normalize(value) === value && !hiddenFolder.test(value),
-  ),
-}
-
-/** Splits inline tables and quoted dotted keys, so that every spelling of a key has the same path. */
-function flatten({ path, value, place }: TomlEntry): TomlEntry[] {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Date)
-    return [{ path: path.flatMap(part => part.split('.')), value, place }]
-  return Object.entries(value).flatMap(([name, one]) => flatten({ path: [...path, name], value: one, place }))
-}
-
-/** Hands out a file's entries by key, and collects all mistakes with their lines. */
-class Reader {
-  readonly mistakes = new Set<string>()
-  readonly #left: Map<string, TomlEntry>
-  readonly #known = new Set<string>()
-
-  constructor(
-    readonly file: string,
-    entries: readonly TomlEntry[],
-  ) {
-    this.#left = new Map(entries.flatMap(flatten).map(entry => [entry.path.join('.'), entry]))
-  }
-
-  report(message: string, place?: TomlEntry['place']): void {
-    this.mistakes.add(`${this.file}${place ? `:${place.line}:${place.column}` : ''}: ${message}`)
-  }
-
-  take<T>(key: string, [about, test]: Expected<T>): T | undefined {
-    const entry = this.#left.get(key)
-    this.#known.add(key)
-    this.#left.delete(key)
-    if (entry === undefined) return undefined
-    if (test(entry.value)) return entry.value
-    this.report(`${entry.path.at(-1)} must be ${about}, not ${show(entry.value)}`, entry.place)
-    return undefined
-  }
-
-  keysUnder(table: string): string[] {
-    return [...this.#left.keys()].filter(key => key.startsWith(`${table}.`)).map(key => key.substring(table.length + 1))
-  }
-
-  /** The settings of a service below `table`, with the paths that they have in the service's own file. */
-  settings(table: string, service: Service): TomlEntry[] {
-    return this.keysUnder(table).flatMap(name => {
-      const entry = this.#left.get(`${table}.${name}`)!
-      this.#left.delete(`${table}.${name}`)
-      const { aliases } = schemas[service].upstream
-      const key =
-        service === 'node' && name === 'stores' ? storesKey : Object.hasOwn(aliases, name) ? aliases[name]! : name
-      if (!derivedKey.test(key)) return [{ ...entry, path: key.split('.') }]
-      this.report(`${name} follows from the hosts, labels, disks and certificates of this file: remove it`, entry.place)
-      return []
-    })
-  }
-
-  reportUnknown(): void {
-    const withoutIndex = (key: string): string => key.replace(/^host\.\d+\./, 'host.')
-    for (const [key, { place }] of this.#left) {
-      const meant = nearest(withoutIndex(key), [...this.#known].map(withoutIndex))
-      this.report(`unknown key ${withoutIndex(key)}${meant === undefined ? '' : `; did you mean ${meant}?`}`, place)
-    }
-  }
-}
-
-function readHost(reader: Reader, index: string, shared: Readonly<Record<Service, readonly TomlEntry[]>>): Host {
+function readHost(reader: Reader, index: string, shared: Shared): Host {
   const table = `host.${index}`
   if (!reader.keysUnder(table).includes('address')) reader.report(`host number ${Number(index) + 1} has no address`)
   const address = reader.take(`${table}.address`, expected.address) ?? ''
@@ -184,9 +84,14 @@ function readHost(reader: Reader, index: string, shared: Readonly<Record<Service
     address,
     ssh: reader.take(`${table}.ssh`, expected.sshWord) ?? address,
     services: services.filter(service => listed.includes(service)),
+    addons: addons.filter(addon => listed.includes(addon)),
     labels,
     disks,
-    settings: { pd: settingsOf('pd'), node: settingsOf('node') },
+    settings: {
+      pd: settingsOf('pd'),
+      node: settingsOf('node'),
+      tidb: { ...shared.tidb, ...readTidbSettings(reader, `${table}.tidb.config`) },
+    },
   }
 }
 
@@ -197,7 +102,11 @@ export function parseTopology(file: string, source: string): Topology {
   const toml = readToml(source)
   const reader = new Reader(file, toml.entries)
   for (const { text: message, place } of toml.mistakes) reader.report(message, place)
-  const shared = { pd: reader.settings('pd', 'pd'), node: reader.settings('node', 'node') }
+  const shared = {
+    pd: reader.settings('pd', 'pd'),
+    node: reader.settings('node', 'node'),
+    tidb: readTidbSettings(reader, 'tidb.config'),
+  }
   const indexes = new Set(reader.keysUnder('host').flatMap(key => /^\d+(?=\.)/.exec(key) ?? []))
   if (indexes.size > hostsMax) reader.report(`there are ${indexes.size} hosts, and the limit is ${hostsMax}`)
   const hosts = [...indexes].slice(0, hostsMax).map(index => readHost(reader, index, shared))
@@ -223,6 +132,9 @@ export function parseTopology(file: string, source: string): Topology {
     },
     clients,
     tidbHosts: reader.take('tidb.hosts', listOf(expected.address)) ?? [],
+    tidbProgram: reader.take('tidb.program', expected.file),
+    monitor: readMonitor(reader),
+    backup: readBackup(reader),
     hosts,
   }
   reader.reportUnknown()
@@ -246,7 +158,8 @@ export function parseTopology(file: string, source: string): Topology {
 export function topologyTemplate(addresses: readonly string[]): string {
   const hosts = addresses.map((address, at) => {
     const hasPd = at < (addresses.length < 3 ? 1 : 3)
-    const options = `# zone = "a"                          # PD spreads the replicas of a region over the zones
+    const options = `# A host may also have the services "tidb" and "monitor".
+# zone = "a"                          # PD spreads the replicas of a region over the zones
 # labels = { rack = "r1" }
 # disks = ["/mnt/a/karst"]            # one folder on each disk; by default the node uses /var/lib/karst
 # ssh = "admin@db-1"                  # if ssh reaches the host under another name
@@ -268,8 +181,21 @@ read-write = ["app"]
 # read-only = ["reports"]
 # admin = ["alice"]
 
-[tidb]
-# hosts = ["10.0.0.21"]               # the hosts on which you run TiDB
+[tidb]                                # for the hosts with the service "tidb"
+# program = "/opt/tidb-server"        # a file on this machine; by default the pinned version is built
+# config.log.level = "warn"           # any key of TiDB's configuration file
+# hosts = ["10.0.0.21"]               # other hosts, on which you run TiDB by hand
+
+[monitor]                             # for the hosts with the service "monitor"
+# retention = "30d"
+# alertmanagers = ["http://10.0.0.30:9093"]
+
+[backup]                              # a location starts a continuous backup, with a daily base
+# location = "s3://bucket/karst"      # or a directory that all hosts share
+# keep = "14d"
+# s3-region = "eu-west-1"
+# s3-access-key-id = "ID"             # without keys, each host uses its own AWS credentials
+# s3-secret-access-key = "SECRET"
 
 [pd]                                  # any key of \`karst pd --config-info json\`
 # replication.isolation-level = "zone"
