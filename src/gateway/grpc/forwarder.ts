@@ -3,7 +3,7 @@ import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 
 import { connect as connectTcp } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
-import type { ConnectionOptions } from 'node:tls'
+import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import type { Env } from '../../common/env.js'
 import { overQuota, Quota } from '../../common/flow/quota.js'
 import type { Client } from '../../common/flow/quota.js'
@@ -34,6 +34,8 @@ export function callerOf(sender: Identity, headers: Fields): Identity {
 
 export interface ForwarderTls {
   dialOptions(host: string): ConnectionOptions
+  /** Lets the node close the connection when the server's certificate is withdrawn. */
+  follow?(socket: TLSSocket): void
   /** Describes a connection failure. */
   problemOf(error: Error): string
 }
@@ -132,6 +134,7 @@ export class Forwarder {
         ? connectTcp({ host, port })
         : connectTls({ ...tls.dialOptions(host), port, ALPNProtocols: ['h2'] })
     if (tls !== undefined) {
+      tls.follow?.(socket as TLSSocket)
       socket.once('error', error => {
         this.#env.log('warn', 'gateway.forward-failed', { remote: address, reason: tls.problemOf(error) })
       })

@@ -26,6 +26,8 @@ const sentences: Readonly<Record<string, string>> = {
   node_store_restarts_total: 'Restarts of the store by its node. The event node.store-exited has the reason for each.',
   node_supervisor_resident_memory_bytes: 'Resident memory of the karst node process, without its stores.',
   tls_certificate_expiry_seconds: "Time until the node's TLS certificate, or the CA that signed it, expires.",
+  tls_files_checksum:
+    'Identifies the CAs, the certificate and the access list in use. It changes when they are reloaded.',
   tls_reload_failing: '1 while the TLS files on disk cannot be used, and the node keeps the earlier ones.',
   tls_refused_connections_total:
     'Connections refused for plaintext, a failed TLS handshake, or a missing or invalid certificate.',

@@ -7,6 +7,7 @@ import { commonNameOf, expiryMsOf, TlsConfigError, TlsCredentials } from '../../
 import type { LoadedTls } from '../../transport/tls/credentials.js'
 import { handshakeProblem } from '../../transport/tls/self-test.js'
 import type { TlsSettings } from '../config/security-fields.js'
+import { AccessFile } from './access-list.js'
 
 const serverAuth = '1.3.6.1.5.5.7.3.1'
 const clientAuth = '1.3.6.1.5.5.7.3.2'
@@ -73,6 +74,7 @@ export async function checkTlsFiles(
   try {
     const loaded = new TlsCredentials(settings).current
     await checkNodeCertificate(loaded, settings)
+    new AccessFile(settings.caPath)
     return { warnings: certificateWarnings(loaded, settings) }
   } catch (error) {
     if (error instanceof TlsConfigError) return { mistake: error.message, warnings: [] }

@@ -1,3 +1,4 @@
+import type { X509Certificate } from 'node:crypto'
 import type { Env } from '../../common/env.js'
 import { Identity, roles } from '../../common/roles.js'
 import type { Role } from '../../common/roles.js'
@@ -7,6 +8,7 @@ import type { LoadedTls } from '../../transport/tls/credentials.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { StartupError } from '../process/startup-error.js'
 import type { TlsFindings } from '../security-conditions.js'
+import { AccessFile, listedRoleOf, tlsFilesChecksum, withdrawalOf } from './access-list.js'
 import { isLoopback } from './advertise.js'
 import { CountedLog } from './counted-log.js'
 import { caExpiryMs, certificateWarnings, checkNodeCertificate } from './node-certificate.js'
@@ -16,6 +18,7 @@ export class NodeTls implements TlsFindings {
   readonly credentials: TlsCredentials
   readonly acceptor: TlsAcceptor
   readonly #settings: TlsSettings
+  readonly #access: AccessFile
   readonly #log: Env['log']
   readonly #refusals: CountedLog
   readonly #denials: CountedLog
@@ -28,9 +31,15 @@ export class NodeTls implements TlsFindings {
     this.#log = log
     this.#refusals = new CountedLog(log, 'security.refused')
     this.#denials = new CountedLog(log, 'security.denied')
-    this.credentials = this.#open()
+    try {
+      this.credentials = this.#open()
+      this.#access = new AccessFile(settings.caPath)
+    } catch (error) {
+      throw startupErrorOf(error)
+    }
     this.acceptor = new TlsAcceptor(this.credentials, {
-      identify: (certificate, remote) => this.#identify(commonNameOf(certificate), remote),
+      identify: (certificate, remote) =>
+        this.#withdrawal('client', certificate) ?? this.#identify(commonNameOf(certificate), remote),
       onRefused: (remote, reason) => {
         this.#refusals.add({ remote, reason })
       },
@@ -38,25 +47,46 @@ export class NodeTls implements TlsFindings {
   }
 
   #open(): TlsCredentials {
-    try {
-      return new TlsCredentials(this.#settings, {
-        check: loaded => this.#check(loaded),
-        onReloaded: ({ chain: [own] }) => {
-          this.#log('info', 'security.reloaded', { name: commonNameOf(own), expires: own.validTo })
-        },
-        onReloadFailed: reason => {
-          this.#log('warn', 'security.reload-failed', { reason })
-        },
-      })
-    } catch (error) {
-      throw startupErrorOf(error)
-    }
+    return new TlsCredentials(this.#settings, {
+      serverRefusal: certificate => this.#withdrawal('server', certificate),
+      check: loaded => this.#check(loaded),
+      onReloaded: ({ chain: [own] }) => {
+        this.#log('info', 'security.reloaded', { name: commonNameOf(own), expires: own.validTo })
+      },
+      onReloadFailed: reason => {
+        this.#log('warn', 'security.reload-failed', { reason })
+      },
+    })
+  }
+
+  #withdrawal(whose: 'client' | 'server', certificate: X509Certificate): string | undefined {
+    const reason = withdrawalOf(this.#access.list, certificate)
+    return reason && `the ${whose}'s TLS certificate ${reason}`
+  }
+
+  /** Applies a changed access list, also to the connections that are open. */
+  #reloadAccess(): void {
+    const [access, { failure, list: before }] = [this.#access, this.#access]
+    const hasChanged = access.reload()
+    if (access.failure !== undefined && access.failure !== failure)
+      this.#log('warn', 'security.reload-failed', { reason: access.failure })
+    if (!hasChanged) return
+    this.#log('info', 'security.access-reloaded', { withdrawn: Object.keys(access.list.withdrawn).length })
+    this.credentials.closeRefusedServers()
+    this.acceptor.disconnect(({ commonName: name }, certificate, remote) => {
+      const hasOtherRole = this.#roleOf(name, before) !== this.#roleOf(name)
+      const reason =
+        this.#withdrawal('client', certificate) ?? (hasOtherRole ? `the role of "${name}" has changed` : undefined)
+      if (reason !== undefined) this.#refusals.add({ remote, reason })
+      return reason !== undefined
+    })
   }
 
   /** Checks the files, and from then on watches them. Await it before the node listens. @throws StartupError('config') */
   async start(): Promise<void> {
     // Reload on a timer. Checking new files takes a TLS handshake, which is too slow to do when a connection needs them.
     this.#reloadTimer = setInterval(() => {
+      this.#reloadAccess()
       void this.credentials.reload()
     }, reloadMs).unref()
     await this.#check(this.credentials.current).catch((error: unknown) => {
@@ -87,16 +117,17 @@ export class NodeTls implements TlsFindings {
     return this.#settings.allowedNames.length === 0 || this.#settings.allowedNames.includes(name)
   }
 
-  #roleOf(name: string): Role | undefined {
+  #roleOf(name: string, access = this.#access.list): Role | undefined {
     const { names } = this.#settings
     if (name !== '' && name === commonNameOf(this.credentials.current.chain[0])) return 'admin'
     if (!this.#isAllowed(name)) return undefined
+    const listed = roles.find(role => names[role].includes(name)) ?? listedRoleOf(access, name)
     // Without role lists every allowed certificate may do everything, as in TiKV.
-    return roles.every(role => names[role].length === 0) ? 'admin' : roles.find(role => names[role].includes(name))
+    return listed ?? (roles.every(role => names[role].length === 0) ? 'admin' : undefined)
   }
 
   get reloadFailure(): string | undefined {
-    return this.credentials.reloadFailure
+    return this.credentials.reloadFailure ?? this.#access.failure
   }
 
   get expiryMs(): TlsFindings['expiryMs'] {
@@ -108,12 +139,13 @@ export class NodeTls implements TlsFindings {
   }
 
   metrics(): Record<string, number> {
-    const { node, ca } = this.expiryMs
+    const [{ node, ca }, { authorities, chain }] = [this.expiryMs, this.credentials.current]
     const secondsLeft = (expiryMs: number): number => Math.round((expiryMs - Date.now()) / 1_000)
     return {
       'tls_certificate_expiry_seconds{certificate="node"}': secondsLeft(node),
       'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(ca),
-      tls_reload_failing: this.credentials.reloadFailure === undefined ? 0 : 1,
+      tls_reload_failing: this.reloadFailure === undefined ? 0 : 1,
+      tls_files_checksum: tlsFilesChecksum([...authorities, ...chain], this.#access.text),
       tls_refused_connections_total: this.#refusals.count,
       tls_denied_requests_total: this.#denials.count,
     }

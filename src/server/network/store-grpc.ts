@@ -197,7 +197,11 @@ export class StoreGrpc {
             v1Keys,
             memory: this.#host.settings.grpcMemory,
             ...(tls && {
-              tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem },
+              tls: {
+                dialOptions: (host: string) => tls.credentials.dialOptions(host),
+                follow: tls.credentials.follow.bind(tls.credentials),
+                problemOf: dialProblem,
+              },
             }),
           }),
           this.#host.diagnosed,

@@ -86,6 +86,7 @@ export class DialledSocket implements Connection, MessageSink {
         ? connect(options)
         : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
     this.#tcp = socket
+    tls?.follow(socket as TLSSocket)
     if (tls !== undefined)
       socket.on('connect', () => {
         this.#progress()

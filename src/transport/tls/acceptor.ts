@@ -6,6 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import { identityOf } from '../../common/roles.js'
 import type { Identity } from '../../common/roles.js'
 import type { LoadedTls, TlsCredentials } from './credentials.js'
+import { OpenConnections } from './open-connections.js'
 import { certificateProblem, handshakeFailure, refusalHeader } from './tls-errors.js'
 
 /** The time allowed from a connection's start until it is admitted. A refused one is closed by then too. */
@@ -55,6 +56,7 @@ export class TlsAcceptor {
   readonly #pending = new Map<string, { readonly tcp: Socket; readonly admit: Serve }>()
   /** The address of each client that has begun a handshake, until this side drops it. */
   readonly #handshaking = new WeakMap<Socket, string>()
+  readonly #open = new OpenConnections<readonly [Identity, X509Certificate, string]>()
   #loaded: LoadedTls | undefined
 
   constructor(credentials: TlsCredentials, hooks: AcceptorHooks) {
@@ -128,6 +130,7 @@ export class TlsAcceptor {
     this.#handshaking.delete(pending.tcp)
     const [identity, remote] = [this.#identify(socket), remoteOf(socket)]
     if (typeof identity === 'string') this.#hooks.onRefused(remote, identity)
+    else this.#open.add(socket, [identity, socket.getPeerX509Certificate()!, remote])
     onFirstBytes(socket, first => {
       if (typeof identity === 'string') return refuse(socket, first, '401 Unauthorized', identity)
       const rejection = rejectionPattern.exec(first.toString('latin1', 0, 1_024))?.[1]
@@ -152,6 +155,11 @@ export class TlsAcceptor {
     if (certificate === undefined) return "the client sent no TLS certificate: use one that the cluster's CA has signed"
     if (socket.authorized) return this.#hooks.identify(certificate, remoteOf(socket))
     return certificateProblem('client', String(socket.authorizationError))
+  }
+
+  /** Closes the open connections, on all ports, of the clients that match. */
+  disconnect(test: (identity: Identity, certificate: X509Certificate, remote: string) => boolean): void {
+    this.#open.closeWhere(client => test(...client))
   }
 
   /** Closes the connections that are not admitted yet. */

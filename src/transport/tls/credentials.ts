@@ -1,8 +1,9 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { createSecureContext } from 'node:tls'
-import type { ConnectionOptions, SecureContext } from 'node:tls'
+import { checkServerIdentity, createSecureContext } from 'node:tls'
+import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls'
+import { OpenConnections } from './open-connections.js'
 
 /** Mutual TLS. Give each of the three parts as a file path or as PEM text. Files are read again when they change. */
 export interface TlsOptions {
@@ -42,6 +43,8 @@ export interface CredentialHooks {
   readonly onReloaded?: (loaded: LoadedTls) => void
   /** Called when reloading the TLS files fails, once for each new reason. The earlier files stay in use. */
   readonly onReloadFailed?: (reason: string) => void
+  /** @returns why a server with this valid certificate must not be used */
+  readonly serverRefusal?: (certificate: X509Certificate) => string | undefined
 }
 
 /** The files are compared with the loaded ones when they are needed, at most this often. */
@@ -76,6 +79,7 @@ function plainPem(bytes: Buffer): string {
 export class TlsCredentials {
   readonly #options: TlsOptions
   readonly #hooks: CredentialHooks
+  readonly #dialled = new OpenConnections<X509Certificate>()
   #loaded: LoadedTls
   #readAtMs = performance.now()
   #isChecking = false
@@ -96,13 +100,33 @@ export class TlsCredentials {
 
   /** Options for `tls.connect` and `https.get`. The server's certificate must name `host`. */
   dialOptions(host: string): ConnectionOptions {
+    const { serverRefusal } = this.#hooks
     // rejectUnauthorized is explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn verification off.
     return {
       host,
       secureContext: this.current.context,
       rejectUnauthorized: true,
       ...(isIP(host) === 0 && { servername: host }),
+      ...(serverRefusal && {
+        checkServerIdentity: (name, peer) => {
+          const refusal = serverRefusal(new X509Certificate(peer.raw))
+          return refusal === undefined ? checkServerIdentity(name, peer) : new Error(refusal)
+        },
+      }),
     }
+  }
+
+  /** Registers a long-lived outgoing connection, so that `closeRefusedServers` covers it. */
+  follow(socket: TLSSocket): void {
+    if (this.#hooks.serverRefusal === undefined) return
+    socket.once('secureConnect', () => {
+      const raw = (socket.getPeerCertificate() as { readonly raw?: Buffer } | null)?.raw
+      if (raw !== undefined) this.#dialled.add(socket, new X509Certificate(raw))
+    })
+  }
+
+  closeRefusedServers(): void {
+    this.#dialled.closeWhere(certificate => this.#hooks.serverRefusal?.(certificate) !== undefined)
   }
 
   /** Reloads the files. Never rejects. Without a `check` hook, new files are in use when this returns. */

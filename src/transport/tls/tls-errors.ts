@@ -68,6 +68,8 @@ interface SecureSocket {
 export function serverProblem(socket: SecureSocket, host: string): string | undefined {
   if (socket.authorized) return undefined
   const code = String(socket.authorizationError)
+  // The message of `CredentialHooks.serverRefusal`, which has no code.
+  if (code.includes(' ')) return code
   if (code !== 'ERR_TLS_CERT_ALTNAME_INVALID') return certificateProblem('server', code)
   return `the server's TLS certificate ${wrongHost(host, socket.getPeerX509Certificate()?.subjectAltName)}`
 }
