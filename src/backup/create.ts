@@ -20,6 +20,7 @@ import { logContinues, runningLog } from './log/running-log.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
+import { readRegistry } from './registry.js'
 import { StoreAccess } from './store-access.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
@@ -97,6 +98,7 @@ export async function createBackup(
       'a manifest covers every range of its plan',
     )
     const isAheadOfLog = log !== null && !(await logContinues(link, log, tsOf(plan.ts)))
+    const registry = await readRegistry(link)
     const manifest: Manifest = {
       ts: plan.ts,
       clusterId,
@@ -106,6 +108,7 @@ export async function createBackup(
       ...(isAheadOfLog && { isAheadOfLog }),
       keyView: await link.keyView(),
       placement: await link.pd.getPlacement(),
+      ...(registry.length > 0 && { registry }),
       digest: sumDigests(parts.map(part => part.digest)),
       files: [...parts.flatMap(part => part.files), ...(await copyEtcdKeys(link, folder))],
     }

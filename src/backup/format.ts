@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 import { startsWith, toHex } from '../common/encoding/bytes.js'
+import type { RegistryChange } from '../common/cluster/registry.js'
 import { StorageError } from '../common/errors.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
@@ -80,6 +81,8 @@ export interface Manifest extends Header {
   readonly keyView: string
   /** Placement rule groups, in PD's JSON format. */
   readonly placement: string
+  /** The names of keyspaces and the grants (registry.ts). Absent if the cluster had none. */
+  readonly registry?: readonly RegistryChange[]
   readonly digest: KeyDigest
   readonly files: readonly DataFile[]
 }

@@ -20,6 +20,7 @@ import { ingestFile } from './ingest-file.js'
 import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
 import { presplit } from './presplit.js'
+import { RegistryRestore } from './registry.js'
 import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
 import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange, spaceOf } from './spaces.js'
@@ -31,7 +32,7 @@ import type { WorkOptions } from './tasks.js'
 export interface RestoreOptions extends WorkOptions {
   /** The backup to restore. Default: the newest finished backup. */
   readonly name?: string | undefined
-  /** Also restore placement rules and etcd keys. */
+  /** Also restore placement rules, grants and etcd keys. The names of keyspaces are always restored. */
   readonly withMetadata: boolean
   /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
@@ -116,6 +117,7 @@ export class Restore {
   readonly #backup: Backup
   readonly #contents: Contents
   readonly #options: RestoreOptions
+  readonly #registry: RegistryRestore
   readonly state: RestoreState
   #verified: ReadonlySet<DataFile> | undefined
   /** The restore's record, which `claim` sets. */
@@ -127,6 +129,8 @@ export class Restore {
     this.#contents = contents
     this.#options = options
     this.state = new RestoreState(link)
+    const spaces = contents.spaces.map(({ prefix }) => prefix)
+    this.#registry = new RegistryRestore(link, backup.manifest.registry ?? [], spaces)
   }
 
   /** Checks that the chain's files are present, and that the target can serve its keys. It writes nothing. */
@@ -141,7 +145,9 @@ export class Restore {
       if (problem !== undefined) throw problem
     }
     if (contents.spaces.some(({ prefix }) => dependsOnView(prefix))) await checkKeyView(link, backup.manifest)
-    return new Restore(link, backup, contents, options)
+    const restore = new Restore(link, backup, contents, options)
+    await restore.#registry.check()
+    return restore
   }
 
   get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {
@@ -184,6 +190,7 @@ export class Restore {
 
   /** Writes the rows that the target lacks, and compares it with the backup. */
   async restoreData(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'>> {
+    const nameWarnings = await this.#registry.restoreNames()
     const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : () => true)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
@@ -195,7 +202,10 @@ export class Restore {
       )
     }
     const expiryWarning = expired === 0 ? undefined : `${expired} of the backup's raw rows have expired`
-    return { keys: keys.txn + keys.raw, warnings: [...writeWarnings, expiryWarning].filter(text => text !== undefined) }
+    return {
+      keys: keys.txn + keys.raw,
+      warnings: [...nameWarnings, ...writeWarnings, expiryWarning].filter(text => text !== undefined),
+    }
   }
 
   /** Restores the metadata, and removes the mark. @returns warnings */
@@ -204,8 +214,9 @@ export class Restore {
     await this.state.confirm()
     if (withMetadata) await restoreEtcdKeys(this.#link, this.#contents.etcd)
     const warnings = withMetadata ? await restorePlacement(this.#link.pd, this.#backup.manifest.placement) : []
+    const grantWarnings = withMetadata ? await this.#registry.restoreGrants() : []
     await this.state.clear()
-    return warnings
+    return [...warnings, ...grantWarnings]
   }
 
   async claim(firstTs: string, toPoint?: Pick<RestoreRecord, 'ts' | 'point'>): Promise<void> {

@@ -291,8 +291,9 @@ class RemotePdClient implements PdClient {
     incarnation = 0,
     tsoBoundMs = 0,
     position?: PdPosition,
+    registryRevision?: number,
   ): Promise<Responses['StoreHeartbeat']> {
-    return await this.#call('StoreHeartbeat', { stats, incarnation, tsoBoundMs, position })
+    return await this.#call('StoreHeartbeat', { stats, incarnation, tsoBoundMs, position, registryRevision })
   }
 
   async regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']> {

@@ -395,6 +395,8 @@ export const LogStateKind = {
   Checks: 5,
   PdFacts: 7,
   VoteGuard: 9,
+  Registry: 10,
+  RegistryTail: 11,
 } as const
 export type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind]
 

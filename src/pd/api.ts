@@ -114,6 +114,7 @@ export interface PdClient {
     incarnation?: number,
     tsoBoundMs?: number,
     position?: PdPosition,
+    registryRevision?: number,
   ): Promise<Responses['StoreHeartbeat']>
   /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>

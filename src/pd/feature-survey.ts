@@ -1,5 +1,5 @@
 import type { StoreId } from '../common/ids.js'
-import { describeFeatures, hasFeature } from '../wire/features.js'
+import { describeFeatures, hasFeature, onDemandFeatures } from '../wire/features.js'
 import type { ClusterState } from './core/cluster-state.js'
 
 /**
@@ -42,10 +42,25 @@ export class FeatureSurvey {
           `${describeFeatures(lacking)} since it was upgraded: start it with the version of the other nodes`
   }
 
-  /** @param members  the features of each PD member, undefined if not reported @returns the features to enable now */
-  next(state: ClusterState, members: readonly (bigint | undefined)[]): bigint {
+  /** @returns the nodes that have not reported support for these features */
+  lacking(wanted: bigint, state: ClusterState, members: readonly (bigint | undefined)[]): readonly string[] {
+    const lacks = (features = 0n): boolean => (wanted & ~features) !== 0n
+    return [
+      ...([this.#own, ...members].some(features => lacks(features)) ? ['a PD member'] : []),
+      ...[...state.stores.values()]
+        .filter(store => store.state !== 'tombstone' && lacks(this.#stores.get(store.storeId)))
+        .map(({ storeId }) => `store ${storeId}`),
+    ]
+  }
+
+  /**
+   * @param members  the features of each PD member, undefined if not reported
+   * @param demanded  those of `onDemandFeatures` that are needed now
+   * @returns the features to enable now
+   */
+  next(state: ClusterState, members: readonly (bigint | undefined)[], demanded = 0n): bigint {
     const on = state.features | this.#proposed
-    let common = this.#own & ~on
+    let common = this.#own & ~on & (~onDemandFeatures | demanded)
     if (common === 0n || !state.isBootstrapped || this.#registering > 0) return 0n
     for (const features of members) common &= features ?? 0n
     for (const { storeId, state: storeState } of state.stores.values()) {

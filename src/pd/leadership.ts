@@ -6,7 +6,8 @@ import type { StoreId, Term } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import { describeFeatures, hasFeature } from '../wire/features.js'
+import { describeFeatures, features as featureBits, hasFeature } from '../wire/features.js'
+import type { Feature } from '../wire/features.js'
 import type { Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import { BoundaryRepair } from './scheduling/boundary-repair.js'
@@ -282,16 +283,39 @@ export class Leadership {
   readonly #circumstances = (): string =>
     [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
 
-  #enableFeatures(): void {
+  /** Why a feature that is not enabled cannot be enabled now. */
+  obstacleTo(feature: Feature): RequestError | undefined {
+    const state = this.#port.state()
+    if (hasFeature(state.features, feature)) return undefined
+    const lacking = this.features.lacking(featureBits[feature], state, this.#port.memberFeatures())
+    if (lacking.length === 0) return state.isBootstrapped ? undefined : invalid('the cluster has no store yet')
+    return invalid(
+      `this needs the feature \`${feature}\` on every node, and these are older or have not reported to PD's leader: ` +
+        `${lacking.join(', ')}. Upgrade or start them first`,
+    )
+  }
+
+  /** Enables one of `onDemandFeatures`, unless it is enabled. */
+  demand(feature: Feature, done: (refusal: ServerError | undefined) => void): void {
+    const isEnabled = (): boolean => hasFeature(this.#port.state().features, feature)
+    const obstacle = this.obstacleTo(feature)
+    if (obstacle !== undefined || isEnabled()) return done(obstacle)
+    this.#enableFeatures(featureBits[feature], () => {
+      done(isEnabled() ? undefined : { kind: 'ServerIsBusy', reason: 'PD is enabling a feature', backoffMs: 100 })
+    })
+  }
+
+  #enableFeatures(demanded = 0n, done?: () => void): void {
     const { env, state, memberFeatures, propose } = this.#port
-    const features = this.features.next(state(), memberFeatures())
-    if (features === 0n) return
+    const features = this.features.next(state(), memberFeatures(), demanded)
+    if (features === 0n) return done?.()
     env.log('info', 'pd.features-on', { features: describeFeatures(features) })
     // A cluster that already has features was started by an earlier release, which did not record its ingests. A rebuilt one may have been.
     const isLate = hasFeature(features, 'ingestHistory') && (state().features !== 0n || state().generation > 0)
     const since = isLate && { historySinceMs: Math.floor(this.timestamps.clockMs) }
     propose({ kind: 'enableFeatures', features, ...since }, result => {
       if (result?.ok !== true) this.features.failed(features)
+      done?.()
     })
   }
 

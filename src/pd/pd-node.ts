@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { Condition } from '../common/cluster/conditions.js'
+import type { Registry, RegistrySource } from '../common/cluster/registry.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'
@@ -96,7 +97,7 @@ export function createPdNode(deps: PdDependencies): PdNode {
  * One PD member: the replicated state, its Raft group and, while this member leads, a Leadership. It does nothing before
  * `start()`, and all its I/O goes through Env.
  */
-export class PdNode implements MemberNode {
+export class PdNode implements MemberNode, RegistrySource {
   readonly #deps: PdDependencies
   readonly #env: Env
   readonly config: PdConfig
@@ -119,6 +120,7 @@ export class PdNode implements MemberNode {
   readonly #features: bigint
   /** The features from each member's Hello. */
   readonly #memberFeatures = new Map<number, bigint>()
+  readonly #registryListeners = new Set<() => void>()
   #isStopped = false
   /** Serves all PD requests. Pass `server.handlers` to a listener. */
   readonly server: PdServer
@@ -197,6 +199,18 @@ export class PdNode implements MemberNode {
   }
   get state(): ClusterState {
     return this.#state
+  }
+  get registry(): Registry {
+    return this.#state.registry
+  }
+  onRegistryChange(listener: () => void): () => void {
+    this.#registryListeners.add(listener)
+    return () => {
+      this.#registryListeners.delete(listener)
+    }
+  }
+  #announceRegistry(): void {
+    for (const listener of [...this.#registryListeners]) listener()
   }
   /** The cluster id; 0n until the first leader has generated it. */
   get clusterId(): bigint {
@@ -365,6 +379,7 @@ export class PdNode implements MemberNode {
         if (command.kind === 'etcd') return this.etcd.apply(command, term, sequence)
         const result = this.#state.apply(command)
         if (command.kind === 'enableFeatures') this.#checkFeatures()
+        if (command.kind === 'changeRegistry') this.#announceRegistry()
         if (sequence === undefined) return
         this.etcd.onOwnCommand(sequence)
         const pending = this.#pending.get(sequence)
@@ -376,6 +391,7 @@ export class PdNode implements MemberNode {
         this.#state = ClusterState.decode(data)
         this.#checkFeatures()
         this.etcd.onRestore()
+        this.#announceRegistry()
       },
     }
   }

@@ -289,7 +289,7 @@ export class PdServer {
           () => {
             const refusal = leadership.storeHeartbeat(stats, incarnation)
             if (refusal === undefined) leadership.features.onReport(stats.storeId, features)
-            respond(refusal === undefined ? ok(this.#storeResponse(leadership, stats.storeId)) : err(refusal))
+            respond(refusal === undefined ? ok(this.#storeResponse(leadership, request)) : err(refusal))
           },
         )
       }),
@@ -415,10 +415,10 @@ export class PdServer {
 
   #storeResponse(
     { liveness, dispatch, gc, placement, coordinator, tsoGaps }: Leadership,
-    to: StoreId,
+    { stats: { storeId: to }, registryRevision = 0 }: Requests['StoreHeartbeat'],
   ): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
-    const { features, tsoBoundMs, position, hostParents, historySinceMs } = this.#node.state
+    const { features, tsoBoundMs, position, hostParents, historySinceMs, registry } = this.#node.state
     return {
       stores: this.liveStores(),
       fullStoreIds: full,
@@ -432,6 +432,7 @@ export class PdServer {
       placementDigest: placement.digest,
       hostParents,
       historySinceMs,
+      registry: registryRevision === registry.revision ? undefined : registry.encode(registryRevision),
       tsoGapsMs: boundsOfGaps(tsoGaps.gaps),
       slowScore: coordinator.cluster.conditions.of(to).slowScore,
       barredStoreIds: this.liveStores()

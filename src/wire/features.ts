@@ -61,10 +61,15 @@ export const features = {
   logBackup: 1n << 36n,
   /** PD stores the cluster's event history. */
   events: 1n << 39n,
+  /** PD stores the registry, such as the names of keyspaces, and stores enforce it. */
+  registry: 1n << 41n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
 export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, bit) => sum | bit, 0n)
+
+/** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
+export const onDemandFeatures: bigint = features.registry
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 

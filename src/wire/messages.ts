@@ -310,6 +310,8 @@ export interface StoreSurvey {
   readonly rewoundMs?: number | undefined
   readonly hadLogTask?: boolean | undefined
   readonly tsoBoundMs?: number | undefined
+  /** Its copy of the registry, in the first page. */
+  readonly registry?: Uint8Array | undefined
 }
 
 /** The requests whose types say more than their schemas can, such as that a number is a region's id. */
@@ -368,6 +370,7 @@ interface NarrowedRequests
     readonly incarnation: number
     readonly tsoBoundMs: number
     readonly position?: PdPosition | undefined
+    readonly registryRevision?: number | undefined
   }
   /** `led` is set when, with these beats, the store has reported all regions that it leads. */
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
@@ -479,6 +482,8 @@ interface NarrowedResponses
     /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
     readonly historySinceMs?: number | undefined
     readonly position?: PdPosition | undefined
+    /** An update for the store's copy of the registry (common/cluster/registry.ts). Absent: the copy is current. */
+    readonly registry?: Uint8Array | undefined
     /** Some store has reported transactional data in the V1 key view. */
     readonly hasV1Transactions?: boolean
   }

@@ -256,6 +256,14 @@ const table = {
   ForwardHttp: { kind: 97, server: ['pd', 'pdPeer'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',
     writes: true, response: unreserved, keys: { path: 'nested', search: 'nested', body: 'nested' } },
 
+  // Keyspaces and the registry
+  GetRegistry: { kind: 260, server: ['pd'], role: 'admin', from: 'admins', work: 'control', priority: 'exempt',
+    writes: false, response: unreserved, keys: {} },
+  RestoreRegistry: { kind: 261, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
+    writes: true, response: small, keys: { registry: 'noKey' } },
+  SyncRegistry: { kind: 262, server: ['store'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',
+    writes: false, response: small, keys: {} },
+
   // Events, settings and liveness
   GetEvents: { kind: 51, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: page, keys: {} },

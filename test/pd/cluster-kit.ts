@@ -83,6 +83,8 @@ export class Cluster implements SimWorld {
   /** Those that run. */
   readonly members = new Map<string, PdNode>()
   readonly pages = new Map<string, LeaderPages>()
+  readonly pdAssemblies = new Map<string, PdAssembly>()
+  readonly storeAssemblies = new Map<string, StoreAssembly>()
   readonly stores = new Map<string, StoreApi>()
   readonly txns = new Map<string, Txns>()
   readonly figures = new Map<string, () => Readonly<Record<string, number>>>()
@@ -250,6 +252,7 @@ export class Cluster implements SimWorld {
     })
     const pages = new LeaderPages(assembly.node!, { page: request => api.handle(request) })
     this.pages.set(name, pages)
+    this.pdAssemblies.set(name, assembly)
     this.memberFigures.set(name, () => assembly.metrics())
     assembly.serve({ ForwardHttp: pages.handler })
     return assembly.node!
@@ -292,6 +295,7 @@ export class Cluster implements SimWorld {
     await assembly.listen(address)
     await assembly.join()
     this.stores.set(name, assembly.store!)
+    this.storeAssemblies.set(name, assembly)
     this.txns.set(name, assembly.txns!)
     this.figures.set(name, () => assembly.metrics())
     this.slowScores.set(name, () => assembly.slowScore)

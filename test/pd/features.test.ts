@@ -3,10 +3,12 @@ import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../src/common/ids.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { decodeProposal, encodeProposal } from '../../src/pd/core/commands.js'
-import { features, ownFeatures } from '../../src/wire/features.js'
+import { features, onDemandFeatures, ownFeatures as supported } from '../../src/wire/features.js'
 import { Group, World, must, mustOk } from './kit.js'
 import { beat, peer, region, stats, store } from './samples.js'
 
+/** The features that PD enables without a request. */
+const ownFeatures = supported & ~onDemandFeatures
 /** A version of karst to come knows this, too. */
 const later = 1n << 40n
 const next = ownFeatures | later

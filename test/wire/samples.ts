@@ -352,6 +352,9 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   RemoveMember: [{ memberId: 2 ** 40 }],
   TransferPdLeader: [{ memberId: 7 }],
   SetLeaderPriority: [{ memberId: 7, priority: -5 }],
+  GetRegistry: [{}],
+  RestoreRegistry: [{ registry: Uint8Array.of(1, 2), isCheck: true }],
+  SyncRegistry: [{ revision: 2 ** 40 }],
   SyncHeat: [{ untilMs: 1_800_000_000_000 }],
   SyncRegions: [
     { term: 0, sequence: 0, copyFrom: undefined },
@@ -586,6 +589,9 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   RemoveMember: [{}],
   TransferPdLeader: [{}],
   SetLeaderPriority: [{}],
+  GetRegistry: [{ registry: Uint8Array.of(1, 2) }],
+  RestoreRegistry: [{ warnings: ['one', 'two'] }],
+  SyncRegistry: [{}],
   SyncHeat: [{ column: undefined }, { column: Uint8Array.of(1, 2) }],
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
   CheckRegion: [

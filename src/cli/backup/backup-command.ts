@@ -155,7 +155,7 @@ export function register(program: Command): void {
   add('list', 'list the backups of a location, and the intervals that its logs can restore', list)
   paced(named(add('verify', 'check every file of a backup, of those that it builds on, and of the logs', verify)))
   direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)))))
-    .option('--no-metadata', 'leave out placement rules and etcd keys')
+    .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
     .option(
       '--to <time>',
       "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",

@@ -6,6 +6,7 @@ import { composeTs, physicalOf, storeId } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { readRegion, writeRegion } from '../../common/cluster/region-codec.js'
 import type { Region } from '../../common/cluster/region.js'
+import { Registry } from '../../common/cluster/registry.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
@@ -48,6 +49,7 @@ const stateVersions = {
   nodeState: 13,
   historySince: 14,
   events: 15,
+  registry: 16,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -77,6 +79,7 @@ export interface RebuiltParts {
   readonly features: bigint
   readonly historySinceMs: number
   readonly breaks: Omit<HistoryBreaks, 'recoveredMs'>
+  readonly registry?: Registry
 }
 
 const invalid = (reason: string): CommandResult => err({ kind: 'InvalidArgument', reason })
@@ -118,6 +121,7 @@ export class ClusterState {
   readonly events = new EventHistory()
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
+  #registry = new Registry()
   readonly #labels = new StoreLabels()
   readonly #nodeState = new NodeState(this.#stores, this.scheduling)
 
@@ -139,6 +143,7 @@ export class ClusterState {
     if (parts.safePoint > 0n) state.gc.raise(parts.safePoint, physicalOf(parts.safePoint) + 1, 0)
     state.#historySinceMs = parts.historySinceMs
     state.#bootstrap = parts.bootstrap
+    state.#registry = parts.registry ?? state.#registry
     for (const store of parts.stores) state.#stores.set(store.storeId, store)
     for (const [id, incarnation] of parts.incarnations) state.#incarnations.set(id, incarnation)
     for (const [member, token] of members) {
@@ -155,6 +160,9 @@ export class ClusterState {
     return state
   }
 
+  get registry(): Registry {
+    return this.#registry
+  }
   get placement(): PlacementState {
     return this.#placement
   }
@@ -306,6 +314,10 @@ export class ClusterState {
       case 'recordEvents':
         this.events.apply(command.batch)
         return ok(0)
+      case 'changeRegistry':
+        if (command.revision !== this.#registry.revision) return ok(0)
+        this.#registry.apply(command.changes)
+        return ok(1)
       case 'labelStore':
         return this.#applyLabels(command.storeId, command.labels)
       case 'etcd':
@@ -479,6 +491,7 @@ export class ClusterState {
       nodeState: !this.#nodeState.isEmpty,
       historySince: this.#historySinceMs > 0,
       events: !this.events.isEmpty,
+      registry: this.#registry.revision > 0,
     }
     const names = Object.keys(stateVersions) as (keyof typeof stateVersions)[]
     return Math.max(...names.filter(name => isNeeded[name]).map(name => stateVersions[name]))
@@ -530,6 +543,7 @@ export class ClusterState {
     if (version >= stateVersions.nodeState) this.#nodeState.write(writer)
     if (version >= stateVersions.historySince) writer.uint(this.#historySinceMs)
     if (version >= stateVersions.events) writeEventBatch(writer, this.events)
+    if (version >= stateVersions.registry) writer.bytes(this.#registry.encode())
     return writer.finish()
   }
 
@@ -537,7 +551,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.events)
+    const version = reader.version(stateVersions.registry)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -582,6 +596,7 @@ export class ClusterState {
     if (version >= stateVersions.nodeState) state.#nodeState.read(reader)
     if (version >= stateVersions.historySince) state.#historySinceMs = reader.uint()
     if (version >= stateVersions.events) state.events.apply(readEventBatch(reader))
+    if (version >= stateVersions.registry) state.#registry = Registry.decode(reader.bytes())
     if (hasFeature(state.#features, 'nodeState')) state.#nodeState.enable()
     reader.end()
     return state

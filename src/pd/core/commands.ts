@@ -5,6 +5,8 @@ import { storeId, ts } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { readRegion, writeRegion } from '../../common/cluster/region-codec.js'
 import type { Region } from '../../common/cluster/region.js'
+import { readChanges, writeChanges } from '../../common/cluster/registry.js'
+import type { RegistryChange } from '../../common/cluster/registry.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
@@ -88,6 +90,8 @@ export type PdCommand =
   | { readonly kind: 'changeNodes'; readonly change: NodeChange }
   /** Adds to the event history (core/event-history.ts). Requires the feature `events`. */
   | { readonly kind: 'recordEvents'; readonly batch: EventBatch }
+  /** Changes the registry if it is at `revision`. The result is 1 if it was, otherwise 0. Requires the feature `registry`. */
+  | { readonly kind: 'changeRegistry'; readonly revision: number; readonly changes: readonly RegistryChange[] }
 
 /**
  * A command of the etcd store, which requires the feature `etcd`. It is not safe to repeat, so it takes effect only in an entry
@@ -126,6 +130,7 @@ const kinds: readonly LoggedCommand['kind'][] = [
   'leaderPriority',
   'changeNodes',
   'recordEvents',
+  'changeRegistry',
 ]
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
@@ -214,6 +219,9 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
     case 'recordEvents':
       writeEventBatch(writer, command.batch)
       break
+    case 'changeRegistry':
+      writeChanges(writer.uint(command.revision), command.changes)
+      break
     case 'labelStore':
       writeLabels(writer.uint(command.storeId), command.labels)
       break
@@ -294,6 +302,8 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
       return { kind, change: readNodeChange(reader) }
     case 'recordEvents':
       return { kind, batch: readEventBatch(reader) }
+    case 'changeRegistry':
+      return { kind, revision: reader.uint(), changes: readChanges(reader) }
     case 'labelStore':
       return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
     case 'etcd':

@@ -5,12 +5,13 @@ import { epochIsStale, sameEpoch, sameRange } from '../../common/cluster/region.
 import type { Region } from '../../common/cluster/region.js'
 import { gapsOfBounds } from '../../common/cluster/tso-gaps.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
-import { hasFeature } from '../../wire/features.js'
+import { features, hasFeature } from '../../wire/features.js'
 import type { StoreMeta, StoreSurvey } from '../../wire/messages.js'
 import type { RebuiltParts } from './cluster-state.js'
 import { idsPerCommandMax } from './cluster-state.js'
 import { keyBytes } from './key-text.js'
 import { RegionTree } from './region-tree.js'
+import { rebuiltRegistry } from './registry-restore.js'
 
 /**
  * PD's state, rebuilt from the stores after all members have lost their data. Regions return with heartbeats; here they are
@@ -45,6 +46,7 @@ export function rebuildPd(
   const [region] = [...newest.values()].sort((left, right) => left.regionId - right.regionId)
   const idMax = Math.max(...surveys.map(survey => survey.idMax))
   const tsoBoundMs = Math.ceil(Math.max(clock.wallMs, ...surveys.map(survey => survey.timestampMs))) + tsoMarginMs
+  const registry = rebuiltRegistry(surveys.map(survey => survey.registry))
   return {
     regionCount: tree.size,
     doubts,
@@ -58,7 +60,11 @@ export function rebuildPd(
       safePoint: surveys.reduce((highest, survey) => laterTs(highest, survey.safePoint), tsZero),
       bootstrap: region && { storeId: first.store.storeId, region },
       stores: storesOf(surveys, newest.values(), doubts),
-      features: surveys.reduce((bits, survey) => bits | survey.features, 0n),
+      features: surveys.reduce(
+        (bits, survey) => bits | survey.features,
+        registry.revision > 0 ? features.registry : 0n,
+      ),
+      registry,
       incarnations: new Map(
         surveys.filter(one => one.incarnation !== 0).map(one => [one.store.storeId, one.incarnation]),
       ),

@@ -21,6 +21,7 @@ import { withoutScheme } from '../config/fields.js'
 import { EventService } from '../events/event-service.js'
 import { BarrierQuota } from './barrier-quota.js'
 import { GcRequests } from './gc-requests.js'
+import { RegistryService } from './registry-service.js'
 import { RequestTimings } from '../metrics/request-timings.js'
 import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
@@ -60,6 +61,8 @@ export class PdAssembly {
   readonly timings: RequestTimings
   /** Set by `serve`, if the member keeps the event history. */
   events: EventService | undefined
+  /** Set by `serve`. */
+  registry: RegistryService | undefined
   /** This member's id; 0 until it has one. */
   memberId = 0
   /** Set once it is certain that no other process is running as this member. */
@@ -179,8 +182,13 @@ export class PdAssembly {
   serve(more: Partial<HandlersOf<PageRequest>> = {}): void {
     this.node!.start()
     const gc = new GcRequests(this.node!, this.openLockCleaner)
+    const { env, secret } = this.#place
+    const registry = (this.registry = new RegistryService(this.node!, address =>
+      openChannel({ env, address, hello: this.hello, secret }),
+    ))
     this.#closers.add(() => {
       gc.close()
+      registry.close()
     })
     const { handlers } = this.node!.server
     const owners = (): readonly string[] => this.node!.leadership?.gc.owners ?? []
@@ -197,6 +205,7 @@ export class PdAssembly {
     const own: HandlersOf<Exclude<ServedBy<'pd' | 'pdPeer'>, PageRequest | EventRequest>> = {
       ...handlers,
       ...logBackup,
+      ...registry.handlers,
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }

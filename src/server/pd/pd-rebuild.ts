@@ -67,7 +67,12 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
     whole =
       whole === undefined
         ? page
-        : { ...page, regions: [...whole.regions, ...page.regions], idMax: Math.max(whole.idMax, page.idMax) }
+        : {
+            ...page,
+            registry: whole.registry,
+            regions: [...whole.regions, ...page.regions],
+            idMax: Math.max(whole.idMax, page.idMax),
+          }
     if (!page.more || page.regions.length === 0) return whole
   }
 }

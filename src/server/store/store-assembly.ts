@@ -55,6 +55,7 @@ import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { savePdFacts } from './pd-facts.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
+import { RegistryCopy } from './registry-copy.js'
 import { RpcEndpoint } from '../network/rpc-endpoint.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
@@ -117,6 +118,7 @@ const pdReconnectMs = 500
 export class StoreAssembly {
   readonly #place: StorePlace
   readonly latencies: LatencyRecorder
+  readonly registry: RegistryCopy
   readonly #endpoint: RpcEndpoint
   readonly #incarnations = new Incarnations()
   readonly #paths = new PeerPaths()
@@ -148,6 +150,7 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
+    this.registry = new RegistryCopy(place.raftLog)
     this.#v1 = new V1Transactions(place.engine, () => {
       this.adapter?.repeatHeartbeat()
     })
@@ -308,6 +311,9 @@ export class StoreAssembly {
       ),
       StoreVitals: this.latencies.handler,
       ListSubscriptions: subscriptionList(() => this.changes),
+      SyncRegistry: this.registry.syncHandler(done => {
+        this.adapter!.refresh(done)
+      }),
       CompactRange: compactRange(this.#place.engine),
     } satisfies HandlersOf<ServedBy<'store'>>)
     onServing?.()
@@ -418,6 +424,7 @@ export class StoreAssembly {
     this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
     this.#rewinds = { tsoGaps: gapsOfBounds(response.tsoGapsMs), rewoundMs: response.rewoundMs ?? 0 }
     savePdFacts(this.#place.raftLog, response)
+    this.registry.learn(response.registry)
     this.#pdSlowScore = response.slowScore ?? 0
     if (response.hasLogTask === true) this.logBackup?.onTaskExists()
   }
@@ -439,6 +446,7 @@ export class StoreAssembly {
       incarnation,
       raftLog,
       v1Transactions: this.#v1,
+      registryRevision: () => this.registry.reported,
       onNewStore: () => {
         this.store?.onPdForgot()
       },

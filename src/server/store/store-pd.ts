@@ -56,6 +56,7 @@ export interface StorePdOptions {
   readonly takeQueueMs?: () => number | undefined
   readonly links?: () => StoreStats['links']
   readonly v1Transactions?: Pick<V1Transactions, 'probe' | 'isHere' | 'isInCluster'>
+  readonly registryRevision?: () => number | undefined
   readonly storeId: StoreId
   /** The incarnation that the store registered with; 0 for none. */
   readonly incarnation?: number
@@ -237,7 +238,13 @@ export class StorePdAdapter implements StorePd {
     const position = raftLog && loadPdPosition(raftLog)
     this.#request(
       'StoreHeartbeat',
-      this.#pd.storeHeartbeat(report, incarnation, this.#tsoBound?.boundMs ?? 0, position),
+      this.#pd.storeHeartbeat(
+        report,
+        incarnation,
+        this.#tsoBound?.boundMs ?? 0,
+        position,
+        this.#options.registryRevision?.(),
+      ),
       response => {
         this.#isReporting = false
         if (response !== undefined) {

@@ -21,6 +21,7 @@ import type { StoreMeta } from '../../wire/messages.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { loadPdFacts } from './pd-facts.js'
 import { loadPdPosition } from './pd-position.js'
+import { loadRegistry } from './registry-copy.js'
 
 /** What a store can report about itself, even while it still waits for PD. */
 export interface SurveyedStore {
@@ -61,6 +62,7 @@ export const surveyHandler =
       }
       const { regions, more } = regionsAfter(store.engine, request.afterRegionId)
       const { idBound = 0, tsoBoundMs = 0 } = loadPdPosition(store.raftLog) ?? {}
+      const registry = request.afterRegionId === 0 ? loadRegistry(store.raftLog) : undefined
       respond(
         ok({
           clusterId: identity.clusterId,
@@ -76,6 +78,7 @@ export const surveyHandler =
           historySinceMs: store.historySinceMs,
           ...loadPdFacts(store.raftLog),
           tsoBoundMs,
+          registry: registry?.revision ? registry.encode() : undefined,
           safePoint: new SafePoint(store.raftLog).ts,
           idMax: Math.max(
             identity.storeId,

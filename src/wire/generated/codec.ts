@@ -2231,7 +2231,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 60, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 64, writePdPosition(w, v.position))
-  w.setU8(t + 88, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 92, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 68, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2239,17 +2239,19 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 76, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 89, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 93, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
   else w.u64s(t + 80, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 90, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 94, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
   else w.setU32(t + 84, v.slowScore)
   if (v.rewoundMs === undefined) w.absent(t, 40)
   else w.setU64(t + 36, v.rewoundMs)
+  if (v.registry === undefined) w.absent(t, 42)
+  else w.bytes(t + 88, v.registry)
   return t
 }
 
@@ -2274,6 +2276,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     hasEndedLogTask: r.fieldU8(t, vt, 36) !== 0,
     slowScore: r.fieldU32OrNone(t, vt, 38),
     rewoundMs: r.fieldU64OrNone(t, vt, 40) as never,
+    registry: r.bytesOrNone(t, vt, 42),
   }
 }
 
@@ -2298,11 +2301,13 @@ export function readPollOperatorsResponse(r: BodyReader, t: number): Responses['
 
 export function writeStoreHeartbeatRequest(w: FrameWriter, v: Requests['StoreHeartbeat']): number {
   const t = w.table(layouts.storeHeartbeatRequestLayout)
-  w.link(t + 20, writeStoreStats(w, v.stats))
+  w.link(t + 28, writeStoreStats(w, v.stats))
   w.setU64(t + 4, v.incarnation)
   w.setU64(t + 12, v.tsoBoundMs)
   if (v.position === undefined) w.absent(t, 10)
-  else w.link(t + 24, writePdPosition(w, v.position))
+  else w.link(t + 32, writePdPosition(w, v.position))
+  if (v.registryRevision === undefined) w.absent(t, 12)
+  else w.setU64(t + 20, v.registryRevision)
   return t
 }
 
@@ -2313,6 +2318,7 @@ export function readStoreHeartbeatRequest(r: BodyReader, t: number): Requests['S
     incarnation: r.fieldU64(t, vt, 6) as never,
     tsoBoundMs: r.fieldU64(t, vt, 8) as never,
     position: r.tableOrNone(t, vt, 10, readPdPosition),
+    registryRevision: r.fieldU64OrNone(t, vt, 12) as never,
   }
 }
 
@@ -3333,6 +3339,62 @@ export function readRaftBatch(r: BodyReader, t: number): { readonly envelopes: r
   }
 }
 
+export function writeGetRegistryResponse(w: FrameWriter, v: Responses['GetRegistry']): number {
+  const t = w.table(layouts.getRegistryResponseLayout)
+  w.absent(t, 4)
+  w.bytes(t + 8, v.registry)
+  return t
+}
+
+export function readGetRegistryResponse(r: BodyReader, t: number): Responses['GetRegistry'] {
+  const vt = r.vtable(t)
+  return {
+    registry: r.bytes(t, vt, 6),
+  }
+}
+
+export function writeRestoreRegistryRequest(w: FrameWriter, v: Requests['RestoreRegistry']): number {
+  const t = w.table(layouts.restoreRegistryRequestLayout)
+  w.bytes(t + 4, v.registry)
+  w.setU8(t + 8, v.isCheck ? 1 : 0)
+  return t
+}
+
+export function readRestoreRegistryRequest(r: BodyReader, t: number): Requests['RestoreRegistry'] {
+  const vt = r.vtable(t)
+  return {
+    registry: r.bytes(t, vt, 4),
+    isCheck: r.fieldU8(t, vt, 6) !== 0,
+  }
+}
+
+export function writeRestoreRegistryResponse(w: FrameWriter, v: Responses['RestoreRegistry']): number {
+  const t = w.table(layouts.restoreRegistryResponseLayout)
+  w.absent(t, 4)
+  w.strings(t + 8, v.warnings)
+  return t
+}
+
+export function readRestoreRegistryResponse(r: BodyReader, t: number): Responses['RestoreRegistry'] {
+  const vt = r.vtable(t)
+  return {
+    warnings: r.strings(t, vt, 6),
+  }
+}
+
+export function writeSyncRegistryRequest(w: FrameWriter, v: Requests['SyncRegistry']): number {
+  const t = w.table(layouts.syncRegistryRequestLayout)
+  w.setU64(t + 4, v.revision)
+  return t
+}
+
+export function readSyncRegistryRequest(r: BodyReader, t: number): Requests['SyncRegistry'] {
+  const vt = r.vtable(t)
+  return {
+    revision: r.fieldU64(t, vt, 4) as never,
+  }
+}
+
 export function writeSchedulerStatus(w: FrameWriter, v: SchedulerStatus): number {
   const t = w.table(layouts.schedulerStatusLayout)
   w.string(t + 4, v.name)
@@ -3806,7 +3868,7 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   w.setU64(t + 28, v.idMax)
   w.setU64(t + 36, v.timestampMs)
   blocks.writeRegions(w, t + 100, v.regions)
-  w.setU8(t + 108, v.more ? 1 : 0)
+  w.setU8(t + 112, v.more ? 1 : 0)
   w.setBig(t + 44, v.features)
   w.setBig(t + 52, v.safePoint)
   if (v.historySinceMs === undefined) w.absent(t, 30)
@@ -3814,11 +3876,13 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   if (v.tsoGapsMs === undefined) w.absent(t, 32)
   else w.u64s(t + 104, v.tsoGapsMs)
   if (v.hadLogTask === undefined) w.absent(t, 34)
-  else w.setU8(t + 109, v.hadLogTask ? 1 : 0)
+  else w.setU8(t + 113, v.hadLogTask ? 1 : 0)
   if (v.tsoBoundMs === undefined) w.absent(t, 36)
   else w.setU64(t + 68, v.tsoBoundMs)
   if (v.rewoundMs === undefined) w.absent(t, 38)
   else w.setU64(t + 76, v.rewoundMs)
+  if (v.registry === undefined) w.absent(t, 40)
+  else w.bytes(t + 108, v.registry)
   return t
 }
 
@@ -3842,6 +3906,7 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     hadLogTask: r.fieldU8(t, vt, 34) !== 0,
     tsoBoundMs: r.fieldU64OrNone(t, vt, 36) as never,
     rewoundMs: r.fieldU64OrNone(t, vt, 38) as never,
+    registry: r.bytesOrNone(t, vt, 40),
   }
 }
 
@@ -6145,6 +6210,24 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.queryRequestLayout, responseLayout: layouts.queryResponseLayout,
     writeRequest: writeQueryRequest, readRequest: readQueryRequest,
     writeResponse: writeQueryResponse, readResponse: readQueryResponse,
+  },
+  GetRegistry: {
+    name: 'GetRegistry', kind: 260,
+    requestLayout: layouts.emptyLayout, responseLayout: layouts.getRegistryResponseLayout,
+    writeRequest: writeEmpty, readRequest: readEmpty,
+    writeResponse: writeGetRegistryResponse, readResponse: readGetRegistryResponse,
+  },
+  RestoreRegistry: {
+    name: 'RestoreRegistry', kind: 261,
+    requestLayout: layouts.restoreRegistryRequestLayout, responseLayout: layouts.restoreRegistryResponseLayout,
+    writeRequest: writeRestoreRegistryRequest, readRequest: readRestoreRegistryRequest,
+    writeResponse: writeRestoreRegistryResponse, readResponse: readRestoreRegistryResponse,
+  },
+  SyncRegistry: {
+    name: 'SyncRegistry', kind: 262,
+    requestLayout: layouts.syncRegistryRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeSyncRegistryRequest, readRequest: readSyncRegistryRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
 }
 

@@ -1287,7 +1287,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 92, vtable: [42, 92, 44, 48, 52, 56, 4, 12, 20, 60, 64, 88, 68, 72, 76, 89, 28, 80, 90, 84, 36],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 96, vtable: [44, 96, 44, 48, 52, 56, 4, 12, 20, 60, 64, 92, 68, 72, 76, 93, 28, 80, 94, 84, 36, 88],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1308,6 +1308,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'hasEndedLogTask', slot: 36, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'slowScore', slot: 38, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rewoundMs', slot: 40, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'registry', slot: 42, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1321,12 +1322,13 @@ export const pollOperatorsResponseLayout: Layout = {
 }
 
 export const storeHeartbeatRequestLayout: Layout = {
-  name: 'StoreHeartbeatRequest', isResponse: false, tableBytes: 28, vtable: [12, 28, 20, 4, 12, 24],
+  name: 'StoreHeartbeatRequest', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 4, 12, 32, 20],
   fields: [
     { path: 'stats', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => storeStatsLayout },
     { path: 'incarnation', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoBoundMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'position', slot: 10, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
+    { path: 'registryRevision', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1829,6 +1831,37 @@ export const raftBatchLayout: Layout = {
   ],
 }
 
+export const getRegistryResponseLayout: Layout = {
+  name: 'GetRegistryResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'registry', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const restoreRegistryRequestLayout: Layout = {
+  name: 'RestoreRegistryRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'registry', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'isCheck', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const restoreRegistryResponseLayout: Layout = {
+  name: 'RestoreRegistryResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'warnings', slot: 6, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const syncRegistryRequestLayout: Layout = {
+  name: 'SyncRegistryRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  fields: [
+    { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const schedulerStatusLayout: Layout = {
   name: 'SchedulerStatus', isResponse: false, tableBytes: 20, vtable: [12, 20, 4, 16, 8, 12],
   fields: [
@@ -2060,7 +2093,7 @@ export const surveyStoreRequestLayout: Layout = {
 }
 
 export const surveyStoreResponseLayout: Layout = {
-  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 112, vtable: [40, 112, 84, 4, 88, 12, 20, 92, 96, 28, 36, 100, 108, 44, 52, 60, 104, 109, 68, 76],
+  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 116, vtable: [42, 116, 84, 4, 88, 12, 20, 92, 96, 28, 36, 100, 112, 44, 52, 60, 104, 113, 68, 76, 108],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2080,6 +2113,7 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'hadLogTask', slot: 34, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoBoundMs', slot: 36, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rewoundMs', slot: 38, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'registry', slot: 40, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -84,6 +84,9 @@ export interface SchemaKinds {
   SyncRegions: 87
   SyncHeat: 91
   Query: 126
+  GetRegistry: 260
+  RestoreRegistry: 261
+  SyncRegistry: 262
   GetScheduling: 58
   ChangeScheduling: 59
   GetOperators: 60
@@ -199,6 +202,9 @@ export interface SchemaRequests {
   SyncRegions: SyncRegionsRequest
   SyncHeat: SyncHeatRequest
   Query: QueryRequest
+  GetRegistry: Empty
+  RestoreRegistry: RestoreRegistryRequest
+  SyncRegistry: SyncRegistryRequest
   GetScheduling: Empty
   ChangeScheduling: ChangeSchedulingRequest
   GetOperators: GetOperatorsRequest
@@ -314,6 +320,9 @@ export interface SchemaResponses {
   SyncRegions: SyncRegionsResponse
   SyncHeat: SyncHeatResponse
   Query: QueryResponse
+  GetRegistry: GetRegistryResponse
+  RestoreRegistry: RestoreRegistryResponse
+  SyncRegistry: Empty
   GetScheduling: SchedulingResponse
   ChangeScheduling: Empty
   GetOperators: OperatorsResponse
@@ -671,6 +680,7 @@ export interface StoreHeartbeatResponse {
   readonly hasEndedLogTask?: boolean | undefined
   readonly slowScore?: number | undefined
   readonly rewoundMs?: number | undefined
+  readonly registry?: Uint8Array | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -681,6 +691,7 @@ export interface StoreHeartbeatRequest {
   readonly incarnation: number
   readonly tsoBoundMs: number
   readonly position?: NonNullable<Requests['PutStore']['position']> | undefined
+  readonly registryRevision?: number | undefined
 }
 export interface RegionHeartbeatRequest {
   readonly beats: readonly (RegionBeat)[]
@@ -881,6 +892,19 @@ export interface QueryResponse {
   readonly result: Uint8Array
   readonly resume?: Uint8Array | undefined
 }
+export interface GetRegistryResponse {
+  readonly registry: Uint8Array
+}
+export interface RestoreRegistryRequest {
+  readonly registry: Uint8Array
+  readonly isCheck: boolean
+}
+export interface RestoreRegistryResponse {
+  readonly warnings: readonly string[]
+}
+export interface SyncRegistryRequest {
+  readonly revision: number
+}
 export interface SchedulingResponse {
   readonly isPaused: boolean
   readonly unknown: string
@@ -976,6 +1000,7 @@ export interface SurveyStoreResponse {
   readonly hadLogTask?: boolean | undefined
   readonly tsoBoundMs?: number | undefined
   readonly rewoundMs?: number | undefined
+  readonly registry?: Uint8Array | undefined
 }
 export interface KvGetRequest {
   readonly context: RequestContext

@@ -1,0 +1,159 @@
+/**
+ * Changes the registry (common/cluster/registry.ts), on PD's leader.
+ *
+ * Changes run one at a time, and each command names the revision that it was planned on, so a plan's checks hold when it is applied.
+ * Stores would learn of a change only with their next heartbeat. The leader therefore makes them send one at once, and reports those that
+ * did not confirm: a caller that has disabled a keyspace needs to know who may still serve it.
+ */
+import { Registry, registryLengthMax } from '../../common/cluster/registry.js'
+import type { RegistryChange } from '../../common/cluster/registry.js'
+import { StorageError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import type { StoreId } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { planRestore } from '../../pd/core/registry-restore.js'
+import type { Leadership, Proposed } from '../../pd/leadership.js'
+import type { MemberNode } from '../../pd/member-node.js'
+import { attemptOf } from '../../transport/api.js'
+import type { HandlersOf, RpcChannel } from '../../transport/api.js'
+import type { RpcResult } from '../../wire/messages.js'
+
+type Planned = Result<readonly RegistryChange[], ServerError>
+/** Decides on the changes. No other change is made between its call and their commit. It must not throw. */
+export type RegistryPlan = (registry: Registry) => Planned | Promise<Planned>
+
+export interface Delivery {
+  /** The stores, except tombstones, that have not confirmed the current revision. They get it with their next heartbeat. */
+  readonly unconfirmed: readonly StoreId[]
+}
+
+const waitingMax = 256
+const confirmMs = 2_000
+/** A restore commits this many entries at a time. */
+const restoredPerCommand = 512
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
+
+export class RegistryService {
+  readonly #node: MemberNode
+  readonly #open: (address: string) => RpcChannel
+  readonly #channels = new Map<string, RpcChannel>()
+  #last: Promise<unknown> = Promise.resolve()
+  #waiting = 0
+  #delivering = 0
+
+  constructor(node: MemberNode, open: (address: string) => RpcChannel) {
+    this.#node = node
+    this.#open = open
+  }
+
+  /** Commits what the plan returns, and delivers it. A plan without changes only finds out which stores are up to date. */
+  async change(plan: RegistryPlan): Promise<Result<Delivery, ServerError>> {
+    const committed = await this.#inTurn(plan)
+    return committed.ok ? ok(await this.#deliver(committed.value)) : committed
+  }
+
+  async #inTurn(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
+    if (this.#waiting === waitingMax) return err(busy(`${waitingMax} changes of keyspaces or grants are waiting`))
+    this.#waiting++
+    const committed = this.#last.then(() => this.#commit(plan))
+    this.#last = Promise.allSettled([committed])
+    try {
+      return await committed
+    } finally {
+      this.#waiting--
+    }
+  }
+
+  async #commit(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
+    const node = this.#node
+    const leading = await new Promise<Result<Leadership, ServerError>>(resolve => {
+      node.confirmLeadership(resolve)
+    })
+    if (!leading.ok) return leading
+    if (!leading.value.guard.isOpen) return err(busy('PD waits for the stores to confirm that its data is current'))
+    const { registry } = node.state
+    const { revision } = registry
+    const planned = await plan(registry)
+    if (!planned.ok) return planned
+    const changes = planned.value
+    if (changes.length === 0) return leading
+    const actual = registry.excessOf(changes)
+    if (actual !== undefined)
+      return err({ kind: 'LimitExceeded', limit: 'registryLengthMax', actual, max: registryLengthMax })
+    const refusal = await new Promise<ServerError | undefined>(resolve => {
+      leading.value.demand('registry', resolve)
+    })
+    if (refusal !== undefined) return err(refusal)
+    const result = await new Promise<Proposed>(resolve => {
+      node.propose({ kind: 'changeRegistry', revision, changes }, resolve)
+    })
+    if (result === undefined) return err(node.notLeader())
+    return result.ok && result.value === 1 ? leading : err(busy('another change of keyspaces or grants came first'))
+  }
+
+  async #deliver({ liveness }: Leadership): Promise<Delivery> {
+    const { env, state } = this.#node
+    const { revision } = state.registry
+    if (revision === 0) return { unconfirmed: [] }
+    const stores = [...state.stores.values()].filter(store => store.state !== 'tombstone')
+    this.#delivering++
+    const confirmed = await Promise.all(
+      stores.map(async ({ storeId, address }) => {
+        const status = liveness.of(storeId, env.clock.monotonicMs())
+        if (address === '' || status === 'disconnected' || status === 'down') return false
+        const channel = this.#channels.get(address) ?? this.#open(address)
+        this.#channels.set(address, channel)
+        const called = await channel.call('SyncRegistry', { revision }, attemptOf(confirmMs))
+        return called.answered && called.result.ok
+      }),
+    )
+    if (--this.#delivering === 0) this.close()
+    return { unconfirmed: stores.filter((_store, at) => !confirmed[at]).map(({ storeId }) => storeId) }
+  }
+
+  async #restore(bytes: Uint8Array, isCheck: boolean): Promise<RpcResult<'RestoreRegistry'>> {
+    let backup: Registry
+    try {
+      backup = Registry.decode(bytes)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return err({ kind: 'InvalidArgument', reason: error.message })
+    }
+    for (;;) {
+      const step = { warnings: [] as readonly string[], isLast: true }
+      const committed = await this.#inTurn(registry => {
+        const planned = planRestore(registry, backup)
+        if (!planned.ok) return planned
+        step.warnings = planned.value.warnings
+        if (isCheck) {
+          const refusal = planned.value.changes.length > 0 ? this.#node.leadership?.obstacleTo('registry') : undefined
+          return refusal === undefined ? ok([]) : err(refusal)
+        }
+        step.isLast = planned.value.changes.length <= restoredPerCommand
+        return ok(planned.value.changes.slice(0, restoredPerCommand))
+      })
+      if (!committed.ok) return committed
+      if (!step.isLast) continue
+      if (!isCheck) await this.#deliver(committed.value)
+      return ok({ warnings: step.warnings })
+    }
+  }
+
+  readonly handlers: HandlersOf<'GetRegistry' | 'RestoreRegistry'> = {
+    GetRegistry: (_request, respond, context) => {
+      this.#node.confirmLeadership(result => {
+        respond(result.ok ? ok({ registry: this.#node.state.registry.encode() }) : result)
+      }, context)
+    },
+    RestoreRegistry: ({ registry, isCheck }, respond) => {
+      void this.#restore(registry, isCheck).then(respond)
+    },
+  }
+
+  /** Closes the connections to the stores. */
+  close(): void {
+    for (const channel of this.#channels.values()) channel.close()
+    this.#channels.clear()
+  }
+}

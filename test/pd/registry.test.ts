@@ -1,0 +1,66 @@
+import t from 'tap'
+import { Registry, registryLengthMax } from '../../src/common/cluster/registry.js'
+import type { RegistryChange } from '../../src/common/cluster/registry.js'
+import { ok } from '../../src/common/result.js'
+import { ClusterState } from '../../src/pd/core/cluster-state.js'
+import { rebuiltRegistry } from '../../src/pd/core/registry-restore.js'
+import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
+import { play } from './cluster-kit.js'
+import type { Cluster } from './cluster-kit.js'
+
+const entry = (key: string, value?: string): RegistryChange => ({ table: 'certificates', key, value })
+const change = (c: Cluster, ...changes: RegistryChange[]) =>
+  c.pdAssemblies.get(c.leader)!.registry!.change(() => ok(changes))
+const copyOf = (c: Cluster, store: string): Registry => c.storeAssemblies.get(store)!.registry.registry
+
+t.test('a copy catches up by the changes, or by the whole registry if it is far behind', async t => {
+  const registry = new Registry()
+  registry.apply([entry('a', '1'), entry('b', '2')])
+  const [near, far] = [Registry.decode(registry.encode()), Registry.decode(registry.encode())]
+  for (let at = 0; at < 1_100; at++) {
+    registry.apply([entry('a', String(at)), entry('b')])
+    if (at % 100 === 99) t.equal(near.updated(registry.encode(near.revision)), near)
+  }
+  const replaced = far.updated(registry.encode(far.revision))
+  t.not(replaced, far)
+  for (const copy of [near, replaced]) t.same([copy.revision, copy.entries()], [1_101, [entry('a', '1099')]])
+})
+
+t.test('a rebuilt PD takes the newest copy, without the grants', async t => {
+  const grant: RegistryChange = { table: 'grants', key: '1 shop', value: 'read-write' }
+  const copies = [Registry.of(3, [entry('old', '')]), Registry.of(4, [entry('new', ''), grant])]
+  const rebuilt = rebuiltRegistry([...copies.map(copy => copy.encode()), undefined])
+  t.same(rebuilt.entries(), [entry('new', '')])
+  t.equal(rebuilt.since(4), undefined, 'every store gets all of it')
+  t.equal(rebuiltRegistry([undefined]).revision, 0)
+})
+
+t.test('the first change enables the feature, and every node has a change when it returns', t =>
+  play(t, { members: 3, stores: 3 }, async c => {
+    const state = (): ClusterState => c.members.get(c.leader)!.state
+    await c.until('the other features', () => hasFeature(state().features, 'events'))
+    t.notOk(hasFeature(state().features, 'registry'), 'a rollback is still possible')
+    t.same(await change(c, entry('a', '1')), ok({ unconfirmed: [] }))
+    t.ok(hasFeature(state().features, 'registry'))
+    for (const store of c.stores.keys()) t.same(copyOf(c, store).entries(), [entry('a', '1')])
+    t.same(ClusterState.decode(state().encode()).registry.entries(), [entry('a', '1')])
+    t.match(await change(c, entry('large', 'x'.repeat(registryLengthMax))), { error: { kind: 'LimitExceeded' } })
+
+    await Promise.all(Array.from({ length: 140 }, (_, at) => change(c, entry(`key-${at}`, ''))))
+    await change(c, entry('a'))
+    c.kill('store-3')
+    t.same(await change(c, entry('b', '2')), ok({ unconfirmed: [c.storeIds.get('store-3')] }))
+    c.kill(c.leader)
+    await c.startStore('store-3')
+    t.equal(copyOf(c, 'store-3').table('certificates').size, 140, 'what it confirmed was durable')
+    await c.until('the missed change', () => copyOf(c, 'store-3').table('certificates').has('b'))
+    t.same(copyOf(c, 'store-3').entries(), state().registry.entries())
+  }),
+)
+
+t.test('nothing is accepted while a store runs an older release', t =>
+  play(t, { members: 1, stores: 1, storeFeatures: ownFeatures & ~features.registry }, async c => {
+    t.match(await change(c, entry('a', '1')), { error: { kind: 'InvalidArgument', reason: /older .*: store 1\./ } })
+    t.equal(c.members.get(c.leader)!.state.registry.revision, 0)
+  }),
+)
