@@ -31,6 +31,8 @@ export interface LogTask {
   readonly heads: readonly string[]
   /** Why the task has ended for good. It is then paused too, and stores do not get it. */
   readonly endReason?: string | undefined
+  /** The timestamps of this cluster's backups beside the log, oldest first, in decimal. The list is complete after its first entry. */
+  readonly bases?: readonly string[] | undefined
 }
 
 export interface LogBackupRequests {
@@ -68,6 +70,8 @@ export interface LogBackupRequests {
     readonly info: Uint8Array
     readonly startTs: Ts
     readonly wantedTs: Ts
+    /** Adds a backup's timestamp to the task's `bases`, if the task still has this revision. */
+    readonly baseTs?: string | undefined
   }
 }
 

@@ -78,6 +78,8 @@ export interface MemberResponses {
     /** How long the responder's log syncs take, and how late its event loop runs. */
     readonly syncMs?: number | undefined
     readonly loopDelayMs?: number | undefined
+    /** The responder's round-trip time to a majority in the last seconds. */
+    readonly recentRttMs?: number | undefined
     readonly machineNames?: readonly string[] | undefined
     readonly conditions?: readonly ReportedCondition[] | undefined
   }

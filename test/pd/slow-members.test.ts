@@ -41,6 +41,17 @@ for (const [shape, limitMs, isShort = false] of slowdowns) {
     })
 }
 
+DegradedPd.test(
+  'the leader stays when all links slow down, though only its own lease is too short for them',
+  async (t, kit) => {
+    const { term } = kit
+    for (const zone of 'bc') Object.assign(kit.host(zone).pd!.config, { leaseTicks: 13, leaseMs: 1_080 })
+    slowDown(kit, { part: 'links', leastMs: 640, mostMs: 760, rampMs: 0 })
+    await kit.timestamps(15_000)
+    t.equal(kit.term, term)
+  },
+)
+
 DegradedPd.test('a leader whose disk hangs hands over to a slow member', async (t, kit) => {
   slowDown(kit, { part: 'disks', leastMs: 1_500, mostMs: 1_500, rampMs: 0 })
   await kit.timestamps(5_000)

@@ -31,7 +31,7 @@ export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: reado
     { ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes },
     { ...report, spans: [], problem: '', failure: bytes, endReason: 'why', flushIntervalMs: 2_000 },
   ],
-  ControlLogBackup: [{ action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n) }],
+  ControlLogBackup: [{ action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n), baseTs: '7' }],
 }
 
 export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: readonly LogBackupResponses[N][] } = {
@@ -42,7 +42,7 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
   ControlLogBackup: [
     { task, problems: ['why'], failures: [bytes] },
     {
-      task: { ...task, endReason: 'why' },
+      task: { ...task, endReason: 'why', bases: ['0', '7'] },
       problems: [],
       failures: [],
       recoveredMs: 5,

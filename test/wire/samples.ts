@@ -673,6 +673,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       degradation: 'slow',
       syncMs: 612.5,
       loopDelayMs: 3.25,
+      recentRttMs: 700.5,
       machineNames: ['a', 'b'],
       conditions: [{ kind: 'a later kind', detail: '' }],
     },

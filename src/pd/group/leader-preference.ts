@@ -22,7 +22,10 @@ export interface PreferencePorts {
   readonly needsLease: (memberId: number) => boolean
 }
 
-type Report = Pick<Responses['GreetMember'], 'majorityRttMs' | 'isUnfit' | 'degradation' | 'syncMs' | 'loopDelayMs'>
+type Report = Pick<
+  Responses['GreetMember'],
+  'majorityRttMs' | 'isUnfit' | 'degradation' | 'syncMs' | 'loopDelayMs' | 'recentRttMs'
+>
 
 interface Other {
   /** The latest round-trip times, oldest first. They are kept while the member is down, so an outage changes no ranking. */
@@ -50,6 +53,10 @@ const absentMs = 5_000
 const reliefMs = 2_500
 /** Releases up to 0.4.0 give up on a greeting after this long, and go on reporting the distance that they measured before. */
 const olderGreetingMsMax = 1_000
+
+/** For a comparison with a recent distance. A member's lowest round trip can be from before a change of all links. */
+const recentDistanceOf = ({ majorityRttMs = 0, recentRttMs = 0 }: Report): number =>
+  Math.max(majorityRttMs, recentRttMs)
 
 /** The degradation of a member that responds to the leader, but cannot acknowledge entries. */
 export const diskStalls = 'its disk stalls'
@@ -91,7 +98,7 @@ export class LeaderPreference implements Locality {
   onResponse(
     id: number,
     rttMs: number,
-    { majorityRttMs = 0, isUnfit, degradation, syncMs, loopDelayMs }: Report,
+    { majorityRttMs = 0, isUnfit, degradation, syncMs, loopDelayMs, recentRttMs }: Report,
   ): void {
     let other = this.#others.get(id)
     if (other === undefined) {
@@ -118,6 +125,7 @@ export class LeaderPreference implements Locality {
       degradation,
       syncMs,
       loopDelayMs,
+      recentRttMs,
     }
     for (const one of [other.stability, other.fitness]) {
       if (isUnfit === true) one.failed(this.#nowMs)
@@ -175,6 +183,7 @@ export class LeaderPreference implements Locality {
       degradation,
       syncMs: Math.max(syncs.high, isStalled ? stalledMs : 0),
       loopDelayMs: this.#loopDelays.high,
+      recentRttMs: recentMs,
     }
   }
 
@@ -224,7 +233,7 @@ export class LeaderPreference implements Locality {
   #isTooFar(rttMs: number): boolean {
     if (rttMs < this.#leaseRttMs) return false
     return this.#fitVoters().some(id => {
-      const { majorityRttMs: otherMs = 0 } = this.#reportOf(id)
+      const otherMs = recentDistanceOf(this.#reportOf(id))
       const keepsLease = otherMs > 0 && otherMs < this.#leaseRttMs
       return (
         (keepsLease && rttMs >= this.#leaseRttMs + raftTiming(this.#ports.config).tickMs) ||
@@ -273,10 +282,13 @@ export class LeaderPreference implements Locality {
   #compareRanks(left: number, right: number): number {
     const { priorityOf } = this.#ports
     const [one, other] = [this.#reportOf(left), this.#reportOf(right)]
+    const isLeaseAtRisk = Math.max(one.majorityRttMs ?? 0, other.majorityRttMs ?? 0) >= this.#leaseRttMs
+    const distanceOf = (report: Report): number =>
+      isLeaseAtRisk ? recentDistanceOf(report) : (report.majorityRttMs ?? 0)
     return (
       Number(one.isUnfit === true) - Number(other.isUnfit === true) ||
       priorityOf(right) - priorityOf(left) ||
-      compareDistances(one.majorityRttMs ?? 0, other.majorityRttMs ?? 0)
+      compareDistances(distanceOf(one), distanceOf(other))
     )
   }
 

@@ -1488,13 +1488,15 @@ export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBa
     const list = w.offsetVector(t + 44, v.ranges.length)
     for (let i = 0; i < v.ranges.length; i++) w.link(list + i * 4, writeKeySpan(w, v.ranges[i]!))
   }
-  w.setU8(t + 56, v.isPaused ? 1 : 0)
+  w.setU8(t + 60, v.isPaused ? 1 : 0)
   w.setBig(t + 12, v.checkpointTs)
   w.setBig(t + 20, v.fromTs)
   w.setBig(t + 28, v.storedTs)
   w.strings(t + 48, v.heads)
   if (v.endReason === undefined) w.absent(t, 22)
   else w.string(t + 52, v.endReason)
+  if (v.bases === undefined) w.absent(t, 24)
+  else w.strings(t + 56, v.bases)
   return t
 }
 
@@ -1511,6 +1513,7 @@ export function readLogTask(r: BodyReader, t: number): NonNullable<Responses['Sy
     storedTs: r.fieldBig(t, vt, 18) as never,
     heads: r.strings(t, vt, 20),
     endReason: r.stringOrNone(t, vt, 22),
+    bases: r.strings(t, vt, 24),
   }
 }
 
@@ -1586,6 +1589,8 @@ export function writeControlLogBackupRequest(w: FrameWriter, v: Requests['Contro
   w.bytes(t + 32, v.info)
   w.setBig(t + 12, v.startTs)
   w.setBig(t + 20, v.wantedTs)
+  if (v.baseTs === undefined) w.absent(t, 14)
+  else w.string(t + 36, v.baseTs)
   return t
 }
 
@@ -1597,6 +1602,7 @@ export function readControlLogBackupRequest(r: BodyReader, t: number): Requests[
     info: r.bytes(t, vt, 8),
     startTs: r.fieldBig(t, vt, 10) as never,
     wantedTs: r.fieldBig(t, vt, 12) as never,
+    baseTs: r.stringOrNone(t, vt, 14),
   }
 }
 
@@ -2941,27 +2947,29 @@ export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMemb
   w.absent(t, 4)
   w.setU64(t + 4, v.memberId)
   {
-    const list = w.offsetVector(t + 40, v.members.length)
+    const list = w.offsetVector(t + 48, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
-  w.setU8(t + 56, v.isRemoved ? 1 : 0)
+  w.setU8(t + 64, v.isRemoved ? 1 : 0)
   if (v.majorityRttMs === undefined) w.absent(t, 12)
   else w.setF64(t + 12, v.majorityRttMs)
   if (v.isUnfit === undefined) w.absent(t, 14)
-  else w.setU8(t + 57, v.isUnfit ? 1 : 0)
+  else w.setU8(t + 65, v.isUnfit ? 1 : 0)
   if (v.degradation === undefined) w.absent(t, 16)
-  else w.string(t + 44, v.degradation)
+  else w.string(t + 52, v.degradation)
   if (v.machineNames === undefined) w.absent(t, 18)
-  else w.strings(t + 48, v.machineNames)
+  else w.strings(t + 56, v.machineNames)
   if (v.conditions === undefined) w.absent(t, 20)
   else {
-    const list = w.offsetVector(t + 52, v.conditions.length)
+    const list = w.offsetVector(t + 60, v.conditions.length)
     for (let i = 0; i < v.conditions.length; i++) w.link(list + i * 4, writeReportedCondition(w, v.conditions[i]!))
   }
   if (v.syncMs === undefined) w.absent(t, 22)
   else w.setF64(t + 20, v.syncMs)
   if (v.loopDelayMs === undefined) w.absent(t, 24)
   else w.setF64(t + 28, v.loopDelayMs)
+  if (v.recentRttMs === undefined) w.absent(t, 26)
+  else w.setF64(t + 36, v.recentRttMs)
   return t
 }
 
@@ -2978,6 +2986,7 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
     conditions: r.tables(t, vt, 20, readReportedCondition),
     syncMs: r.fieldF64(t, vt, 22),
     loopDelayMs: r.fieldF64(t, vt, 24),
+    recentRttMs: r.fieldF64(t, vt, 26),
   }
 }
 

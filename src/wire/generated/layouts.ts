@@ -942,7 +942,7 @@ export const checkpointSpanLayout: Layout = {
 }
 
 export const logTaskLayout: Layout = {
-  name: 'LogTask', isResponse: false, tableBytes: 60, vtable: [24, 60, 4, 36, 40, 44, 56, 12, 20, 28, 48, 52],
+  name: 'LogTask', isResponse: false, tableBytes: 64, vtable: [26, 64, 4, 36, 40, 44, 60, 12, 20, 28, 48, 52, 56],
   fields: [
     { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -954,6 +954,7 @@ export const logTaskLayout: Layout = {
     { path: 'storedTs', slot: 18, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'heads', slot: 20, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'endReason', slot: 22, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'bases', slot: 24, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -989,13 +990,14 @@ export const syncLogBackupResponseLayout: Layout = {
 }
 
 export const controlLogBackupRequestLayout: Layout = {
-  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 4, 32, 12, 20],
+  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 40, vtable: [16, 40, 28, 4, 32, 12, 20, 36],
   fields: [
     { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'info', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'startTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'wantedTs', slot: 12, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'baseTs', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1646,7 +1648,7 @@ export const greetMemberRequestLayout: Layout = {
 }
 
 export const greetMemberResponseLayout: Layout = {
-  name: 'GreetMemberResponse', isResponse: true, tableBytes: 60, vtable: [26, 60, 36, 4, 40, 56, 12, 57, 44, 48, 52, 20, 28],
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 68, vtable: [28, 68, 44, 4, 48, 64, 12, 65, 52, 56, 60, 20, 28, 36],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1659,6 +1661,7 @@ export const greetMemberResponseLayout: Layout = {
     { path: 'conditions', slot: 20, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => reportedConditionLayout },
     { path: 'syncMs', slot: 22, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'loopDelayMs', slot: 24, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'recentRttMs', slot: 26, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

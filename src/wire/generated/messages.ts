@@ -617,6 +617,7 @@ export interface ControlLogBackupRequest {
   readonly info: Uint8Array
   readonly startTs: bigint
   readonly wantedTs: bigint
+  readonly baseTs?: string | undefined
 }
 export interface ControlLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
@@ -844,6 +845,7 @@ export interface GreetMemberResponse {
   readonly conditions?: readonly (ReportedCondition)[] | undefined
   readonly syncMs?: number | undefined
   readonly loopDelayMs?: number | undefined
+  readonly recentRttMs?: number | undefined
 }
 export interface SyncRegionsRequest {
   readonly term: number

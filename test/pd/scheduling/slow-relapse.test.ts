@@ -47,3 +47,15 @@ t.test("a relapsed store's longer wait does not delay the eviction of another st
   t.same(next(first), { kind: 'recovered', storeId: first })
   t.same(next(), { kind: 'slow', storeId: second })
 })
+
+t.test('a store is not evicted while the others have lately been almost as slow', async t => {
+  const [store, other] = [storeId(1), storeId(2)]
+  const nodes = { all: [{ stores: [{ storeId: other }] }], of: () => undefined, storesWith: (id: number) => [id] }
+  const slow = new SlowStores(1_000, () => nodes as unknown as Nodes)
+  let second = 0
+  for (; slow.next(undefined, () => false) === undefined; second++) {
+    slow.onHeartbeat(other, { syncMs: second === 0 ? 100 : 25, applyMs: 0 } as StoreLoad, 1_000 * second)
+    slow.onHeartbeat(store, { syncMs: 130, applyMs: 0 } as StoreLoad, 1_000 * second)
+  }
+  t.equal(second - 1, 10, 'it is once they have been fast for 10 s')
+})

@@ -13,6 +13,9 @@ const slowFactor = 4
 const confirmMs = 2_500
 /** Latencies are medians of several seconds, so another store's report shows a common slowdown up to this much later. */
 const lagMs = 1_500
+/** Slow event loops make all latencies vary widely, so an eviction compares with the others' highest of this long. */
+const peakMs = 10_000
+const recentMax = 32
 /**
  * Some stores are slow only while they lead. An eviction within `relapsePeriods` recovery periods of the last recovery
  * is a relapse, which multiplies the time that the next recovery takes.
@@ -23,9 +26,14 @@ const recoveryPeriodsMax = 16
 
 type SlowVerdict = Extract<SchedulingChange, { kind: 'slow' | 'recovered' }>
 
-interface Pace extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
-  readonly score: number
+interface Sample extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
   readonly atMs: number
+}
+
+interface Pace extends Sample {
+  /** The reports of the last `peakMs`, with this one. */
+  readonly recent: readonly Sample[]
+  readonly score: number
   /** The start of the current run of slow (or healthy) reports; Infinity if the last report was not one. */
   readonly slowSinceMs: number
   readonly wellSinceMs: number
@@ -62,13 +70,20 @@ export class SlowStores {
       applyMs,
       score,
       atMs,
+      recent: [
+        ...(before?.recent ?? []).filter(one => atMs - one.atMs < peakMs).slice(-recentMax),
+        { syncMs, applyMs, atMs },
+      ],
       slowSinceMs,
       isConfirmed,
       wellSinceMs: score < wellScore ? Math.min(atMs, before?.wellSinceMs ?? atMs) : Infinity,
     })
   }
 
-  /** The ratio of `ms` to the store's slow threshold; 0 if no active node has reported since `sinceMs`. */
+  /**
+   * The ratio of `ms` to the store's slow threshold.
+   * @param sinceMs  if finite, it takes the highest recent latencies of the nodes that have reported since, and is 0 without any
+   */
   #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number, sinceMs: number): number {
     if (slowScore * ms < wellScore * slowMsMin[of]) return ms / slowMsMin[of]
     const nodes = this.nodes()
@@ -79,7 +94,11 @@ export class SlowStores {
           const active = stores
             .flatMap(({ storeId }) => this.#paces.get(storeId) ?? [])
             .filter(pace => pace.syncMs > 0 && pace.atMs >= sinceMs)
-          return medianOf(active.map(pace => pace[of])) ?? []
+          return (
+            medianOf(
+              active.map(pace => (sinceMs === -Infinity ? pace[of] : Math.max(...pace.recent.map(one => one[of])))),
+            ) ?? []
+          )
         }),
     )
     return median === undefined ? 0 : ms / Math.max(slowMsMin[of], slowFactor * median)
