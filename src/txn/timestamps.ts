@@ -21,6 +21,8 @@ const sampleKeptMs = 1_000
 const driftMsMax = 2_000
 const refreshMs = 10_000
 const moveAgainMs = 1_000
+/** A request that has waited this long, plus four round trips to PD, shows that a write takes much longer than a timestamp. */
+const slowWriteMs = 500
 const physicalBits = 18n
 
 interface Leadership {
@@ -110,6 +112,11 @@ export class Timestamps implements RegionObserver {
       else if (this.#led.get(regionId) === begun) this.#led.delete(regionId)
     })
     return false
+  }
+
+  /** Whether a prewrite that finds max_ts unsynced is done sooner by a retry than by the further writes of two-phase commit. */
+  isRetryQuicker(arrivedAtMs: number): boolean {
+    return this.#env.clock.monotonicMs() - arrivedAtMs >= slowWriteMs + 4 * (this.roundTripMs ?? Infinity)
   }
 
   /** Calls `then` once PD's time is known well enough to validate `latest`, the highest timestamp of a request. */

@@ -96,6 +96,28 @@ t.test('a leader without a timestamp from PD falls back from 1PC to two phases, 
   t.end()
 })
 
+t.test("a 1PC that has waited for a new leader's first write is retried, and does not take two phases", t => {
+  const stores = new TxnStores()
+  const { cluster } = stores
+  const old = cluster.leader()!
+  stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('warm', 'value')]))
+  stores.transfer()
+  cluster.world.runFor(100)
+  stores.timestampMs = 5
+  cluster.leader()!.store!.transferLeader(cluster.context(cluster.region()), old.id, () => {})
+  stores.stallLogs(true)
+  t.ok(cluster.world.until(() => cluster.leader() === old))
+  const request = stores.prewriteOf(stores.now(), [put('row', 'value')], { tryOnePc: true })
+  const first = stores.ask('KvPrewrite', request, old)
+  cluster.world.runFor(700)
+  stores.stallLogs(false)
+  t.ok(cluster.world.until(() => first.result !== undefined))
+  t.match(first.result, { ok: false, error: { kind: 'MaxTimestampNotSynced' } })
+  cluster.world.runFor(10)
+  t.not(stores.must('KvPrewrite', request).onePcCommitTs, tsZero)
+  t.end()
+})
+
 t.test('a write with an unknown outcome releases its latches when another term leads', t => {
   const stores = new TxnStores()
   const { cluster } = stores

@@ -57,7 +57,8 @@ export class WriteRequests {
     const adapt: Adapt<typeof request> = (current, { region, term }) => {
       if (!this.#concurrency.isAhead(current.minCommitTs)) this.#commits.prewritten.observe(current)
       if (this.#timestamps.isInStep(region.regionId, term)) return ok(current)
-      return rpc.protocol === 'kvproto' ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(current))
+      const isRetried = rpc.protocol === 'kvproto' || this.#timestamps.isRetryQuicker(rpc.arrivedAtMs)
+      return isRetried ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(current))
     }
     this.#commits.delayed.onPrewrite(request.context.regionId)
     const done = reply(respond, nothing, ({ minCommitTs, onePcCommitTs }: PrewriteOutcome) => {
