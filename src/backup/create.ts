@@ -16,7 +16,7 @@ import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
-import { logContinues, runningLog } from './log/running-log.js'
+import { joinLog, runningLog } from './log/running-log.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -97,7 +97,7 @@ export async function createBackup(
       plan.ranges.every((_range, at) => at in parts),
       'a manifest covers every range of its plan',
     )
-    const isAheadOfLog = log !== null && !(await logContinues(link, log, tsOf(plan.ts)))
+    const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
     const registry = await readRegistry(link)
     const manifest: Manifest = {
       ts: plan.ts,

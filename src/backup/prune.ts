@@ -9,6 +9,7 @@ import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import {
+  mayBeBase,
   groupFolder,
   groupOf,
   groupSize,
@@ -148,6 +149,13 @@ function mayBeContinued({ name, log: named }: Summary, state: LocationState): bo
   return log === undefined ? named !== undefined || hasHadLog : !hasEnded(log, state)
 }
 
+/** Whether the backup was taken beside the log, by another cluster than the one that has continued it. */
+const isOfClone = ({ log, ts }: Summary, { folder, checkpoint }: Log): boolean =>
+  log === folder.name &&
+  ts !== undefined &&
+  BigInt(ts) <= (checkpoint?.checkpointTs ?? 0n) &&
+  !mayBeBase(checkpoint?.bases, BigInt(ts) as Ts)
+
 /** The names of the backups that are in the period, or that a point of it may need. */
 function keptBackups(state: LocationState): Set<string> {
   const { backups, logs, cutTs } = state
@@ -160,7 +168,7 @@ function keptBackups(state: LocationState): Set<string> {
   }
   for (const backup of backups.filter(({ name }) => name < nameOf(cutTs)).reverse()) {
     // It is no base, so the log needs an earlier backup once it advances again.
-    if (backup.isAheadOfLog === true) continue
+    if (backup.isAheadOfLog === true || logs.some(log => isOfClone(backup, log))) continue
     if (mayBeContinued(backup, state)) kept.add(backup.name)
     if (backup.status === 'complete') break
   }

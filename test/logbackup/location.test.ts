@@ -1,7 +1,11 @@
 // A store writes only to its task's location, and only while no copy of its cluster does.
+import { Readable } from 'node:stream'
 import t from 'tap'
 import type { Test } from 'tap'
-import { logContinues, logReaches } from '../../src/backup/log/running-log.js'
+import { nameOf } from '../../src/backup/catalog.js'
+import { readLogs } from '../../src/backup/log/intervals.js'
+import { joinLog } from '../../src/backup/log/running-log.js'
+import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
@@ -9,6 +13,7 @@ import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
 import { encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { basesMax } from '../../src/logbackup/pd/advancer.js'
 import { describeFailure } from '../../src/logbackup/task-info.js'
 import { putOp } from '../../src/pd/api.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
@@ -195,29 +200,76 @@ t.test("another writer is noticed even if it is behind, and does not take the lo
   }),
 )
 
-t.test('a backup is no base if a clone has written a checkpoint at the same moment', t =>
+/** Those of the backups that a reader of the location takes for bases. */
+async function basesOf({ bucket, checkpoint }: SimLog, backups: readonly Ts[]): Promise<Ts[]> {
+  const storage = {
+    describe: (path: string) => path,
+    folders: () => Promise.resolve([folder]),
+    read: (path: string) => Promise.resolve(bucket.files.get(path)),
+    files: (below: string) =>
+      Readable.from(
+        [...bucket.files.keys()].flatMap(path => (path.startsWith(below) ? path.slice(below.length + 1) : [])),
+      ),
+  } as unknown as BackupStorage
+  const { clusterId } = checkpoint!
+  const summaries = backups.map(ts => ({
+    name: nameOf(ts),
+    status: 'complete' as const,
+    ts: String(ts),
+    clusterId,
+    log: folder,
+  }))
+  return (await readLogs(storage, summaries, plainCodec))[0]!.bases.map(({ ts }) => ts)
+}
+
+async function backUp(c: Cluster): Promise<Ts> {
+  const router = {
+    get nowMs(): number {
+      return c.now
+    },
+    sleep: (ms: number) => c.sleep(ms),
+  }
+  const ts = await c.pd.tso(1)
+  if (!(await joinLog({ pd: c.pd, router, timeoutMs: 0 }, folder, ts))) throw new Error('the backup is no base')
+  return ts
+}
+
+t.test("a backup is no base once a clone's checkpoint has replaced this cluster's, however late", t =>
   withMounts(t, {}, async (c, { log }) => {
     await log.start(c)
-    const router = {
-      get nowMs(): number {
-        return c.now
-      },
-      sleep: (ms: number) => c.sleep(ms),
-    }
-    const link = { pd: c.pd, router, timeoutMs: 0 }
-    const startMs = c.now
-    t.ok(await logContinues(link, folder, await c.pd.tso(1)), 'without a clone')
-    t.ok(c.now - startMs < 8_000, `the wait takes ${c.now - startMs} ms`)
+    const shared = await backUp(c)
+    const copied = log.checkpoint!
     await put(c, 'of the original')
-    const backupTs = await c.pd.tso(1)
-    const isBase = logContinues(link, folder, backupTs)
-    t.ok(await logReaches(link, folder, backupTs))
-    // The clone's store had checked the location before the original's write, and its own write arrives now.
+    const startMs = c.now
+    const own = await backUp(c)
+    t.ok(c.now - startMs < 8_000, `the wait takes ${c.now - startMs} ms`)
+    t.same(await basesOf(log, [shared, own]), [shared, own])
+    await c.sleep(30_000)
+    // The clone's store had checked the location before the original's first write, and its own write arrives now.
     const { path } = log.bucket.writes.findLast(write => write.path.endsWith('.json'))!
-    const checkpointTs = (log.checkpoint!.checkpointTs + 1n) as Ts
-    log.bucket.files.set(path, encodeCheckpoint({ ...log.checkpoint!, checkpointTs, heads: [] }, plainCodec))
-    t.notOk(await isBase)
+    const checkpointTs = await c.pd.tso(1)
+    log.bucket.files.set(path, encodeCheckpoint({ ...copied, checkpointTs }, plainCodec))
+    t.same(await basesOf(log, [shared, own]), [shared])
     t.match(await failureOf(c), /has another writer/)
+  }),
+)
+
+t.test('backups stay bases after a new PD leader, beyond the limit of the list, and under a checkpoint of 0.5.0', t =>
+  withMounts(t, { members: 3 }, async (c, { log }) => {
+    await log.start(c)
+    const backups = [await backUp(c)]
+    await restart(c, c.leader)
+    const { revision } = (await c.pd.controlLogBackup({})).task!
+    while (backups.length < basesMax + 2) {
+      backups.push(await c.pd.tso(1))
+      await c.pd.controlLogBackup({ revision, baseTs: String(backups.at(-1)) })
+    }
+    await log.catchUp(c)
+    t.equal(log.checkpoint!.bases!.length, basesMax)
+    t.same(await basesOf(log, backups), backups)
+    const old = { ...log.checkpoint!, checkpointTs: await c.pd.tso(1), bases: undefined }
+    log.bucket.files.set(`${folder}/checkpoints/99.json`, encodeCheckpoint(old, plainCodec))
+    t.same(await basesOf(log, backups), backups)
   }),
 )
 

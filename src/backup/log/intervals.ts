@@ -4,7 +4,7 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
-import { isLogFolder } from '../../logbackup/format/continuous.js'
+import { isLogFolder, mayBeBase } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
 import type { Summary } from '../catalog.js'
 import { BackupError } from '../errors.js'
@@ -55,7 +55,9 @@ export async function readLogs(storage: BackupStorage, backups: readonly Summary
       return ts >= checkpoint.fromTs && ts <= checkpoint.checkpointTs ? { name, ts, log } : []
     })
     // A backup that was not taken beside this log may be of a copy of the cluster. Manifests of release 0.5.0 do not say.
-    const bases = inInterval.flatMap(({ log, ...base }) => (log === undefined || log === folder.name ? base : []))
+    const bases = inInterval.flatMap(({ log, ...base }) =>
+      log === undefined || (log === folder.name && mayBeBase(checkpoint?.bases, base.ts)) ? base : [],
+    )
     logs.push({ folder, checkpoint, bases, problems })
   }
   return logs

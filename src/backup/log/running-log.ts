@@ -5,10 +5,11 @@
  */
 import type { StorageLocation } from '../../common/files/external-storage.js'
 import type { Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/keys/ts-codec.js'
+import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { logCodec } from '../../engine/log-codec.js'
 import { continuousTaskName } from '../../logbackup/etcd-keys.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
+import { mayBeBase } from '../../logbackup/format/continuous.js'
 import { decodeTask } from '../../logbackup/task-info.js'
 import type { TaskDefinition } from '../../logbackup/task-info.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
@@ -21,8 +22,6 @@ import { LogFolder } from './log-folder.js'
 /** How long a log may take to reach a backup, on top of the command's timeout. PD waits about as long for a store that is down. */
 const catchUpMs = 30_000
 const pollMs = 200
-/** The checkpoints that a log must publish after the one that covers a backup. See `logContinues`. */
-const laterCheckpoints = 2
 
 type WaitingLink = Pick<ClusterLink, 'pd' | 'timeoutMs'> & {
   readonly router: Pick<ClusterLink['router'], 'nowMs' | 'sleep'>
@@ -87,31 +86,24 @@ export async function runningLog(
 }
 
 /**
- * Waits until the location has the log up to a backup's timestamp. Only then may the backup be a base. Otherwise the cluster could be
- * put back from a copy that is older than the backup, find nothing in the log that is ahead of it, and continue the log past a base
- * with rows that it never had.
+ * Makes a backup a base: it has PD list the backup in the log's checkpoints, and waits until the location has one that covers it.
+ *
+ * Without the wait, the cluster could be put back from a copy that is older than the backup, find nothing in the log that is ahead of it,
+ * and continue the log past a base with rows that it never had. The list is for a clone: the stores' checks of the location are no lock,
+ * so a clone's checkpoint can replace this cluster's at any later time.
  * @returns false if the log is paused, has ended, or does not get there in time
  */
-export async function logReaches(link: WaitingLink, folder: string, ts: Ts): Promise<boolean> {
+export async function joinLog(link: WaitingLink, folder: string, ts: Ts): Promise<boolean> {
   const { pd, router, timeoutMs } = link
+  let revision = 0n
+  /** The first checkpoint that covers the backup and lists it. */
+  let wantedTs: Ts | undefined
   for (const untilMs = router.nowMs + timeoutMs + catchUpMs; ; await router.sleep(pollMs, undefined)) {
-    const { task } = await pd.controlLogBackup({ wantedTs: ts })
+    const { task } = await pd.controlLogBackup({ revision, baseTs: String(ts), wantedTs: wantedTs ?? ts })
     if (task === undefined || definitionOf(task)?.folder !== folder) return false
-    if (task.storedTs >= ts) return true
+    revision = task.revision
+    wantedTs = mayBeBase(task.bases, ts) ? (wantedTs ?? laterTs(ts, tsNext(task.checkpointTs))) : undefined
+    if (wantedTs !== undefined && task.storedTs >= wantedTs) return true
     if (task.isPaused || router.nowMs >= untilMs) return false
   }
-}
-
-/**
- * Waits until the log has reached a backup's timestamp, and has stayed this cluster's since.
- *
- * The stores' checks of the location are no lock. A cluster and its clone can both publish one checkpoint, and the log then has the changes
- * of the one that wrote last. A store notices that when it is about to write its next checkpoint, while another store may still write
- * one. It then stops, and the task ends, so there is no second. Until then, a backup must not become a base.
- */
-export async function logContinues(link: WaitingLink, folder: string, ts: Ts): Promise<boolean> {
-  if (!(await logReaches(link, folder, ts))) return false
-  for (let count = 0; count < laterCheckpoints; count++)
-    if (!(await logReaches(link, folder, await link.pd.tso(1)))) return false
-  return true
 }

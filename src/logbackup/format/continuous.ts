@@ -128,12 +128,19 @@ export interface LogCheckpoint {
   readonly checkpointTs: Ts
   /** The name of the last `.meta` file of every store that has written one. */
   readonly heads: readonly string[]
+  /** The timestamps of the writing cluster's backups, oldest first. The list is complete after its first entry. Release 0.5.0 has none. */
+  readonly bases?: readonly string[] | undefined
 }
+
+/** False if the list shows that the backup is not of the cluster that wrote it. */
+export const mayBeBase = (bases: LogCheckpoint['bases'], ts: Ts): boolean =>
+  bases?.[0] === undefined || ts <= BigInt(bases[0]) || bases.includes(String(ts))
 
 const documentVersion = 1
 
-export function encodeCheckpoint({ clusterId, fromTs, checkpointTs, heads }: LogCheckpoint, codec: Hasher): Uint8Array {
-  const content = { clusterId, fromTs: String(fromTs), checkpointTs: String(checkpointTs), heads }
+export function encodeCheckpoint(checkpoint: LogCheckpoint, codec: Hasher): Uint8Array {
+  const { clusterId, fromTs, checkpointTs, heads, bases } = checkpoint
+  const content = { clusterId, fromTs: String(fromTs), checkpointTs: String(checkpointTs), heads, bases }
   const checked = { version: documentVersion, content }
   return utf8(JSON.stringify({ ...checked, sha256: toHex(codec.sha256(utf8(JSON.stringify(checked)))) }))
 }
@@ -146,12 +153,18 @@ export function decodeCheckpoint(bytes: Uint8Array, codec: Hasher): LogCheckpoin
     throw damaged('its checksum does not match')
   if (version !== documentVersion)
     throw new LogFormatError('unsupported', `it has format version ${String(version)}: use a newer karst`)
-  const { clusterId, fromTs, checkpointTs, heads } = content as Record<
+  const { clusterId, fromTs, checkpointTs, heads, bases } = content as Record<
     'clusterId' | 'fromTs' | 'checkpointTs',
     string
   > &
-    Pick<LogCheckpoint, 'heads'>
-  return { clusterId, fromTs: BigInt(fromTs) as Ts, checkpointTs: BigInt(checkpointTs) as Ts, heads }
+    Pick<LogCheckpoint, 'heads' | 'bases'>
+  return {
+    clusterId,
+    fromTs: BigInt(fromTs) as Ts,
+    checkpointTs: BigInt(checkpointTs) as Ts,
+    heads,
+    ...(bases && { bases }),
+  }
 }
 
 export interface Replay {

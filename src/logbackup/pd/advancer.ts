@@ -6,6 +6,7 @@ import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { EtcdError } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
+import { mayBeBase } from '../format/continuous.js'
 import { allKeys, coveredTs } from '../spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
@@ -45,6 +46,8 @@ const stallMs = 30_000
 /** The flush intervals of the default settings, for as long as no store has reported its own. */
 const usualFlushMs = { continuous: 2_000, br: 144_000 }
 const endReasonLengthMax = 1_000
+/** The number of backups that a checkpoint lists. */
+export const basesMax = 256
 
 const changed = (): EtcdError =>
   new EtcdError({ status: 'UNAVAILABLE', message: "the log backup task or PD's leader has changed" })
@@ -117,6 +120,16 @@ export class Advancer {
     }
   }
 
+  /** Lists a backup in all later checkpoints. A clone's checkpoints lack it, so it never becomes a base of the clone's changes. */
+  async addBase(ts: Ts): Promise<void> {
+    while (this.#mayWrite()) {
+      const { progress } = this.task
+      if (mayBeBase(progress.bases, ts)) return
+      const bases = [...progress.bases, String(ts)].sort((left, right) => Number(BigInt(left) - BigInt(right)))
+      await this.task.saveProgress({ ...progress, bases: bases.slice(-basesMax) })
+    }
+  }
+
   async #take(storeId: number, request: Requests['SyncLogBackup']): Promise<void> {
     const { incarnation, flush, spans, head, storedTs, problem, failure, flushIntervalMs, endReason = '' } = request
     // This comes first, so that no checkpoint is computed from the report.
@@ -159,7 +172,7 @@ export class Advancer {
     const { env, gc } = this.#ports
     while (this.#hasNews && env.clock.monotonicMs() >= this.#dueAtMs && this.#mayWrite() && this.#mayPublish()) {
       this.#hasNews = false
-      const { checkpointTs, fromTs, heads } = this.task.progress
+      const { checkpointTs, fromTs, heads, bases } = this.task.progress
       const reports = [...this.#reports]
       const all = reports.flatMap(([, { spans }]) => spans)
       this.#dueAtMs = env.clock.monotonicMs() + Math.floor(all.length / spansPerMs)
@@ -173,6 +186,7 @@ export class Advancer {
           checkpointTs: reachedTs,
           fromTs: fromTs === tsZero ? gc.status().now : fromTs,
           heads: { ...heads, ...Object.fromEntries(newHeads) },
+          bases,
         })
         .catch((error: unknown) => {
           ignore(error, 'the next report repeats it')
@@ -254,6 +268,7 @@ export class Advancer {
       storedTs: [...this.#reports.values()].reduce((latest, { storedTs }) => laterTs(latest, storedTs), tsZero),
       heads: Object.values(progress.heads),
       endReason: progress.endReason,
+      bases: progress.bases,
     }
   }
 }

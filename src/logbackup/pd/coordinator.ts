@@ -2,7 +2,7 @@ import { ignore } from '../../common/assert.js'
 import { boundsOfGaps } from '../../common/cluster/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
 import { physicalOf } from '../../common/ids.js'
-import type { StoreId } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -18,7 +18,7 @@ import type { HealthProblem, Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { Advancer } from './advancer.js'
 import { holdGc, releaseGc } from './barriers.js'
-import { TaskRecord } from './task-record.js'
+import { isTsText, TaskRecord } from './task-record.js'
 
 const noTask: Responses['SyncLogBackup'] = {
   task: undefined,
@@ -205,7 +205,7 @@ export class LogCoordinator {
     leadership: Leadership,
     request: Requests['ControlLogBackup'],
   ): Promise<Result<Responses['ControlLogBackup'], ServerError>> {
-    const { action, revision, info, startTs, wantedTs } = request
+    const { action, revision, info, startTs, wantedTs, baseTs } = request
     const task = this.#advancerOf(leadership)?.task
     // A change that does not apply has no effect. The caller sees that in the task of the response, so it may repeat a request.
     if (action === 'start') {
@@ -223,6 +223,8 @@ export class LogCoordinator {
     else if (action !== 'status') return invalid(`there is no action "${action.slice(0, 40)}"`)
     if ((action === 'start' || action === 'stop') && this.#breaks.logTaskLostMs > 0)
       await this.#record({ logTaskLostMs: 0 })
+    if (isTsText(baseTs) && task?.revision === revision)
+      await this.#advancerOf(leadership)?.addBase(BigInt(baseTs) as Ts)
     const advancer = this.#advancerOf(leadership)
     advancer?.want(wantedTs)
     return ok({

@@ -17,9 +17,13 @@ export interface Progress {
   readonly heads: Readonly<Record<string, string>>
   /** Set once the log has ended for good. It is kept here, because `br log resume` deletes the keys of a pause. */
   readonly endReason?: string
+  /** See `LogTask`. Release 0.5.0 drops the list, which then starts again at the checkpoint. */
+  readonly bases: readonly string[]
 }
 
-const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {} }
+const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {}, bases: ['0'] }
+
+export const isTsText = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
 
 function rangeOf(name: string): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } {
   const key = keyBytes(name)
@@ -110,14 +114,14 @@ export class TaskRecord {
   get progress(): Progress {
     const [stored] = read(this.#etcd, progressKey)
     const parsed = stored && parseJson(fromUtf8(stored.value))
-    const { logId, checkpointTs, fromTs, heads, endReason }: Record<string, unknown> =
+    const { logId, checkpointTs, fromTs, heads, endReason, bases }: Record<string, unknown> =
       parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
-    const isTs = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
-    if (logId !== this.#logId || !isTs(checkpointTs) || !isTs(fromTs) || !isObject(heads)) return noProgress
+    if (logId !== this.#logId || !isTsText(checkpointTs) || !isTsText(fromTs) || !isObject(heads)) return noProgress
     return {
       checkpointTs: BigInt(checkpointTs) as Ts,
       fromTs: BigInt(fromTs) as Ts,
       heads: heads as Progress['heads'],
+      bases: Array.isArray(bases) && bases.length > 0 && bases.every(isTsText) ? bases : [checkpointTs],
       ...(typeof endReason === 'string' && { endReason }),
     }
   }
@@ -127,7 +131,7 @@ export class TaskRecord {
    * @returns false if the task or the progress has changed since this call
    */
   saveProgress(
-    { checkpointTs, fromTs, heads, endReason }: Progress,
+    { checkpointTs, fromTs, heads, endReason, bases }: Progress,
     more: readonly RequestOp[] = [],
   ): Promise<boolean> {
     const text = JSON.stringify({
@@ -136,6 +140,7 @@ export class TaskRecord {
       fromTs: String(fromTs),
       heads,
       endReason,
+      bases,
     })
     const globalKey = `${this.#keys.checkpoints}central_global`
     const shown = read(this.#etcd, globalKey)[0]?.value

@@ -200,11 +200,11 @@ export class ContinuousLayout implements LogLayout {
     return `${this.folder}/${logFolders.checkpoints}/${storeId}.json`
   }
 
-  checkpointFile({ fromTs, checkpointTs, heads }: LogTask): LogFile {
+  checkpointFile({ fromTs, checkpointTs, heads, bases }: LogTask): LogFile {
     const { storeId, clusterId, codec } = this.#ports
     return {
       path: this.checkpointPath(storeId),
-      bytes: encodeCheckpoint({ clusterId: String(clusterId), fromTs, checkpointTs, heads }, codec),
+      bytes: encodeCheckpoint({ clusterId: String(clusterId), fromTs, checkpointTs, heads, bases }, codec),
     }
   }
 

@@ -4,7 +4,7 @@ import type { Summary } from '../../backup/catalog.js'
 import { BackupError } from '../../backup/errors.js'
 import { findPoint, readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { Log } from '../../backup/log/intervals.js'
-import { logReaches, runningLog } from '../../backup/log/running-log.js'
+import { joinLog, runningLog } from '../../backup/log/running-log.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
@@ -112,7 +112,7 @@ export class Backup {
         },
         sleep: (ms: number) => pause(env, ms),
       }
-      const isAheadOfLog = log !== null && !(await logReaches({ pd, router, timeoutMs: 0 }, log, snapshot.ts as Ts))
+      const isAheadOfLog = log !== null && !(await joinLog({ pd, router, timeoutMs: 0 }, log, snapshot.ts as Ts))
       return { base: snapshot, clusterId: String(pd.clusterId), log, ...(isAheadOfLog && { isAheadOfLog }) }
     })
     const name = nameOf(base.ts as Ts)
