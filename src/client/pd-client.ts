@@ -409,6 +409,9 @@ class RemotePdClient implements PdClient {
   async advanceTso(afterTs: Ts): Promise<void> {
     await this.#call('PdIngest', { afterTs, rows: PackedRows.of([]) })
   }
+  async acquireTokens(request: Requests['AcquireTokens']): Promise<Responses['AcquireTokens']> {
+    return await this.#call('AcquireTokens', request)
+  }
   async syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']> {
     return await this.#call('SyncLogBackup', report)
   }

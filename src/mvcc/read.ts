@@ -82,6 +82,8 @@ export interface ReadStatistics {
   readonly processedVersionsSize: number
   /** The number of commit records examined. A seek skips those newer than ts, so they do not count. */
   readonly totalVersions: number
+  /** The time that a get spent reading on the event loop, without any wait. It stays in the store's process, for the gateway. */
+  readonly processMs?: number
 }
 
 export interface GetResult {

@@ -122,6 +122,8 @@ export interface PdClient {
   syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']>
   /** Shows or changes the log backup task. */
   controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']>
+  /** Requests tokens of resource groups for a TiDB server. It needs the rights of an administrator. */
+  acquireTokens(request: Requests['AcquireTokens']): Promise<Responses['AcquireTokens']>
   /** Fetches the operators for the regions that the calling store leads. */
   pollOperators(): Promise<Responses['PollOperators']>
   askSplit(region: Region, count: number): Promise<readonly SplitIds[]>

@@ -52,6 +52,8 @@ export interface PdConfig
   readonly splitCountMax: number
   /** `strictly-match-label`: a store must have each of `locationLabels`, and no other location label. */
   readonly strictlyMatchLabel: boolean
+  /** `resource-control.enforce`. `auto` is on in a new cluster, and off in an upgraded one. */
+  readonly resourceControl: 'auto' | 'on' | 'off'
 }
 
 export const defaultPdConfig: PdConfig = {
@@ -92,6 +94,7 @@ export const defaultPdConfig: PdConfig = {
   splitCountMax: 1_024,
   gcLifeTimeMs: 10 * 60_000,
   logLevel: 'info',
+  resourceControl: 'auto',
 }
 
 /** @returns one message per invalid setting; empty if the configuration is valid */

@@ -32,6 +32,8 @@ export interface HealthPort {
   readonly circumstances: () => string
   /** Describes the placement rules that no store matches, if any. */
   readonly unmatchedRules: () => string | undefined
+  /** Names the limits of resource groups that are not enforced, if any. */
+  readonly unenforcedLimits: () => string | undefined
   readonly verdicts: () => ReadonlyMap<StoreId, StoreVerdict>
   readonly memberFindings: (() => readonly Finding[]) | undefined
   readonly gcProblems: () => readonly HealthProblem[]
@@ -194,8 +196,11 @@ export class Health {
     const ofStores = [...verdicts()]
       .filter(([storeId]) => state().stores.get(storeId)?.state !== 'tombstone')
       .flatMap(([storeId, { conditions }]) => findingsOf({ storeId }, conditions))
-    const detail = this.#port.unmatchedRules()
-    const ofCluster = findingsOf({}, detail === undefined ? [] : [{ kind: 'rule-unmatched', detail }])
+    const [rules, limits] = [this.#port.unmatchedRules(), this.#port.unenforcedLimits()]
+    const ofCluster = findingsOf({}, [
+      ...(rules === undefined ? [] : [{ kind: 'rule-unmatched', detail: rules } as const]),
+      ...(limits === undefined ? [] : [{ kind: 'groups-unenforced', detail: limits } as const]),
+    ])
     return withEncryptionCompared([...ofStores, ...(memberFindings?.() ?? []), ...ofCluster])
   }
 

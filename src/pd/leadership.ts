@@ -32,6 +32,7 @@ import { OperatorDispatch } from './scheduling/operator-dispatch.js'
 import { PlacementKeeper } from './scheduling/placement-keeper.js'
 import { RegionMerger } from './scheduling/region-merger.js'
 import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
+import { markNewCluster, ResourceGroups } from './resource-groups.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { SilentRegions } from './regions/silent-regions.js'
@@ -83,6 +84,7 @@ export class Leadership {
   readonly features: FeatureSurvey
   readonly gc: GcKeeper
   readonly guard: RestoreGuard
+  readonly groups: ResourceGroups
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
   readonly timestamps: TsoService
@@ -145,6 +147,7 @@ export class Leadership {
       placement: this.placement,
       merger: this.merger,
     })
+    this.groups = new ResourceGroups({ config, state, nowMs: () => this.#nowMs })
     this.health = this.#newHealth()
     this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
@@ -199,6 +202,7 @@ export class Leadership {
       nowMs: () => this.#nowMs,
       circumstances: this.#circumstances,
       unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
+      unenforcedLimits: () => this.groups.unenforced(),
       verdicts: () => this.coordinator.cluster.conditions.refresh(),
       memberFindings,
       gcProblems: () => this.gc.problems(),
@@ -311,7 +315,10 @@ export class Leadership {
     if (features === 0n) return done?.()
     env.log('info', 'pd.features-on', { features: describeFeatures(features) })
     // A cluster that already has features was started by an earlier release, which did not record its ingests. A rebuilt one may have been.
-    const isLate = hasFeature(features, 'ingestHistory') && (state().features !== 0n || state().generation > 0)
+    const isNew = state().features === 0n && state().generation === 0
+    const isLate = hasFeature(features, 'ingestHistory') && !isNew
+    // The mark precedes the features in the log. If it is lost, they are too, and the next leader proposes both.
+    if (isNew && hasFeature(features, 'tuning')) propose(markNewCluster, () => {})
     const since = isLate && { historySinceMs: Math.floor(this.timestamps.clockMs) }
     propose({ kind: 'enableFeatures', features, ...since }, result => {
       if (result?.ok !== true) this.features.failed(features)

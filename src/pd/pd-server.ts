@@ -227,6 +227,9 @@ export class PdServer {
           },
         )
       }),
+      AcquireTokens: this.#asLeader<'AcquireTokens'>(({ groups }, request, respond) => {
+        respond(groups.acquire(request))
+      }),
       PdExport: this.#asLeader<'PdExport'>(pdExport(this.#node)),
       PdIngest: this.#asVerifiedLeader<'PdIngest'>(pdIngest(this.#node)),
       AllocId: this.#asVerifiedLeader<'AllocId'>((leadership, { count }, respond) => {
@@ -414,7 +417,7 @@ export class PdServer {
   }
 
   #storeResponse(
-    { liveness, dispatch, gc, placement, coordinator, tsoGaps }: Leadership,
+    { liveness, dispatch, gc, placement, coordinator, tsoGaps, groups }: Leadership,
     { stats: { storeId: to }, registryRevision = 0 }: Requests['StoreHeartbeat'],
   ): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
@@ -434,6 +437,7 @@ export class PdServer {
       historySinceMs,
       registry: registryRevision === registry.revision ? undefined : registry.encode(registryRevision),
       tsoGapsMs: boundsOfGaps(tsoGaps.gaps),
+      resourceControl: groups.forStores,
       slowScore: coordinator.cluster.conditions.of(to).slowScore,
       barredStoreIds: this.liveStores()
         .map(store => store.storeId)

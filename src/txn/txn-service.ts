@@ -97,7 +97,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const timestamps = new Timestamps(env, requestTimestamp, concurrency)
   const detector = new DeadlockDetector(env.clock)
   const locks = new LockRequests(env, waits, new WaitReports(env, detector, findDetector))
-  const reads = new TxnReads(store, concurrency, env.knobs)
+  const reads = new TxnReads(store, concurrency, env.knobs, env.clock)
   const obtained = new ObtainedTimestamps(env, timestamps)
   const fresh = new FreshReads(reads, obtained)
   const resolved = new ResolvedTs(env, store, concurrency)

@@ -19,6 +19,7 @@ import type { QueryRequests, QueryResponses } from './query-messages.js'
 import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
+import type { ResourceControl } from '../common/cluster/resource-control.js'
 import type { LogBackupRequests, LogBackupResponses } from './log-backup-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { InconsistentReplica, MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
@@ -479,6 +480,8 @@ interface NarrowedResponses
     readonly tsoGapsMs?: readonly number[] | undefined
     /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
     readonly rewoundMs?: number | undefined
+    /** Absent: resource groups are not enforced. */
+    readonly resourceControl?: ResourceControl | undefined
     /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
     readonly historySinceMs?: number | undefined
     readonly position?: PdPosition | undefined

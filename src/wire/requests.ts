@@ -233,6 +233,9 @@ const table = {
     writes: false, response: unreserved, keys: {} },
   SetStoreLabels: { kind: 95, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: {} },
+  // PD's members pass on what TiDB sends to their gRPC servers.
+  AcquireTokens: { kind: 270, server: ['pd'], role: 'admin', from: 'anybody', work: 'control', priority: 'exempt',
+    writes: false, response: unreserved, keys: {} },
 
   // PD's members
   JoinMember: { kind: 81, server: ['pd'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',

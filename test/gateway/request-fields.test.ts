@@ -297,7 +297,7 @@ function usual(method: string, apiVersion: number): Message {
     changes: [{ name: 'a' }],
     names: ['a'],
     ...(method.endsWith('ResourceGroup') && {
-      group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {} },
+      group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {}, backgroundSettings: {} },
     }),
     ...special[method],
   }

@@ -196,6 +196,11 @@ for (const api of [1, 2] as const) {
         reads.map(read => read.execDetailsV2?.scanDetailV2?.processedVersions),
         [1n, 2n],
       )
+      for (const { execDetailsV2 } of reads) {
+        const { waitWallTimeNs, processWallTimeNs, totalRpcWallTimeNs } = execDetailsV2!.timeDetailV2!
+        t.ok(waitWallTimeNs > 0n && processWallTimeNs > 0n, 'TiDB charges only the read itself to a resource group')
+        t.equal(waitWallTimeNs + processWallTimeNs, totalRpcWallTimeNs)
+      }
       const others = await Promise.all(
         (
           [

@@ -352,6 +352,15 @@ const rows = {
     advice: 'label a store, or change the rule; `karst ctl placement show` lists the rules',
     allowsRestarts: true,
   },
+  /** Of the whole cluster (pd/resource-groups.ts). */
+  'groups-unenforced': {
+    text: 'does not enforce the limits of its resource groups',
+    problem: 'groups-unenforced',
+    remedy: 'nothing: an upgrade does not start to throttle queries',
+    advice:
+      'check the limits, and run `karst ctl config set pd resource-control.enforce=on`; `off` keeps them unenforced',
+    allowsRestarts: true,
+  },
   unheard: {
     group: 'liveness',
     text: "has not reported since PD's election",

@@ -16,8 +16,9 @@ import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
 import { kvCalls } from './kv-calls.js'
 import { leaseCalls, leaseStreams } from './lease-calls.js'
 import { metaStorageCalls, metaStorageStreams } from './meta-storage.js'
-import { resourceGroupCalls, resourceGroupStreams } from './resource-groups.js'
+import { resourceGroupCalls } from './resource-groups.js'
 import { keepCopiesCurrent } from './store-copies.js'
+import { tokenStreams } from './token-stream.js'
 import { watchStreams } from './watch-stream.js'
 
 export interface EtcdServicesOptions extends EtcdOptions {
@@ -82,6 +83,6 @@ export function addEtcdServices(server: GrpcServer, access: EtcdAccess, options:
   server.add<ResourceManagerService>(
     'resource_manager.ResourceManager',
     resourceGroupCalls(access),
-    resourceGroupStreams,
+    tokenStreams(options.pd),
   )
 }

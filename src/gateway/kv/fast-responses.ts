@@ -21,15 +21,18 @@ import {
 } from '../../kvproto/generated/field-numbers.js'
 import { LockResult } from '../../kvproto/generated/kvrpcpb.js'
 import { BackwardWriter } from '../../kvproto/backward-writer.js'
+import { processNs } from './process-time.js'
 
 /** Upper bounds of the encoding overhead, beyond keys and values: per response, and per key. */
-const [responseBytes, itemBytes] = [96, 32]
+const [responseBytes, itemBytes] = [112, 32]
 
 /** A kvrpcpb.ExecDetailsV2, as StoreCalls.execDetails fills it. */
 function details(writer: BackwardWriter, field: number, ns: number, statistics?: ReadStatistics): void {
   const end = writer.at
   writer.number(TimeDetailV2.totalRpcWallTimeNs, ns)
-  writer.number(TimeDetailV2.processWallTimeNs, ns)
+  const busyNs = processNs(ns, statistics)
+  writer.number(TimeDetailV2.processWallTimeNs, busyNs)
+  writer.number(TimeDetailV2.waitWallTimeNs, ns - busyNs)
   writer.wrap(ExecDetailsV2.timeDetailV2, end)
   if (statistics !== undefined) {
     const scanEnd = writer.at

@@ -32,6 +32,7 @@ import {
   Refused,
   regionErrorOut,
 } from './region-errors.js'
+import { processNs } from './process-time.js'
 import type * as errorpb from '../../kvproto/generated/errorpb.js'
 
 /** The limit on one response, which clients cannot page. It covers one region, and by default a region splits at 384 MiB. */
@@ -200,11 +201,16 @@ export class StoreCalls {
     })
   }
 
-  /** Execution details for TiDB's EXPLAIN ANALYZE and slow log. All time since the request arrived counts as processing. */
+  /** Execution details for TiDB's EXPLAIN ANALYZE and slow log. */
   execDetails(caller: Caller, statistics?: ReadStatistics): Sent<kvrpcpb.ExecDetailsV2> {
-    const ns = BigInt(elapsedNs(this.#options.env, caller))
+    const ns = elapsedNs(this.#options.env, caller)
+    const busyNs = processNs(ns, statistics)
     return {
-      timeDetailV2: { processWallTimeNs: ns, totalRpcWallTimeNs: ns },
+      timeDetailV2: {
+        waitWallTimeNs: BigInt(ns - busyNs),
+        processWallTimeNs: BigInt(busyNs),
+        totalRpcWallTimeNs: BigInt(ns),
+      },
       scanDetailV2: statistics && {
         processedVersions: BigInt(statistics.processedVersions),
         processedVersionsSize: BigInt(statistics.processedVersionsSize),

@@ -136,7 +136,7 @@ async function batchGet(
   const context = calls.contextOf(request.context)
   const at = readAt(request.context, request.version, request.needCommitTs)
   const pairs: Pair[] = []
-  const read = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 }
+  const read = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0, processMs: 0 }
   let bytes = 0
   for (let from = 0; from < request.keys.length; ) {
     calls.checkTime(context, caller)
@@ -145,6 +145,7 @@ async function batchGet(
     read.processedVersions += statistics.processedVersions
     read.processedVersionsSize += statistics.processedVersionsSize
     read.totalVersions += statistics.totalVersions
+    read.processMs += statistics.processMs ?? 0
     const found = rows.unpack()
     let [row, error] = [0, 0]
     for (const key of keys.slice(0, keysRead)) {

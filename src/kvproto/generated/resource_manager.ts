@@ -14,19 +14,24 @@ export const GroupMode = { Unknown: 0, RUMode: 1, RawMode: 2 } as const
 export interface ResourceGroup {
   readonly _rawResourceSettings: 'rawResourceSettings' | undefined
   readonly _runawaySettings: 'runawaySettings' | undefined
-  readonly _backgroundSettings: 'backgroundSettings' | undefined
   readonly name: string
   readonly mode: number
   readonly ruSettings: RequestUnitSettings | undefined
   readonly rawResourceSettings: Uint8Array
   readonly priority: number
   readonly runawaySettings: Uint8Array
-  readonly backgroundSettings: Uint8Array
+  readonly backgroundSettings: BackgroundSettings | undefined
   readonly ruStats: Consumption | undefined
 }
 
-export interface Consumption {
+export interface BackgroundSettings {
+  readonly jobTypes: readonly string[]
+  readonly utilizationLimit: bigint
+}
 
+export interface Consumption {
+  readonly rru: number
+  readonly wru: number
 }
 
 export interface RequestUnitSettings {
@@ -70,11 +75,13 @@ export interface ChangeResponse {
 
 export interface TokenBucketsRequest {
   readonly requests: readonly TokenBucketRequest[]
+  readonly clientUniqueId: bigint
 }
 
 export interface TokenBucketRequest {
   readonly resourceGroupName: string
   readonly ruItems: RequestUnitItems | undefined
+  readonly consumption: Consumption | undefined
 }
 
 export interface RequestUnitItems {
@@ -98,4 +105,5 @@ export interface TokenBucketResponse {
 export interface GrantedTokenBucket {
   readonly type: number
   readonly grantedTokens: TokenBucket | undefined
+  readonly trickleTimeMs: bigint
 }

@@ -156,6 +156,15 @@ const stateFields: readonly Field[] = [
       'automatic GC.',
   },
   {
+    key: 'resource-control.enforce',
+    kind: 'choice',
+    choices: ['auto', 'on', 'off'],
+    default: initial.resourceControl,
+    doc:
+      "Whether the rate limits, priorities and background tasks of TiDB's resource groups take effect. auto is on in a cluster that " +
+      'was created by 0.6.0 or later, and off in an upgraded one.',
+  },
+  {
     key: 'schedule.max-store-down-time',
     kind: 'duration',
     default: initial.maxStoreDownMs,
@@ -478,6 +487,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
       lowSpaceRatio: values.number('schedule.low-space-ratio'),
       learnerTimeoutMs: values.number('schedule.learner-timeout'),
       gcLifeTimeMs: values.number('gc.life-time'),
+      resourceControl: values.text('resource-control.enforce') as PdConfig['resourceControl'],
       maxReplicas: values.number('replication.max-replicas'),
       locationLabels: values.list('replication.location-labels'),
       isolationLevel: values.text('replication.isolation-level'),

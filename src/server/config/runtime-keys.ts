@@ -28,6 +28,7 @@ const properties = {
   'replication.isolation-level': 'isolationLevel',
   'replication.strictly-match-label': 'strictlyMatchLabel',
   'gc.life-time': 'gcLifeTimeMs',
+  'resource-control.enforce': 'resourceControl',
   'log.level': 'logLevel',
 } as const satisfies Record<string, keyof PdConfig>
 

@@ -1,4 +1,6 @@
 import { validateBoundary, boundaryOf, validateTxnBoundary, txnBoundaryOf } from '../../common/keys/boundary.js'
+import { noResourceControl } from '../../common/cluster/resource-control.js'
+import type { ResourceControl } from '../../common/cluster/resource-control.js'
 import { gapsOfBounds } from '../../common/cluster/tso-gaps.js'
 import type { Rewinds } from '../../common/cluster/tso-gaps.js'
 import { logging } from '../../common/containment.js'
@@ -144,6 +146,8 @@ export class StoreAssembly {
   /** From PD's responses to heartbeats. */
   historySinceMs: number | undefined
   #rewinds: Rewinds | undefined
+  /** As of PD's last heartbeat response. */
+  resourceControl: ResourceControl = noResourceControl
   pdContactAtMs = Number.NEGATIVE_INFINITY
 
   /** @throws StartupError if the folder's parts do not belong to one store */
@@ -423,6 +427,7 @@ export class StoreAssembly {
     // A PD that was rebuilt without this store may report an earlier time.
     this.historySinceMs = Math.max(this.historySinceMs ?? 0, response.historySinceMs ?? 0)
     this.#rewinds = { tsoGaps: gapsOfBounds(response.tsoGapsMs), rewoundMs: response.rewoundMs ?? 0 }
+    this.resourceControl = response.resourceControl ?? noResourceControl
     savePdFacts(this.#place.raftLog, response)
     this.registry.learn(response.registry)
     this.#pdSlowScore = response.slowScore ?? 0

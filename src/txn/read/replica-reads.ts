@@ -8,8 +8,6 @@ import { endWithin } from '../../common/cluster/region.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { packedRows } from '../../mvcc/packed-read.js'
-import { getRead } from '../../mvcc/read.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
@@ -18,7 +16,7 @@ import { noGet, noScan, withReadTs } from './fresh-reads.js'
 import type { FreshReads } from './fresh-reads.js'
 import type { LeaderQueries, ReadEnds, ReplicaRead } from './leader-queries.js'
 import { checkBounds, checkKeys, checkRows } from '../limits.js'
-import { serveRows, serveScan } from './records.js'
+import { serveScan } from './records.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import { nothingRead, scanRead } from './txn-reads.js'
 import type { TxnReads } from './txn-reads.js'
@@ -147,7 +145,7 @@ export class ReplicaReads {
         else respond(ok(extend(nothingRead, { errors, keysRead: 1 })))
       },
       serve: (view, seenAt) => {
-        serveRows(view, packedRows(getRead(seenAt, keys, this.#reads.pageLimits.getBytesMax)), respond)
+        this.#reads.serveGet(view, seenAt, keys, respond)
       },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).get(request, reply)

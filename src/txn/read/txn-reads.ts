@@ -1,4 +1,5 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
+import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { KeyError } from '../../common/keys/key-error.js'
@@ -68,12 +69,14 @@ export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & {
 export class TxnReads {
   readonly #store: RegionStore
   readonly #concurrency: ConcurrencyManager
+  readonly #clock: Clock | undefined
   readonly pageLimits: PageLimits
 
   /** Returns the in-memory pessimistic locks that match a scan. */
   unwritten: (view: RegionView, scan: LockScan) => readonly FoundLock[] = () => []
 
-  constructor(store: RegionStore, concurrency: ConcurrencyManager, knobs?: Knobs) {
+  constructor(store: RegionStore, concurrency: ConcurrencyManager, knobs?: Knobs, clock?: Clock) {
+    this.#clock = clock
     this.pageLimits = knobValues(pageKnobs, knobs)
     this.#store = store
     this.#concurrency = concurrency
@@ -98,8 +101,23 @@ export class TxnReads {
       if (blocked.length > 0) {
         return respond(ok(extend(nothingRead, { errors: blocked, keysRead: 1 })))
       }
-      serveRows(viewed.value, packedRows(getRead(at, keys, this.pageLimits.getBytesMax)), respond)
+      this.serveGet(viewed.value, at, keys, respond)
     })
+  }
+
+  /** Reads the keys of an admitted get. It measures the time, which TiDB charges to a resource group, without the wait for a thread. */
+  serveGet(view: RegionView, at: ReadAt, keys: readonly Uint8Array[], respond: Respond<'KvGet'>): void {
+    const read = packedRows(getRead(at, keys, this.pageLimits.getBytesMax))
+    const clock = this.#clock
+    if (clock === undefined) return serveRows(view, read, respond)
+    const startMs = clock.monotonicMs()
+    let processMs: number | undefined
+    serveRows(view, read, result => {
+      processMs ??= clock.monotonicMs() - startMs
+      if (result.ok && processMs > 0) Object.assign(result.value.statistics, { processMs })
+      respond(result)
+    })
+    processMs ??= clock.monotonicMs() - startMs
   }
 
   scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {

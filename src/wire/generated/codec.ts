@@ -1678,6 +1678,39 @@ export function readStoreMeta(r: BodyReader, t: number): StoreMeta {
   }
 }
 
+export function writeBackgroundJobs(w: FrameWriter, v: plain.BackgroundJobs): number {
+  const t = w.table(layouts.backgroundJobsLayout)
+  w.string(t + 4, v.group)
+  w.strings(t + 8, v.jobTypes)
+  return t
+}
+
+export function readBackgroundJobs(r: BodyReader, t: number): plain.BackgroundJobs {
+  const vt = r.vtable(t)
+  return {
+    group: r.string(t, vt, 4),
+    jobTypes: r.strings(t, vt, 6),
+  }
+}
+
+export function writeResourceControl(w: FrameWriter, v: plain.ResourceControl): number {
+  const t = w.table(layouts.resourceControlLayout)
+  w.setU8(t + 8, v.isEnforced ? 1 : 0)
+  {
+    const list = w.offsetVector(t + 4, v.background.length)
+    for (let i = 0; i < v.background.length; i++) w.link(list + i * 4, writeBackgroundJobs(w, v.background[i]!))
+  }
+  return t
+}
+
+export function readResourceControl(r: BodyReader, t: number): plain.ResourceControl {
+  const vt = r.vtable(t)
+  return {
+    isEnforced: r.fieldU8(t, vt, 4) !== 0,
+    background: r.tables(t, vt, 6, readBackgroundJobs),
+  }
+}
+
 export function writeHoldingLock(w: FrameWriter, v: HoldingLock): number {
   const t = w.table(layouts.holdingLockLayout)
   w.bytes(t + 12, v.key)
@@ -2237,7 +2270,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 60, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 64, writePdPosition(w, v.position))
-  w.setU8(t + 92, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 96, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 68, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2245,19 +2278,21 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 76, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 93, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 97, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
   else w.u64s(t + 80, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 94, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 98, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
   else w.setU32(t + 84, v.slowScore)
   if (v.rewoundMs === undefined) w.absent(t, 40)
   else w.setU64(t + 36, v.rewoundMs)
   if (v.registry === undefined) w.absent(t, 42)
   else w.bytes(t + 88, v.registry)
+  if (v.resourceControl === undefined) w.absent(t, 44)
+  else w.link(t + 92, writeResourceControl(w, v.resourceControl))
   return t
 }
 
@@ -2283,6 +2318,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     slowScore: r.fieldU32OrNone(t, vt, 38),
     rewoundMs: r.fieldU64OrNone(t, vt, 40) as never,
     registry: r.bytesOrNone(t, vt, 42),
+    resourceControl: r.tableOrNone(t, vt, 44, readResourceControl),
   }
 }
 
@@ -2883,6 +2919,77 @@ export function readSetStoreLabelsRequest(r: BodyReader, t: number): Requests['S
   return {
     storeId: r.fieldU64(t, vt, 4) as never,
     labels: r.record(t, vt, 6, readLabel),
+  }
+}
+
+export function writeTokenDemand(w: FrameWriter, v: plain.TokenDemand): number {
+  const t = w.table(layouts.tokenDemandLayout)
+  w.string(t + 20, v.group)
+  w.setF64(t + 4, v.wanted)
+  w.setF64(t + 12, v.consumed)
+  return t
+}
+
+export function readTokenDemand(r: BodyReader, t: number): plain.TokenDemand {
+  const vt = r.vtable(t)
+  return {
+    group: r.string(t, vt, 4),
+    wanted: r.fieldF64(t, vt, 6),
+    consumed: r.fieldF64(t, vt, 8),
+  }
+}
+
+export function writeAcquireTokensRequest(w: FrameWriter, v: Requests['AcquireTokens']): number {
+  const t = w.table(layouts.acquireTokensRequestLayout)
+  w.string(t + 4, v.client)
+  {
+    const list = w.offsetVector(t + 8, v.demands.length)
+    for (let i = 0; i < v.demands.length; i++) w.link(list + i * 4, writeTokenDemand(w, v.demands[i]!))
+  }
+  return t
+}
+
+export function readAcquireTokensRequest(r: BodyReader, t: number): Requests['AcquireTokens'] {
+  const vt = r.vtable(t)
+  return {
+    client: r.string(t, vt, 4),
+    demands: r.tables(t, vt, 6, readTokenDemand),
+  }
+}
+
+export function writeTokenGrant(w: FrameWriter, v: plain.TokenGrant): number {
+  const t = w.table(layouts.tokenGrantLayout)
+  w.string(t + 12, v.group)
+  w.setF64(t + 4, v.tokens)
+  w.setU32(t + 16, v.trickleMs)
+  w.setU32(t + 20, v.burst)
+  return t
+}
+
+export function readTokenGrant(r: BodyReader, t: number): plain.TokenGrant {
+  const vt = r.vtable(t)
+  return {
+    group: r.string(t, vt, 4),
+    tokens: r.fieldF64(t, vt, 6),
+    trickleMs: r.fieldU32(t, vt, 8),
+    burst: r.fieldU32(t, vt, 10),
+  }
+}
+
+export function writeAcquireTokensResponse(w: FrameWriter, v: Responses['AcquireTokens']): number {
+  const t = w.table(layouts.acquireTokensResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.grants.length)
+    for (let i = 0; i < v.grants.length; i++) w.link(list + i * 4, writeTokenGrant(w, v.grants[i]!))
+  }
+  return t
+}
+
+export function readAcquireTokensResponse(r: BodyReader, t: number): Responses['AcquireTokens'] {
+  const vt = r.vtable(t)
+  return {
+    grants: r.tables(t, vt, 6, readTokenGrant),
   }
 }
 
@@ -6237,6 +6344,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.syncRegistryRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeSyncRegistryRequest, readRequest: readSyncRegistryRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  AcquireTokens: {
+    name: 'AcquireTokens', kind: 270,
+    requestLayout: layouts.acquireTokensRequestLayout, responseLayout: layouts.acquireTokensResponseLayout,
+    writeRequest: writeAcquireTokensRequest, readRequest: readAcquireTokensRequest,
+    writeResponse: writeAcquireTokensResponse, readResponse: readAcquireTokensResponse,
   },
 }
 

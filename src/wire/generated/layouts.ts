@@ -1035,6 +1035,22 @@ export const storeMetaLayout: Layout = {
   ],
 }
 
+export const backgroundJobsLayout: Layout = {
+  name: 'BackgroundJobs', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'group', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'jobTypes', slot: 6, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const resourceControlLayout: Layout = {
+  name: 'ResourceControl', isResponse: false, tableBytes: 12, vtable: [8, 12, 8, 4],
+  fields: [
+    { path: 'isEnforced', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'background', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => backgroundJobsLayout },
+  ],
+}
+
 export const holdingLockLayout: Layout = {
   name: 'HoldingLock', isResponse: false, tableBytes: 20, vtable: [10, 20, 12, 16, 4],
   fields: [
@@ -1289,7 +1305,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 96, vtable: [44, 96, 44, 48, 52, 56, 4, 12, 20, 60, 64, 92, 68, 72, 76, 93, 28, 80, 94, 84, 36, 88],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 100, vtable: [46, 100, 44, 48, 52, 56, 4, 12, 20, 60, 64, 96, 68, 72, 76, 97, 28, 80, 98, 84, 36, 88, 92],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1311,6 +1327,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'slowScore', slot: 38, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rewoundMs', slot: 40, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registry', slot: 42, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'resourceControl', slot: 44, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => resourceControlLayout },
   ],
 }
 
@@ -1614,6 +1631,41 @@ export const setStoreLabelsRequestLayout: Layout = {
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'labels', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => labelLayout },
+  ],
+}
+
+export const tokenDemandLayout: Layout = {
+  name: 'TokenDemand', isResponse: false, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
+  fields: [
+    { path: 'group', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'wanted', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'consumed', slot: 8, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const acquireTokensRequestLayout: Layout = {
+  name: 'AcquireTokensRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'client', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'demands', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => tokenDemandLayout },
+  ],
+}
+
+export const tokenGrantLayout: Layout = {
+  name: 'TokenGrant', isResponse: false, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  fields: [
+    { path: 'group', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'tokens', slot: 6, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'trickleMs', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'burst', slot: 10, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const acquireTokensResponseLayout: Layout = {
+  name: 'AcquireTokensResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'grants', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => tokenGrantLayout },
   ],
 }
 

@@ -48,6 +48,7 @@ export interface SchemaKinds {
   ListPeers: 34
   SyncLogBackup: 53
   ControlLogBackup: 125
+  AcquireTokens: 270
   PollOperators: 57
   GetMembers: 64
   IsBootstrapped: 65
@@ -166,6 +167,7 @@ export interface SchemaRequests {
   ListPeers: ListPeersRequest
   SyncLogBackup: SyncLogBackupRequest
   ControlLogBackup: ControlLogBackupRequest
+  AcquireTokens: AcquireTokensRequest
   PollOperators: Empty
   GetMembers: Empty
   IsBootstrapped: Empty
@@ -284,6 +286,7 @@ export interface SchemaResponses {
   ListPeers: ListPeersResponse
   SyncLogBackup: SyncLogBackupResponse
   ControlLogBackup: ControlLogBackupResponse
+  AcquireTokens: AcquireTokensResponse
   PollOperators: PollOperatorsResponse
   GetMembers: GetMembersResponse
   IsBootstrapped: BootstrappedResponse
@@ -627,6 +630,14 @@ export interface ControlLogBackupResponse {
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly rewoundMs?: number | undefined
 }
+export interface BackgroundJobs {
+  readonly group: string
+  readonly jobTypes: readonly string[]
+}
+export interface ResourceControl {
+  readonly isEnforced: boolean
+  readonly background: readonly (BackgroundJobs)[]
+}
 export interface ReportedCondition {
   readonly kind: string
   readonly detail: string
@@ -682,6 +693,7 @@ export interface StoreHeartbeatResponse {
   readonly slowScore?: number | undefined
   readonly rewoundMs?: number | undefined
   readonly registry?: Uint8Array | undefined
+  readonly resourceControl?: ResourceControl | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -819,6 +831,24 @@ export interface PlacementCheckResponse {
 export interface SetStoreLabelsRequest {
   readonly storeId: number
   readonly labels: Readonly<Record<string, string>>
+}
+export interface TokenDemand {
+  readonly group: string
+  readonly wanted: number
+  readonly consumed: number
+}
+export interface AcquireTokensRequest {
+  readonly client: string
+  readonly demands: readonly (TokenDemand)[]
+}
+export interface TokenGrant {
+  readonly group: string
+  readonly tokens: number
+  readonly trickleMs: number
+  readonly burst: number
+}
+export interface AcquireTokensResponse {
+  readonly grants: readonly (TokenGrant)[]
 }
 export interface AddMemberRequest {
   readonly name: string

@@ -5,7 +5,11 @@ import type { Event } from '../../../src/kvproto/generated/etcdserverpb.js'
 import type { MetaStorageService } from '../../../src/kvproto/generated/meta_storagepb.js'
 import { ErrorType, EventType } from '../../../src/kvproto/generated/pdpb.js'
 import type { PDService, WatchGlobalConfigResponse } from '../../../src/kvproto/generated/pdpb.js'
-import type { ResourceManagerService } from '../../../src/kvproto/generated/resource_manager.js'
+import type {
+  ResourceManagerService,
+  TokenBucketsRequest,
+  TokenBucketsResponse,
+} from '../../../src/kvproto/generated/resource_manager.js'
 import { codecOf } from '../../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -108,6 +112,43 @@ await t.test('resource groups are stored where meta storage shows them', async t
   )
   await groups.call('DeleteResourceGroup', { resourceGroupName: 'rg' })
   t.same(await names(), ['default'])
+})
+
+await t.test("all members grant tokens from the leader's bucket", async t => {
+  const add = (name: string, burstLimit: bigint): Promise<unknown> =>
+    groups.call('AddResourceGroup', {
+      group: { name, mode: 1, ruSettings: { ru: { settings: { fillRate: 8n, burstLimit } } } },
+    })
+  await Promise.all([add('limited', 8n), add('bursting', -1n)])
+  const message = codecOf<TokenBucketsRequest>('resource_manager.TokenBucketsRequest').encode({
+    clientUniqueId: 1n,
+    requests: ['limited', 'bursting', 'missing'].map(resourceGroupName => ({
+      resourceGroupName,
+      ruItems: { items: [{ value: Infinity }] },
+      consumption: { rru: NaN },
+    })),
+  })
+  const grants: unknown[] = []
+  for (const member of cluster.pdAddresses.slice(0, 2)) {
+    const client = new GrpcClient<ResourceManagerService>(member, 'resource_manager.ResourceManager')
+    t.teardown(() => {
+      client.close()
+    })
+    const stream = client.stream('AcquireTokenBuckets').on('error', () => {})
+    stream.write(Buffer.from(message))
+    const [response] = await answersOf<TokenBucketsResponse>(stream, 'resource_manager.TokenBucketsResponse', 1)
+    const [limited, ...others] = response!.responses.map(({ grantedRuTokens }) => grantedRuTokens[0]!)
+    const { tokens, settings } = limited!.grantedTokens!
+    grants.push([(1_000 * tokens) / Number(limited!.trickleTimeMs), settings!.fillRate, settings!.burstLimit])
+    t.same(
+      others.map(({ grantedTokens }) => grantedTokens!.settings!.burstLimit),
+      [-1n, -1n],
+    )
+  }
+  t.same(grants, [
+    [8, 0n, 8n],
+    [4, 0n, 4n],
+  ])
 })
 
 await t.test('a slow watcher gets every event in order, and a large revision in fragments', async t => {

@@ -68,6 +68,7 @@ export const all: Handler = call => ({
   'replication-mode': replicationMode(call),
   'cluster-version': clusterVersion(call),
   gc: sectionJson('gc', call.leader.config),
+  'resource-control': sectionJson('resource-control', call.leader.config),
   log: sectionJson('log', call.leader.config),
 })
 

@@ -1,0 +1,30 @@
+/** How TiDB's resource groups are stored in the etcd store: as protobuf, under the keys that its controller watches. */
+import { defaultGroupName, groupPriority } from '../common/cluster/resource-control.js'
+import { GroupMode } from './generated/resource_manager.js'
+import type { ResourceGroup } from './generated/resource_manager.js'
+import { codecOf } from './proto-codec.js'
+
+export const groupKeyPrefix = 'resource_group/settings/'
+export const groupCodec = codecOf<ResourceGroup>('resource_manager.ResourceGroup')
+
+/** TiDB's `RU_PER_SEC = UNLIMITED`. The negative burst limit, which is also how it stores `BURSTABLE`, switches its rate limiter off. */
+export const unlimited = { fillRate: 2n ** 31n - 1n, burstLimit: -1n }
+
+/** The default resource group exists without being stored, until it is modified. */
+export const defaultGroup = {
+  name: defaultGroupName,
+  mode: GroupMode.RUMode,
+  ruSettings: { ru: { settings: unlimited } },
+  priority: groupPriority.medium,
+}
+
+/** Any etcd client can write these keys. A value that is no group is ignored. */
+export function groupsIn(kvs: readonly { readonly value: Uint8Array }[]): ResourceGroup[] {
+  return kvs.flatMap(({ value }) => {
+    try {
+      return [groupCodec.decode(value)].filter(({ name }) => name !== '')
+    } catch {
+      return []
+    }
+  })
+}

@@ -1,0 +1,134 @@
+/** The PD leader's view of TiDB's resource groups: their token buckets, and what stores and operators are told about them. */
+import { defaultGroupName } from '../common/cluster/resource-control.js'
+import type { BackgroundJobs, ResourceControl } from '../common/cluster/resource-control.js'
+import type { RequestError } from '../common/errors.js'
+import { err, ok } from '../common/result.js'
+import type { Result } from '../common/result.js'
+import type { ResourceGroup } from '../kvproto/generated/resource_manager.js'
+import { groupKeyPrefix, groupsIn, unlimited } from '../kvproto/resource-groups.js'
+import type { Requests, Responses } from '../wire/messages.js'
+import type { PdConfig } from './config.js'
+import type { ClusterState } from './core/cluster-state.js'
+import type { PdCommand } from './core/commands.js'
+import type { KeyValue } from './core/etcd/types.js'
+import { afterAllKeys } from './core/key-text.js'
+import { TokenBucket } from './core/token-bucket.js'
+import type { RateLimit } from './core/token-bucket.js'
+
+export interface ResourceGroupPorts {
+  readonly config: Pick<PdConfig, 'resourceControl'>
+  readonly state: () => ClusterState
+  readonly nowMs: () => number
+}
+
+const span = { start: groupKeyPrefix, end: groupKeyPrefix + afterAllKeys }
+/** The rate that TiKV's PD gives a group without one. */
+const defaultRate = 10_000
+const namedLimitsMax = 10
+/** Limits on what each heartbeat response carries. TiDB allows background settings only in the default group, and has six job types. */
+const backgroundMax = { groups: 16, jobTypes: 16, jobTypeLength: 64 }
+
+/**
+ * Marks a new cluster, in which `auto` enforces the groups. The mark is kept among the run-time settings, which earlier releases replicate
+ * and ignore, so it does not prevent a rollback.
+ */
+export const markNewCluster: PdCommand = {
+  kind: 'changeScheduling',
+  change: { kind: 'configure', settings: { createdWithResourceControl: true } },
+}
+
+/** @returns undefined for a group that is burstable or unlimited */
+function limitOf({ ruSettings }: ResourceGroup): RateLimit | undefined {
+  const { fillRate, burstLimit } = ruSettings?.ru?.settings ?? unlimited
+  if (burstLimit < 0n || fillRate >= unlimited.fillRate) return undefined
+  const rate = Number(fillRate) || defaultRate
+  return { rate, burst: Math.min(Number(burstLimit) || rate, Number(unlimited.fillRate)) }
+}
+
+function backgroundOf(groups: readonly ResourceGroup[]): BackgroundJobs[] {
+  return groups
+    .flatMap(({ name: group, backgroundSettings }) => {
+      const jobTypes = backgroundSettings?.jobTypes.filter(type => type.length <= backgroundMax.jobTypeLength)
+      return jobTypes === undefined ? [] : { group, jobTypes: jobTypes.slice(0, backgroundMax.jobTypes) }
+    })
+    .sort((left, right) => Number(right.group === defaultGroupName) - Number(left.group === defaultGroupName))
+    .slice(0, backgroundMax.groups)
+}
+
+interface View {
+  readonly limits: ReadonlyMap<string, RateLimit>
+  readonly background: readonly BackgroundJobs[]
+}
+
+export class ResourceGroups {
+  readonly #ports: ResourceGroupPorts
+  readonly #buckets = new Map<string, TokenBucket>()
+  #revision = 0n
+  #stored: readonly KeyValue[] = []
+  #view: View = { limits: new Map(), background: [] }
+
+  constructor(ports: ResourceGroupPorts) {
+    this.#ports = ports
+  }
+
+  get #isEnforced(): boolean {
+    const { config, state } = this.#ports
+    if (config.resourceControl !== 'auto') return config.resourceControl === 'on'
+    return state().scheduling.tuning.settings['createdWithResourceControl'] === true
+  }
+
+  /** The stored groups, which are decoded again when one of them has changed. */
+  get #current(): View {
+    const { history } = this.#ports.state().etcd
+    if (history.revision === this.#revision) return this.#view
+    this.#revision = history.revision
+    const kvs = history.range(span)
+    if (kvs.length === this.#stored.length && kvs.every((kv, at) => kv === this.#stored[at])) return this.#view
+    this.#stored = kvs
+    const groups = groupsIn(kvs).filter(({ name }) => name.length <= 256)
+    const limits = new Map<string, RateLimit>()
+    for (const group of groups) {
+      const limit = limitOf(group)
+      if (limit !== undefined) limits.set(group.name, limit)
+    }
+    for (const name of this.#buckets.keys()) if (!limits.has(name)) this.#buckets.delete(name)
+    return (this.#view = { limits, background: backgroundOf(groups) })
+  }
+
+  /** For the response to a store's heartbeat. undefined: groups are not enforced. */
+  get forStores(): ResourceControl | undefined {
+    return this.#isEnforced ? { isEnforced: true, background: this.#current.background } : undefined
+  }
+
+  /** Names the limits that are not enforced, unless an operator has chosen that. */
+  unenforced(): string | undefined {
+    if (this.#isEnforced || this.#ports.config.resourceControl === 'off') return undefined
+    const limits = [...this.#current.limits]
+    if (limits.length === 0) return undefined
+    const named = limits.slice(0, namedLimitsMax).map(([name, { rate }]) => `${name} (${rate} RU/s)`)
+    return named.join(', ') + (limits.length > named.length ? ` and ${limits.length - named.length} more` : '')
+  }
+
+  /** A group without a limit gets no grant. */
+  acquire({ client, demands }: Requests['AcquireTokens']): Result<Responses['AcquireTokens'], RequestError> {
+    const isAmount = (units: number): boolean => units >= 0 && units <= Number.MAX_SAFE_INTEGER
+    if (client.length > 256 || !demands.every(({ wanted, consumed }) => isAmount(wanted) && isAmount(consumed))) {
+      const reason = 'a token request needs a client name of at most 256 characters, and amounts from 0 to 2^53 - 1'
+      return err({ kind: 'InvalidArgument', reason })
+    }
+    if (!this.#isEnforced) {
+      this.#buckets.clear()
+      return ok({ grants: [] })
+    }
+    const [{ limits }, nowMs] = [this.#current, this.#ports.nowMs()]
+    // Only the last demand for a group counts, so the number of stored groups limits the work.
+    const grants = [...new Map(demands.map(demand => [demand.group, demand]))].flatMap(([group, demand]) => {
+      const limit = limits.get(group)
+      if (limit === undefined) return []
+      const bucket = this.#buckets.get(group) ?? new TokenBucket()
+      this.#buckets.set(group, bucket)
+      return { group, ...bucket.request(client, demand, limit, nowMs) }
+    })
+    return ok({ grants })
+  }
+}

@@ -1,0 +1,81 @@
+/** What PD's leader grants, reports and sends to the stores, in new and in upgraded clusters. */
+import t from 'tap'
+import { isBackground, noResourceControl, weightOf } from '../../src/common/cluster/resource-control.js'
+import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
+import { play } from './cluster-kit.js'
+import type { Cluster } from './cluster-kit.js'
+import { configure, forgetThatItIsNew, leaderOf, putGroup } from './resource-groups-kit.js'
+
+const granted = async (c: Cluster, client = 'tidb'): Promise<Record<string, number>> => {
+  const demands = ['batch', 'bursting', 'default', 'missing'].map(group => ({ group, wanted: 1e6, consumed: 0 }))
+  const { grants } = await c.pd.acquireTokens({ client, demands })
+  return Object.fromEntries(grants.map(({ group, tokens, trickleMs }) => [group, (1_000 * tokens) / trickleMs]))
+}
+const problems = async (c: Cluster): Promise<string[]> =>
+  (await c.pd.getHealth()).problems.filter(({ kind }) => kind === 'groups-unenforced').map(({ text }) => text)
+
+async function putGroups(c: Cluster): Promise<void> {
+  await putGroup(c, 'batch', 100)
+  await putGroup(c, 'bursting', 100, { burstLimit: -1n })
+  await putGroup(c, 'default', 2 ** 31 - 1, { jobTypes: ['ddl'] })
+}
+
+t.test('a new cluster enforces limits, also under its next leader', t =>
+  play(t, { members: 3, stores: 1 }, async c => {
+    await putGroups(c)
+    t.same([await granted(c, 'one'), await granted(c, 'other')], [{ batch: 100 }, { batch: 50 }])
+    t.same(await problems(c), [])
+    const first = leaderOf(c)
+    t.same(first.leadership!.groups.forStores, {
+      isEnforced: true,
+      background: [{ group: 'default', jobTypes: ['ddl'] }],
+    })
+    c.kill([...c.members].find(([, node]) => node === first)![0])
+    await c.until('another leader', () => [...c.members.values()].some(node => node.leadership !== undefined))
+    t.same(await granted(c), { batch: 100 })
+
+    await putGroup(c, 'batch', 400)
+    await c.sleep(2_000)
+    t.same(await granted(c), { batch: 400 })
+    await configure(c, { resourceControl: 'off' })
+    t.same([await granted(c), await problems(c), leaderOf(c).leadership!.groups.forStores], [{}, [], undefined])
+    for (const wanted of [-1, 2 ** 60])
+      await t.rejects(c.pd.acquireTokens({ client: '', demands: [{ group: 'batch', wanted, consumed: 0 }] }), /amounts/)
+  }),
+)
+
+t.test('an upgraded cluster names its limits until an operator decides', t =>
+  play(t, { members: 1, stores: 1, storeFeatures: ownFeatures & ~features.events }, async c => {
+    await forgetThatItIsNew(c)
+    // Enabling a later feature must not mark the cluster as new.
+    leaderOf(c).leadership!.features.onReport(c.storeIds.get('store-1')!, ownFeatures)
+    leaderOf(c).leadership!.onTick()
+    await c.until('the feature', () => hasFeature(leaderOf(c).state.features, 'events'))
+    t.same(await problems(c), [])
+    await putGroups(c)
+    t.same(await granted(c), {})
+    t.same(await problems(c), ['the cluster does not enforce the limits of its resource groups: batch (100 RU/s)'])
+    for (let at = 0; at < 11; at++) await putGroup(c, `more-${at}`, 5)
+    t.match(await problems(c), [/batch \(100 RU\/s\), more-0 \(5 RU\/s\), .* and 2 more$/])
+    await configure(c, { resourceControl: 'on' })
+    t.same([await granted(c), await problems(c)], [{ batch: 100 }, []])
+  }),
+)
+
+t.test("stores follow TiDB's rules for background requests and priorities", async t => {
+  const background = [
+    { group: 'default', jobTypes: ['ddl', 'stats'] },
+    { group: 'own', jobTypes: [] },
+  ]
+  const control = { isEnforced: true, background }
+  t.ok(isBackground(control, 'any', 'leader_internal_ddl'))
+  t.notOk(isBackground(control, 'own', 'internal_ddl'))
+  t.notOk(isBackground(control, 'default', 'external_Select'))
+  t.notOk(isBackground(control, 'default', 'ddl'))
+  t.notOk(isBackground({ ...control, isEnforced: false }, 'default', 'internal_ddl'))
+  t.same(
+    [0, 1, 16, 1e9].map(priority => weightOf(control, priority)),
+    [8, 1, 16, 16],
+  )
+  t.equal(weightOf(noResourceControl, 16), 8)
+})
