@@ -7,6 +7,7 @@ import { BenchError } from './harness/figures.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
 import { missingForTikv } from './harness/tools.js'
+import { overloadRows } from './overload/rows.js'
 import { scaleOutParts } from './scale-out/rows.js'
 import { shapeMibMin, shapeRows } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
@@ -183,6 +184,11 @@ scale-out [PART...] compares three nodes of one store with three nodes of four. 
 time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
 ${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+overload is the same as crowd. overload --open-loop [ROW...] caps each store at 0.1 of a core, offers four times the capacity for 30 s,
+and then 0.7 of it, with karst's client and client-go. With --vs FOLDER it measures that checkout's servers. It exits with 1 if a row
+misses a required value.
+${overloadRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 pitr [cpu] [age] [replay] measures a continuous backup under txn-2 with 64 in flight, in 9 rounds of 4 s: the servers' CPU time, the
 age of the restorable point, and the rate of its replay. It exits with 1 if a measure misses its required value.
 
@@ -227,6 +233,7 @@ Examples:
   karst bench sql --vs ../karst-0.4.0           five SQL statements against another checkout, in about five minutes
   karst bench sql range --rounds 3              one of them, briefly
   karst bench geo                               geo-replication, in about six minutes
+  karst bench overload --open-loop txn          transactions at four times the capacity, and the recovery
   karst bench scale-out                         throughput from 3 stores to 12
   karst bench bulk --vs ../karst-0.3.0          backup, restore and IMPORT INTO
   karst bench feed delay cpu                    the delay of the change feed, and its cost in CPU time
@@ -259,16 +266,17 @@ export function register(program: Command): void {
       [],
     )
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
+    .option('--open-loop', 'overload: send at a fixed rate above the capacity of capped stores')
     .option('--random-order', 'scale: load the keys in random order, with values of 1 KiB by default')
     .option(
       '--store-cpu <share>',
-      'hot-spot, scale-out, bulk: limit each store to this fraction of a core',
+      'hot-spot, scale-out, bulk, overload: limit each store to this fraction of a core',
       parse.storeCpu,
     )
     .addOption(
       new Option(
         '--cap-with <method>',
-        'scale-out, bulk: how to limit the stores; default: cgroup if it is writable, else signals',
+        'scale-out, bulk, overload: how to limit the stores; default: cgroup if it is writable, else signals',
       ).choices(['cgroup', 'signals', 'none']),
     )
     .option(
@@ -323,6 +331,7 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['chart', chartOf],
   ['targets', targetsOf],
   ['scale-out', scaleOutOf],
+  ['overload', overloadOf],
   ['bulk', bulkOf],
   ['feed', feedOf],
   ['pitr', pitrOf],
@@ -343,6 +352,8 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   if ((options.withTls === true || options.withNode !== undefined) && special?.name !== 'targets') {
     command.error('error: --with-tls and --with-node need the workload targets', usage)
   }
+  if (options.openLoop === true && special?.name !== 'overload')
+    command.error('error: --open-loop needs the workload overload; other workloads take --rate', usage)
   if (options.svg !== undefined && special?.name !== 'tikv' && special?.name !== 'chart') {
     command.error('error: --svg needs --vs tikv, or the workload chart', usage)
   }
@@ -492,6 +503,32 @@ function scaleOutOf(names: readonly string[], options: BenchOptions, command: Co
     name: 'scale-out',
     run: async (...of) => await (await import('./scale-out/run.js')).runScaleOut(parts, ...of),
   }
+}
+
+function overloadOf(
+  names: readonly string[],
+  options: BenchOptions & { readonly capWith?: string },
+  command: Command,
+): Omit<Special, 'about'> {
+  const known = overloadRows.map(row => row.name)
+  const unknown = names.find(name => !known.some(one => one === name))
+  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd) command.error('error: overload starts its own cluster; remove --pd', usage)
+  if (options.openLoop !== true) {
+    if (names.length > 0) command.error('error: the rows of overload need --open-loop', usage)
+    return {
+      name: 'overload',
+      run: async (...of) => await (await import('./scenarios/overload.js')).runOverload(...of),
+    }
+  }
+  if (options.vs !== undefined && !isAbsolute(options.vs))
+    command.error('error: overload takes only a checkout as --vs', usage)
+  if (options.client.some(name => name !== 'TypeScript' && name !== 'Go'))
+    command.error('error: overload takes only typescript and go as --client', usage)
+  if (options.rate > 0 || options.capWith === 'none')
+    command.error('error: overload derives its rate from capped stores; remove --rate and --cap-with none', usage)
+  const rows = overloadRows.filter(row => names.length === 0 || names.includes(row.name))
+  return { name: 'overload', run: async (...of) => await (await import('./overload/run.js')).runOpenLoop(rows, ...of) }
 }
 
 function bulkOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {

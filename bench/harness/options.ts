@@ -24,6 +24,7 @@ export interface BenchOptions {
   readonly seed: number
   readonly regions: number
   readonly randomOrder?: true
+  readonly openLoop?: true
   /** Share of a core. */
   readonly storeCpu?: number
   readonly client: readonly string[]

@@ -17,7 +17,7 @@ const buildSecondsMax = 1_200
 const operationsDrawn = 50_000
 
 /** Builds a program of the module: minutes from an empty cache, a second afterwards. @returns its path */
-export async function buildGoProgram(name: 'load' | 'geo' | 'feed', signal: AbortSignal): Promise<string> {
+export async function buildGoProgram(name: 'load' | 'geo' | 'feed' | 'overload', signal: AbortSignal): Promise<string> {
   if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.23 or later: https://go.dev/dl')
   await run('go', ['build', '-C', moduleFolder, '-o', programPath(name), `./${name}`], buildSecondsMax, signal)
   return programPath(name)

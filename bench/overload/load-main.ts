@@ -1,0 +1,136 @@
+/** The load program for karst's client. loader.ts describes its input and output. */
+import { createInterface } from 'node:readline'
+import { KarstError } from '../../src/client/errors.js'
+import { count, openTable } from '../../src/client/table/index.js'
+import { openConnection } from '../../src/server/connection.js'
+import { commandTls } from '../../src/server/network/command-tls.js'
+import { noLog } from '../../src/server/process/logging.js'
+import { inParallel, pause } from '../harness/processes.js'
+import { valueMaker } from '../systems/client-target.js'
+import { keyOf } from '../workloads/workloads.js'
+import { Rng } from '../workloads/zipf.js'
+import type { Account, Command, LoadPlan, Phase } from './loader.js'
+
+const { address, row, keyspace, records, valueBytes, scanRows, timeoutMs, slotMs } = JSON.parse(
+  process.argv[2]!,
+) as LoadPlan
+const fillKeys = 200
+const { client } = openConnection({ name: 'bench', log: noLog, pdAddresses: [address], keyspace, tls: commandTls() })
+const makeValue = valueMaker(valueBytes, 'overload', 1)
+const rng = new Rng(process.pid)
+const keys = Array.from({ length: records }, (_, at) => Buffer.from(keyOf(at)))
+const anyKey = (): Uint8Array => keys[rng.below(records)]!
+const table =
+  row === 'scan'
+    ? await openTable(client, { name: 'numbers', columns: { id: 'integer' }, primaryKey: ['id'] })
+    : undefined
+
+/** Each rejects with a plain Error if its result is wrong. */
+const operations: Record<LoadPlan['row'], () => Promise<void>> = {
+  put: () => client.raw.put(anyKey(), makeValue(), { timeoutMs }),
+  async get() {
+    if ((await client.raw.get(anyKey(), { timeoutMs })) === undefined) throw new Error('a key is missing')
+  },
+  txn() {
+    const pair = [anyKey(), anyKey()]
+    return client.transact(
+      async txn => {
+        if ((await txn.batchGet(pair)).includes(undefined)) throw new Error('a key is missing')
+        for (const key of pair) txn.put(key, makeValue())
+      },
+      { withinMs: timeoutMs },
+    )
+  },
+  async scan() {
+    const first = rng.below(records - scanRows + 1)
+    const [result] = await table!
+      .query()
+      .where(({ id }) => id.between(first, first + scanRows - 1))
+      .aggregate(() => ({ rows: count() }))
+      .toArray({ timeoutMs, cache: false })
+    if (result?.rows !== scanRows) throw new Error(`a scan counted ${result?.rows} of ${scanRows} rows`)
+  },
+}
+
+async function fill(): Promise<void> {
+  await inParallel(Math.ceil(records / fillKeys), 4, async batch => {
+    const some = keys.slice(batch * fillKeys, (batch + 1) * fillKeys)
+    if (row === 'put' || row === 'get') return await client.raw.batchPut(some.map(key => [key, makeValue()] as const))
+    await client.transact(async txn => {
+      if (table === undefined) for (const key of some) txn.put(key, makeValue())
+      else
+        await table.upsert(
+          txn,
+          some.map((_, at) => ({ id: batch * fillKeys + at })),
+        )
+    })
+  })
+}
+
+class Run {
+  readonly account: Account = { due: [], succeeded: [], ended: [], failures: {}, failedMs: 0, lagMs: 0 }
+  readonly #startMs = performance.now()
+  #running = 0
+
+  get #nowMs(): number {
+    return performance.now() - this.#startMs
+  }
+
+  async closed(inFlight: number, seconds: number): Promise<void> {
+    await inParallel(inFlight, inFlight, async () => {
+      while (this.#nowMs < 1_000 * seconds) await this.#one(this.#nowMs)
+    })
+  }
+
+  async open(phases: readonly Phase[]): Promise<void> {
+    let fromMs = 0
+    for (const { perSecond, seconds } of phases) {
+      for (let at = 0; at < perSecond * seconds; at++) {
+        const dueMs = fromMs + (1_000 * at) / perSecond
+        if (dueMs > this.#nowMs) await pause(Math.max(1, dueMs - this.#nowMs))
+        this.account.lagMs = Math.max(this.account.lagMs, this.#nowMs - dueMs)
+        void this.#one(dueMs)
+      }
+      fromMs += 1_000 * seconds
+    }
+    while (this.#running > 0) await pause(10)
+  }
+
+  async #one(dueMs: number): Promise<void> {
+    const { account } = this
+    let failure: string | undefined
+    tally(account.due, dueMs)
+    this.#running++
+    try {
+      await operations[row]()
+    } catch (error) {
+      if (!(error instanceof KarstError)) throw error
+      failure = error.isUndetermined ? 'undetermined' : error.name
+    }
+    this.#running--
+    const nowMs = this.#nowMs
+    if (failure === undefined && nowMs - dueMs <= timeoutMs) {
+      tally(account.succeeded, dueMs)
+      tally(account.ended, nowMs)
+      return
+    }
+    failure ??= 'late'
+    account.failures[failure] = (account.failures[failure] ?? 0) + 1
+    account.failedMs += nowMs - dueMs
+  }
+}
+
+function tally(slots: number[], atMs: number): void {
+  const slot = Math.floor(atMs / slotMs)
+  while (slots.length <= slot) slots.push(0)
+  slots[slot] = slots[slot]! + 1
+}
+
+const input = createInterface({ input: process.stdin }).on('close', () => process.exit(0))
+for await (const line of input) {
+  const [command, run] = [JSON.parse(line) as Command, new Run()]
+  if (command.kind === 'fill') await fill()
+  else if (command.kind === 'closed') await run.closed(command.inFlight, command.seconds)
+  else await run.open(command.phases)
+  process.stdout.write(`${JSON.stringify(run.account)}\n`)
+}

@@ -1,0 +1,77 @@
+/**
+ * A load program of the open loop: load-main.ts, or test/compat/client-go/overload. Both take their plan as an argument, then read one
+ * `Command` from each line of their input and print one `Account` for it. A program lives through all phases of its row, so that it
+ * keeps its connections and what it has learnt about the stores.
+ */
+import { spawn, type ChildProcessByStdio } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Readable, Writable } from 'node:stream'
+import { fileURLToPath } from 'node:url'
+import { BenchError } from '../harness/figures.js'
+import type { OverloadRow } from './rows.js'
+
+export interface LoadPlan {
+  readonly address: string
+  readonly row: OverloadRow['name']
+  /** client-go always uses keyspace 0. */
+  readonly keyspace: number
+  readonly records: number
+  readonly valueBytes: number
+  readonly scanRows: number
+  readonly timeoutMs: number
+  readonly slotMs: number
+}
+
+export interface Phase {
+  readonly perSecond: number
+  readonly seconds: number
+}
+
+export type Command =
+  | { readonly kind: 'fill' }
+  | { readonly kind: 'closed'; readonly inFlight: number; readonly seconds: number }
+  | { readonly kind: 'open'; readonly phases: readonly Phase[] }
+
+/** The arrays have one count for each `slotMs` since the command began. A success after the timeout counts as a failure. */
+export interface Account {
+  /** Operations by the time at which they were due, and those of them that succeeded. */
+  readonly due: number[]
+  readonly succeeded: number[]
+  /** Successes by the time at which they ended. */
+  readonly ended: number[]
+  /** By the name of the error, or `undetermined` or `late`. */
+  readonly failures: Record<string, number>
+  /** The sum of the latencies of all failures. */
+  failedMs: number
+  /** The longest that an operation was started after it was due. */
+  lagMs: number
+}
+
+const typescriptProgram = fileURLToPath(new URL('./load-main.js', import.meta.url))
+
+export class Loader {
+  readonly #child: ChildProcessByStdio<Writable, Readable, null>
+  readonly #lines: AsyncIterator<string, undefined>
+
+  /** @param goProgram  undefined: karst's client */
+  constructor(plan: LoadPlan, goProgram?: string) {
+    const args = goProgram === undefined ? [...process.execArgv, '--min-semi-space-size=64', typescriptProgram] : []
+    this.#child = spawn(goProgram ?? process.execPath, [...args, JSON.stringify(plan)], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    })
+    // `run` reports a program that has exited.
+    this.#child.stdin.on('error', () => undefined)
+    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
+  }
+
+  async run(command: Command): Promise<Account> {
+    this.#child.stdin.write(`${JSON.stringify(command)}\n`)
+    const { value } = await this.#lines.next()
+    if (value === undefined) throw new BenchError('a load program has exited; its error is above')
+    return JSON.parse(value) as Account
+  }
+
+  close(): void {
+    this.#child.kill('SIGKILL')
+  }
+}

@@ -1,0 +1,144 @@
+// The client-go load program of `karst bench overload --open-loop`. bench/overload/loader.ts describes its input and output.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/pingcap/log"
+	tikverr "github.com/tikv/client-go/v2/error"
+)
+
+type plan struct {
+	Address, Row                                     string
+	Records, ValueBytes, ScanRows, TimeoutMs, SlotMs int
+}
+
+type command struct {
+	Kind     string
+	InFlight int
+	Seconds  float64
+	Phases   []struct{ PerSecond, Seconds float64 }
+}
+
+type account struct {
+	Due       []int          `json:"due"`
+	Succeeded []int          `json:"succeeded"`
+	Ended     []int          `json:"ended"`
+	Failures  map[string]int `json:"failures"`
+	FailedMs  int64          `json:"failedMs"`
+	LagMs     int64          `json:"lagMs"`
+}
+
+type run struct {
+	plan
+	work    workload
+	started time.Time
+	running sync.WaitGroup
+	guard   sync.Mutex
+	account account
+}
+
+func must(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
+func (r *run) tally(slots *[]int, at time.Time) {
+	slot := int(at.Sub(r.started).Milliseconds()) / r.SlotMs
+	for len(*slots) <= slot {
+		*slots = append(*slots, 0)
+	}
+	(*slots)[slot]++
+}
+
+func (r *run) one(due time.Time) {
+	lag := time.Since(due)
+	deadline := due.Add(time.Duration(r.TimeoutMs) * time.Millisecond)
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	err := r.work.operation(ctx)
+	cancel()
+	now := time.Now()
+	if errors.Is(err, errWrong) {
+		must(err)
+	}
+	r.guard.Lock()
+	defer r.guard.Unlock()
+	r.account.LagMs = max(r.account.LagMs, lag.Milliseconds())
+	r.tally(&r.account.Due, due)
+	switch {
+	case err == nil && now.Before(deadline):
+		r.tally(&r.account.Succeeded, due)
+		r.tally(&r.account.Ended, now)
+		return
+	case err == nil:
+		r.account.Failures["late"]++
+	case tikverr.IsErrorUndetermined(err):
+		r.account.Failures["undetermined"]++
+	case now.Before(deadline):
+		r.account.Failures["error"]++
+	default:
+		r.account.Failures["timeout"]++
+	}
+	r.account.FailedMs += now.Sub(due).Milliseconds()
+}
+
+func (r *run) spawn(task func()) {
+	r.running.Add(1)
+	go func() {
+		defer r.running.Done()
+		task()
+	}()
+}
+
+func (r *run) obey(c command) {
+	if c.Kind == "fill" {
+		r.work.fill()
+	}
+	for range c.InFlight {
+		r.spawn(func() {
+			for time.Since(r.started) < duration(c.Seconds) {
+				r.one(time.Now())
+			}
+		})
+	}
+	from := r.started
+	for _, phase := range c.Phases {
+		for at := 0.0; at < phase.PerSecond*phase.Seconds; at++ {
+			due := from.Add(duration(at / phase.PerSecond))
+			if wait := time.Until(due); wait > 0 {
+				time.Sleep(max(wait, time.Millisecond))
+			}
+			r.spawn(func() { r.one(due) })
+		}
+		from = from.Add(duration(phase.Seconds))
+	}
+	r.running.Wait()
+}
+
+func main() {
+	logger, properties, err := log.InitLogger(&log.Config{Level: "fatal"})
+	must(err)
+	log.ReplaceGlobals(logger, properties)
+	var p plan
+	must(json.Unmarshal([]byte(os.Args[1]), &p))
+	work := open(p)
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var c command
+		must(json.Unmarshal(lines.Bytes(), &c))
+		r := run{plan: p, work: work, started: time.Now()}
+		r.account = account{Due: []int{}, Succeeded: []int{}, Ended: []int{}, Failures: map[string]int{}}
+		r.obey(c)
+		must(json.NewEncoder(os.Stdout).Encode(r.account))
+	}
+}
