@@ -14,7 +14,7 @@ const plainRules = {
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
   {
-    files: ['{scripts,entry,bin,examples}/**/*.{js,mjs,cjs,mts}', '*.mjs'],
+    files: ['{scripts,entry,bin,examples,packaging}/**/*.{js,mjs,cjs,mts}', '*.mjs'],
     plugins: { '@typescript-eslint': tseslint.plugin },
     languageOptions: { parser: tseslint.parser },
     linterOptions: { reportUnusedDisableDirectives: 'error' },

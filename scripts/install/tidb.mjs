@@ -30,6 +30,8 @@ const cacheName = program =>
 /** The path of the pinned tidb-server, if it has been built. */
 export const cachedTidb = () => findCached(cacheName('tidb-server'))
 
+export const isTidbBuildable = () => cachedTidb() !== undefined || hasCommand('go')
+
 /**
  * @param {keyof typeof packages} [program]
  * @returns {Promise<string>} its path

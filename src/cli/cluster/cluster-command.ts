@@ -7,6 +7,7 @@ import { exitCodes, printAdvice, printJson, printLine, printTable } from '../out
 import { readPackage } from './debian-package.js'
 import { ClusterFolder, createFolder, topologyPath } from './folder.js'
 import { deploy, render, renewCertificates, restart, restartAwaitsHealth, status, upgrade } from './operations.js'
+import { registerResetPassword } from './services/reset-password-command.js'
 import { change, dashboardOf, defaultFolder, hostArgument, subcommandsOf, worldOf } from './subcommand.js'
 import type { ChangeOptions, Options } from './subcommand.js'
 
@@ -70,6 +71,7 @@ export function register(program: Command): void {
     .action((options: ChangeOptions & { readonly days: number }) =>
       change(options, session => renewCertificates(session, options.days, options.skip), options.skip === undefined),
     )
+  registerResetPassword({ add, changing, stopping })
 }
 
 function init(addresses: readonly string[], { cluster: folder, json }: Options): void {

@@ -87,6 +87,11 @@ export async function forAll<T, R>(items: readonly T[], work: (item: T) => Promi
   )
 }
 
+export function messageOf(error: unknown): string {
+  if (error instanceof CommandError) return error.message
+  throw error
+}
+
 export class Executor {
   readonly #world: World
   readonly #options: ExecutorOptions

@@ -88,7 +88,7 @@ each serial < ${hostPaths.serial}
 hostname -I | each own
 getent ahosts ${shellWord(address)} | each resolved
 systemctl list-units --all --plain --no-legend 'karst-*@*' | each unit
-ls /etc/systemd/system/multi-user.target.wants | grep '^karst-' | each enabled
+ls /etc/systemd/system/multi-user.target.wants | grep '^karst-.*@' | each enabled
 ls ${hostPaths.data} | grep -vxF lost+found | each data
 [ -n "$(ls -A ${shellWord(dataPathOf(address, 'pd'))})" ] && echo pd yes
 grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 | each listener

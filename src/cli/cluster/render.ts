@@ -1,5 +1,6 @@
 /** Derives the files of each host, of TiDB and of Prometheus from the topology. */
 import {
+  backupDropInOf,
   configPathOf,
   dataPathOf,
   disksDropInOf,
@@ -12,6 +13,7 @@ import {
 import type { Service } from './layout.js'
 import { addressesOf } from './state.js'
 import type { State } from './state.js'
+import { hostsWith } from './topology.js'
 import type { Host, Settings, Topology } from './topology.js'
 
 export interface RenderedFile {
@@ -29,7 +31,7 @@ export interface Credentials {
   readonly pem: (name: string) => string
 }
 
-const header = '# Written by `karst cluster` from topology.toml. Edit that file instead of this one.'
+export const header = '# Written by `karst cluster` from topology.toml. Edit that file instead of this one.'
 
 /** JSON's strings, numbers and arrays are valid TOML, except for a literal DEL. */
 const tomlValue = (value: unknown): string => JSON.stringify(value).replaceAll('\x7f', '\\u007f')
@@ -39,7 +41,7 @@ const tomlKey = (key: string): string =>
     .map(part => (/^[\w-]+$/.test(part) ? part : tomlValue(part)))
     .join('.')
 /** One line for each key, sorted, so that a plan can show a change as the lines that differ. */
-const toml = (settings: Settings): string =>
+export const toml = (settings: Settings): string =>
   [
     header,
     ...Object.keys(settings)
@@ -52,7 +54,7 @@ const toml = (settings: Settings): string =>
 export const certificateOf = (address: string): string => instanceOf(address, 'node')
 export const dataDirsOf = ({ address, disks }: Pick<Host, 'address' | 'disks'>): readonly string[] =>
   disks.length > 0 ? disks : [dataPathOf(address, 'node')]
-const pdAddresses = (topology: Topology): string[] =>
+export const pdAddresses = (topology: Topology): string[] =>
   addressesOf(topology, 'pd')
     .map(address => withPort(address, ports.pd.client))
     .sort()
@@ -73,6 +75,7 @@ function pdSettings(topology: Topology, state: State, { address }: Host): Settin
   // A member that has joined does not use `join` again, but needs a value even when it is the last one left.
   const others = members.length > 1 ? members.filter(member => member !== address) : members
   const joins = state.hosts.find(host => host.address === address)?.joins
+  const tidbHosts = [...new Set([...topology.tidbHosts, ...hostsWith(topology, 'tidb').map(host => host.address)])]
   const founders = state.founders.map(founder => `${instanceOf(founder, 'pd')}=${url(founder, ports.pd.peer)}`)
   return {
     name: instanceOf(address, 'pd'),
@@ -80,7 +83,7 @@ function pdSettings(topology: Topology, state: State, { address }: Host): Settin
     'peer-urls': [url(address, ports.pd.peer)],
     'status-addr': withPort(address, ports.pd.status),
     ...(joins ? { join: others.map(other => url(other, ports.pd.client)) } : { 'initial-cluster': founders.join(',') }),
-    ...(!topology.tls && topology.tidbHosts.length > 0 && { 'security.tidb-hosts': topology.tidbHosts }),
+    ...(!topology.tls && tidbHosts.length > 0 && { 'security.tidb-hosts': tidbHosts }),
   }
 }
 
@@ -104,9 +107,28 @@ function mountUnitsOf(path: string): string[] {
   return parts.map((_, at) => `${parts.slice(0, at + 1).join('-')}.mount`)
 }
 
+/** A path for `ReadWritePaths`, which need not exist. */
+export const unitPathWord = (path: string): string => `"-${path.replace(/["\\]/g, '\\$&').replaceAll('%', '%%')}"`
+
+export const backupDirectoryOf = ({ backup }: Topology): string | undefined =>
+  backup?.location.startsWith('/') ? backup.location : undefined
+
+/** The stores write a continuous backup themselves. */
+function backupDropIn(topology: Topology, { address, services }: Host): RenderedFile[] {
+  const directory = backupDirectoryOf(topology)
+  if (directory === undefined || !services.includes('node')) return []
+  const text = `${header}
+[Unit]
+After=${mountUnitsOf(directory).join(' ')}
+
+[Service]
+ReadWritePaths=${unitPathWord(directory)}
+`
+  return [{ path: backupDropInOf(address), text, service: 'node' }]
+}
+
 /** The packaged unit passes --data-dir, which would override the disks of the configuration file. */
 function disksDropIn({ disks }: Host): string {
-  const quoted = (path: string): string => `"-${path.replace(/["\\]/g, '\\$&').replaceAll('%', '%%')}"`
   return `${header}
 [Unit]
 After=${[...new Set(disks.flatMap(mountUnitsOf))].join(' ')}
@@ -114,7 +136,7 @@ After=${[...new Set(disks.flatMap(mountUnitsOf))].join(' ')}
 [Service]
 ExecStart=
 ExecStart=/usr/bin/karst node --config /etc/karst/%i.toml --cluster-secret-file ${hostPaths.secret}
-ReadWritePaths=${disks.map(quoted).join(' ')}
+ReadWritePaths=${disks.map(unitPathWord).join(' ')}
 `
 }
 
@@ -153,17 +175,27 @@ export function hostFiles(topology: Topology, state: State, host: Host, credenti
     ...host.services.map(config),
     ...(host.services.includes('pd') ? founderGuard(topology, state, host) : []),
     ...(hasDisks ? [{ path: disksDropInOf(host.address), text: disksDropIn(host), service: 'node' } as const] : []),
+    ...backupDropIn(topology, host),
   ]
 }
 
-function prometheusConfig(topology: Topology): string {
+/** @param moreJobs  the targets of further jobs, by name */
+export function prometheusConfig(
+  topology: Topology,
+  { ca, cert, key } = { ca: 'ca.pem', cert: 'monitor.pem', key: 'monitor-key.pem' },
+  moreJobs: Readonly<Record<string, readonly string[]>> = {},
+): string {
   const tls = `    scheme: https
-    tls_config: { ca_file: ca.pem, cert_file: monitor.pem, key_file: monitor-key.pem }
+    tls_config: { ca_file: ${ca}, cert_file: ${cert}, key_file: ${key} }
 `
-  const job = (name: string, service: Service): string => `  - job_name: ${name}
+  const targetsOf = (service: Service): string[] =>
+    addressesOf(topology, service).map(address => withPort(address, ports[service].status))
+  const jobs = Object.entries({ 'karst-pd': targetsOf('pd'), 'karst-store': targetsOf('node'), ...moreJobs }).map(
+    ([name, targets]) => `  - job_name: ${name}
 ${topology.tls ? tls : ''}    static_configs:
-      - targets: ${JSON.stringify(addressesOf(topology, service).map(address => withPort(address, ports[service].status)))}
-`
+      - targets: ${JSON.stringify(targets)}
+`,
+  )
   return `${header}
 global:
   scrape_interval: 5s
@@ -171,7 +203,7 @@ global:
 rule_files:
   - alerts.yml
 scrape_configs:
-${job('karst-pd', 'pd')}${job('karst-store', 'node')}`
+${jobs.join('')}`
 }
 
 /** The folders `tidb` and `prometheus`, with relative paths. Each is complete, so it can be copied to the machine that needs it. */

@@ -25,7 +25,7 @@ flock --wait 300 9 || { echo 'an earlier karst cluster command is still at work 
  * `quietly` keeps a program's output away from the connection, whose end would otherwise kill dpkg with SIGPIPE.
  * needrestart would restart the units of all hosts together after apt has upgraded a library.
  */
-const packageTools = `${waitForOtherScripts}
+export const packageTools = `${waitForOtherScripts}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 quietly() { "$@" >/run/karst-cluster.log 2>&1 9>&- || { tail -n 20 /run/karst-cluster.log >&2; return 1; }; }
 with_apt() {

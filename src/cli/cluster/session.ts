@@ -1,7 +1,7 @@
 /** What all commands that change hosts have in common: the survey before the plan, and carrying the plan out. */
 import { CommandError, exitCodes } from '../output.js'
 import { clockOffsetMsMax, Findings } from './checks.js'
-import { Executor, forAll } from './executor.js'
+import { Executor, forAll, messageOf } from './executor.js'
 import type { World } from './executor.js'
 import type { ExtensionPlan, Request } from './extension.js'
 import { extensions } from './extensions.js'
@@ -30,10 +30,7 @@ export interface Session {
 export const refused = (problems: readonly string[]): CommandError =>
   new CommandError('Refused', ['nothing was changed:', ...problems].join('\n  '), exitCodes.failed, { problems })
 
-export function messageOf(error: unknown): string {
-  if (error instanceof CommandError) return error.message
-  throw error
-}
+export { messageOf }
 
 export async function probe(
   { remote, nowMs }: World,

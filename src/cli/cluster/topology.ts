@@ -3,7 +3,7 @@ import { loadConfig, mistakeText } from '../../server/config/load.js'
 import { readToml } from '../../server/config/toml.js'
 import type { TomlEntry } from '../../server/config/toml.js'
 import { CommandError, exitCodes } from '../output.js'
-import { addons, services, slugOf } from './layout.js'
+import { addons, hostPaths, services, slugOf } from './layout.js'
 import type { Addon, Service } from './layout.js'
 import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
 import type { BackupSection, MonitorSection } from './services/sections.js'
@@ -41,6 +41,9 @@ export interface Topology {
   readonly backup: BackupSection | undefined
   readonly hosts: readonly Host[]
 }
+
+export const hostsWith = ({ hosts }: Topology, addon: Addon): Host[] =>
+  hosts.filter(host => host.addons.includes(addon))
 
 export const hostsMax = 1_000
 export const pdMembersMax = 7
@@ -146,6 +149,12 @@ export function parseTopology(file: string, source: string): Topology {
   const [members, nodes] = services.map(service => hosts.filter(host => host.services.includes(service)).length)
   if (members === 0 || members! > pdMembersMax)
     reader.report(`${members} hosts have the service "pd", but 1 to ${pdMembersMax} must have it`)
+  const { location = '' } = topology.backup ?? {}
+  const isInside = (inner: string, outer: string): boolean => `${inner}/`.startsWith(`${outer}/`)
+  for (const { address } of hosts.filter(({ disks }) =>
+    [...disks, hostPaths.data].some(disk => isInside(location, disk)),
+  ))
+    reader.report(`host ${address}: the backup location ${location} is in a data folder`)
   if (nodes === 0) reader.report('no host has the service "node"')
   if (reader.mistakes.size === 0) return topology
   const mistakes = [...reader.mistakes]

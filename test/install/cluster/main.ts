@@ -1,10 +1,9 @@
 /**
- * Usage, as root: npm run check:cluster [-- FOLDER [TIDB-SERVER] [--from STEP]]
+ * Usage, as root: npm run check:cluster [-- FOLDER [TIDB-SERVER] [--from STEP] [--to STEP]]
  *
- * Prepares a Debian system and the packages of 0.4.0 and of this tree, then runs scenario.ts in namespaces of its own.
- * FOLDER keeps the system and the packages for the next run: delete its new.deb after a change. It also keeps the
- * machines of a failed run, which `--from` boots to continue at a step. With the path of a tidb-server, the check also
- * starts TiDB.
+ * Prepares a Debian system, TiDB and the packages of 0.5.0 and of this tree, then runs scenario.ts in namespaces of its own.
+ * FOLDER keeps the system and the packages for the next run: delete its new.deb after a change. It also keeps the machines of a
+ * run that fails or stops after the step `--to`, which `--from` boots to continue. TIDB-SERVER stands in for the pinned one.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
@@ -14,27 +13,23 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { packageRoot } from '#package'
 import { hasCommand } from '#scripts/install/system-packages.mjs'
-import { copyRuntime, findRuntime } from '#scripts/package/node-runtime.mjs'
+import { findRuntime } from '#scripts/package/node-runtime.mjs'
+import { tidbProgram } from '../../../src/server/tidb/tidb-process.js'
 import { buildRelease } from '../../releases/releases.js'
 import { run } from './machines.js'
 
-async function buildPackage(target: string, root: () => string, node: () => Promise<string>): Promise<void> {
+async function buildPackage(target: string, root: () => string): Promise<void> {
   if (existsSync(target)) return
   console.log(`building ${target}`)
-  process.env['KARST_NODE'] = await node()
+  process.env['KARST_NODE'] = (await findRuntime()).path
   const built = run(process.execPath, join(root(), 'scripts/package/debian.mjs'), join(target, '..'))
   renameSync(built.split('\n').at(-1)!, target)
 }
 
-/** The build script of 0.4.0 lacks `relocateOpenssl`, so it gets a copy of Node that has been through it. */
-async function relocatedNode(prefix: string): Promise<string> {
-  copyRuntime(await findRuntime(), prefix)
-  mkdirSync(join(prefix, 'bin'))
-  renameSync(join(prefix, 'node'), join(prefix, 'bin/node'))
-  return join(prefix, 'bin/node')
-}
-
-/** The machines have no route to a mirror, so the system gets the libraries of both packages now, but not karst. */
+/**
+ * The machines have no route to a mirror, so the system gets the libraries of both packages now, but not karst. Prometheus and the
+ * node exporter are only downloaded, so that `deploy` really installs them.
+ */
 function bootstrap(base: string, packages: readonly string[]): void {
   if (existsSync(base)) return
   const [release, part] = [
@@ -44,11 +39,12 @@ function bootstrap(base: string, packages: readonly string[]): void {
   console.log(`bootstrapping ${release}`)
   if (!existsSync(part)) run('debootstrap', '--variant=minbase', '--include=systemd,systemd-sysv,dbus', release, part)
   const needed = [
-    'openssh-server, openssh-client, openssl, sudo, curl, prometheus',
+    'openssh-server, openssh-client, openssl, sudo, curl, iproute2, mariadb-client-core',
     ...packages.map(path => run('dpkg-deb', '--field', path, 'Depends')),
   ]
   const script = `export DEBIAN_FRONTEND=noninteractive; apt-get update; apt-get satisfy -y --no-install-recommends "$0"
-    systemctl mask prometheus apt-daily.timer apt-daily-upgrade.timer; rm /etc/ssh/ssh_host_*`
+    apt-get install -y --download-only --no-install-recommends prometheus prometheus-node-exporter
+    systemctl mask apt-daily.timer apt-daily-upgrade.timer; rm /etc/ssh/ssh_host_*`
   run('chroot', part, 'sh', '-ec', script, needed.join(', '))
   renameSync(part, base)
 }
@@ -57,29 +53,30 @@ if (process.getuid?.() !== 0 || !['debootstrap', 'systemd-nspawn', 'ip'].every(h
   console.error('this check needs root, debootstrap, systemd-container and iproute2')
   process.exit(1)
 }
-const { positionals, values } = parseArgs({ allowPositionals: true, options: { from: { type: 'string' } } })
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: { from: { type: 'string' }, to: { type: 'string' } },
+})
 const [kept, tidb] = positionals.map(path => resolve(process.env['INIT_CWD'] ?? '.', path))
 const temporary = mkdtempSync(join(tmpdir(), 'karst-check-cluster-'))
 try {
   const folder = kept ?? temporary
   mkdirSync(folder, { recursive: true })
-  await buildPackage(
-    join(folder, 'new.deb'),
-    () => packageRoot,
-    async () => (await findRuntime()).path,
-  )
-  await buildPackage(
-    join(folder, 'old.deb'),
-    () => buildRelease('f6f19e09'),
-    () => relocatedNode(join(temporary, 'node')),
-  )
+  await buildPackage(join(folder, 'new.deb'), () => packageRoot)
+  await buildPackage(join(folder, 'old.deb'), () => buildRelease('30611a33'))
   bootstrap(join(folder, 'base'), [join(folder, 'old.deb'), join(folder, 'new.deb')])
   const removeMachines = (): void => rmSync(join(folder, 'machines'), { recursive: true, force: true })
   if (values.from === undefined) removeMachines()
-  const scenario = [fileURLToPath(new URL('scenario.js', import.meta.url)), folder, tidb ?? '', values.from ?? '']
+  const scenario = [
+    fileURLToPath(new URL('scenario.js', import.meta.url)),
+    folder,
+    await tidbProgram(tidb),
+    values.from ?? '',
+    values.to ?? '',
+  ]
   process.exitCode =
     spawnSync('unshare', ['--net', '--mount', process.execPath, ...scenario], { stdio: 'inherit' }).status ?? 1
-  if (process.exitCode === 0) removeMachines()
+  if (process.exitCode === 0 && values.to === undefined) removeMachines()
 } finally {
   rmSync(temporary, { recursive: true, force: true })
 }
