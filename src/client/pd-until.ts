@@ -45,6 +45,7 @@ const requestNames: ReadonlyMap<string | symbol, OptionNames> = new Map([
       info: true,
       startTs: true,
       wantedTs: true,
+      baseTs: true,
     }),
   ],
 ])

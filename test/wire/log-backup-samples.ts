@@ -14,6 +14,7 @@ const task: LogTask = {
   fromTs: ts(2n),
   storedTs: ts(3n),
   heads: ['one', 'two'],
+  bases: [],
 }
 const report = {
   incarnation: 2 ** 40,
