@@ -1,11 +1,9 @@
-import { concatBytes, utf8 } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
-import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { Cf } from '../../engine/api.js'
-import { userKey } from '../../mvcc/keys.js'
 import type { MergeOperator } from '../../pd/core/merge-checker.js'
 import { unequalText } from '../../store/merge/merge-rules.js'
 import { regionKey } from '../../store/apply/state-records.js'
+import { splitKeyAfter } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimNode } from '../sim-env.js'
@@ -103,7 +101,7 @@ export class MergeFaults {
       if (regionId === undefined) continue
       this.#targets.delete(info.region.regionId)
       world.onLeaderOf(regionId, (store, { region: { epoch, startKey }, peerId }) => {
-        const keys = startKey.length === 0 ? [] : [encodeBytes(concatBytes(userKey(startKey), utf8('!')))]
+        const keys = startKey.length === 0 ? [] : [splitKeyAfter(world.plan, startKey)]
         store.splitRegion({ regionId, epoch, peerId, timeoutMs: 0 }, keys, () => {})
       })
     }

@@ -2,6 +2,7 @@
 import { concatBytes, fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { isInSharedSpace } from '../../common/keys/row-kinds.js'
+import { userKey } from '../../mvcc/keys.js'
 import { keyspaceMax, sharedKeyspace, sharedSpace, wireKeyOfText } from '../../rawkv/codec.js'
 import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
 import type { ClusterPlan } from '../cluster/plan.js'
@@ -21,6 +22,14 @@ export const rawKeyOf = (plan: ClusterPlan, text: string): Uint8Array => wireKey
 /** The engine key of a key of the transaction workload. */
 export const txnEngineKeyOf = (plan: ClusterPlan, text: string): Uint8Array =>
   hasV1Txns(plan) ? encodeBytes(concatBytes(sharedSpace, encodeBytes(utf8(text)))) : engineKeyOf(text)
+
+/** An engine key shortly after a region's start. Transactional V1 clients can decode it, as they can every key that PD lets them split at. */
+export function splitKeyAfter(plan: ClusterPlan, startKey: Uint8Array): Uint8Array {
+  const key = userKey(startKey)
+  const inner = hasV1Txns(plan) && isInSharedSpace(key) ? decodeBytes(key.subarray(sharedSpace.length)) : undefined
+  if (inner !== undefined) return txnEngineKeyOf(plan, `${fromUtf8(inner.plain)}!`)
+  return encodeBytes(concatBytes(key, utf8('!')))
+}
 
 /** The text of a stored transactional wire key, whichever view it is in. */
 export const textOfTxnKey = (key: Uint8Array): string =>
