@@ -86,6 +86,14 @@ groups:
           summary: 'store {{ $labels.store }} is 700 ms or more from the quorums of its regions'
           runbook: 'Its leaders move if other stores are nearer. karst ctl status shows the round-trip time. Check the network and the CPU of its host.'
 
+      - alert: KarstOverloaded
+        expr: karst_pd_condition{kind="overloaded"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'requests have been waiting 100 ms or more at a store or PD member'
+          runbook: 'karst ctl status names it, and karst top shows the busiest regions. Lower the load, or add stores or CPU.'
+
       - alert: KarstEvictionForgotten
         # A new PD leader may miss a scrape, which must not restart the hour.
         expr: max by (store) (max_over_time(karst_pd_store_leaders_evicted[1m])) == 1

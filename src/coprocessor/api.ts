@@ -5,6 +5,7 @@ import type { Client } from '../common/flow/quota.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/encoding/rows.js'
 import type { ReadAt } from '../mvcc/read.js'
+import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext } from '../wire/messages.js'
 
 /** An encoded plan. Only a worker decodes it (pool/programs.ts). */
@@ -73,9 +74,10 @@ export type CoprocessorResult = Result<CoprocessorResponse, ServerError>
 export interface Coprocessor {
   /**
    * @param done  runs once, possibly before this call returns
+   * @param rpc  the sender, by which the store admits the request
    * @returns a function that cancels the request, which then fails with DeadlineExceeded
    */
-  run(request: CoprocessorRequest, done: (result: CoprocessorResult) => void): () => void
+  run(request: CoprocessorRequest, done: (result: CoprocessorResult) => void, rpc?: RpcHandlerContext): () => void
 }
 
 export interface CoprocessorSettings {

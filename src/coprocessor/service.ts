@@ -88,6 +88,11 @@ export class CoprocessorService implements Coprocessor {
     }
   }
 
+  /** Whether new tasks would only wait for a worker. */
+  get isBacklogged(): boolean {
+    return this.#pool.isBacklogged
+  }
+
   /** Fails the requests in progress. Await it before closing the engine. */
   close(): Promise<void> {
     this.#isClosed = true

@@ -114,9 +114,16 @@ export class SimNode {
       this.#paused.push(() => this.enter(env, run))
       return
     }
-    const isBusy = this.iterationMs > 0 && this.world.scheduler.now >= this.#burstEndsAt
+    const { now } = this.world.scheduler
+    const isBusy = now < this.clock.busyUntil || (this.iterationMs > 0 && now >= this.#burstEndsAt)
     if (isBusy || this.#waiting.length > 0) this.#wait(env, run)
     else this.#run(run)
+  }
+
+  /** The running code takes this much CPU time. The node's clocks advance at once, and its other events wait. */
+  charge(ms: number): void {
+    this.clock.busyUntil = Math.max(this.clock.busyUntil, this.world.scheduler.now) + ms
+    this.#burstEndsAt += this.iterationMs > 0 ? ms : 0
   }
 
   #wait(env: SimEnv, run: () => void): void {
@@ -125,10 +132,12 @@ export class SimNode {
     // Each event is one of the scheduler, so that its promises settle before the next.
     const next = (): void => {
       if (env !== this.#env) return
+      if (scheduler.now < this.clock.busyUntil) return void scheduler.at(this.clock.busyUntil, next)
       const first = this.#waiting.shift()!
       if (this.#waiting.length > 0) scheduler.after(0.0001, next)
       this.#run(first)
     }
+    if (this.iterationMs === 0 || scheduler.now < this.#burstEndsAt) return void scheduler.after(0, next)
     scheduler.after(this.iterationMs - (scheduler.now % this.iterationMs), () => {
       this.#burstEndsAt = scheduler.now + burstMs
       next()
@@ -156,6 +165,8 @@ export class SimNode {
 /** A machine's two clocks. The monotonic one runs a little fast or slow; the wall clock may also jump. */
 export class SimClock implements Clock {
   competesForCores: Clock['competesForCores']
+  /** The simulated time until which the machine runs code. That code sees this time, which is ahead of the scheduler's. */
+  busyUntil = 0
   #rate = 1
   #monotonicBase: number
   #wallOffset: number
@@ -173,18 +184,22 @@ export class SimClock implements Clock {
     return this.#rate
   }
 
+  get #now(): number {
+    return Math.max(this.#scheduler.now, this.busyUntil)
+  }
+
   monotonicMs(): number {
-    return this.#monotonicBase + (this.#scheduler.now - this.#since) * this.#rate
+    return this.#monotonicBase + (this.#now - this.#since) * this.#rate
   }
 
   wallMs(): number {
-    return Math.floor(this.#wallOffset + this.#scheduler.now)
+    return Math.floor(this.#wallOffset + this.#now)
   }
 
   /** From now on, the monotonic clock advances `rate` seconds per simulated second. */
   setRate(rate: number): void {
     this.#monotonicBase = this.monotonicMs()
-    this.#since = this.#scheduler.now
+    this.#since = this.#now
     this.#rate = rate
   }
 

@@ -81,6 +81,26 @@ export interface RpcHandlerContext {
    * response, and must lead to one.
    */
   readonly onAbandoned?: (stop: () => void) => void
+  /** Set for the requests of a command of `tikvpb.Tikv`. */
+  readonly hints?: LoadHints | undefined
+}
+
+/** What a kvproto command says about its place in the queue of an overloaded store. */
+export interface LoadHints {
+  /** An earlier request of the same command has run. */
+  hasStarted: boolean
+  /** @param withGroup  whether resource groups are enforced. If not, `group` and `source` are empty. */
+  read(withGroup: boolean): ReadHints
+}
+
+export interface ReadHints {
+  readonly isRetry: boolean
+  /** The wait beyond which the client would rather read from another replica; 0 if it has no such limit. */
+  readonly busyThresholdMs: number
+  readonly group: string
+  /** The group's priority; 0 if unknown. */
+  readonly priority: number
+  readonly source: string
 }
 
 /** Must call `respond` exactly once, now or later. Responses from one event-loop iteration are sent together. */

@@ -1,10 +1,13 @@
 import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/encoding/byte-slab.js'
-import { compareBytes } from '../common/encoding/bytes.js'
+import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
 import { contain, failed, logging, reportException, undetermined } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import type { Span } from '../common/files/ingest-history.js'
+import { AdmissionQueue, usualWeight } from '../common/flow/admission-queue.js'
+import type { Priority } from '../common/flow/priority.js'
+import { keyspaceShareOf } from '../common/keys/keyspace-share.js'
 import { peerId } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import { rangeOfKeys, singleKey } from '../common/keys/key-range.js'
@@ -29,13 +32,12 @@ import type { Action, Decision, Outcome } from './actions/decide.js'
 import { Latches } from './latches.js'
 import type { Latch } from './latches.js'
 import type { LeaderLocks, Unsaved } from './leader-locks.js'
-import { OverloadQueue } from './overload-queue.js'
 import { RangeDeletes } from './range-deletes.js'
 import type { RegionBar } from './range-deletes.js'
 import { readPacked } from './read/records.js'
 import { RepeatedDeletes } from './repeated-deletes.js'
 import { TermWrite } from './term-write.js'
-import type { Decided, WriteEnds } from './term-write.js'
+import type { Decided, WriteEnds, WriteTools } from './term-write.js'
 
 export interface Command<Request, Value> {
   readonly action: Action<Request, Value>
@@ -85,6 +87,8 @@ const emptied = err<ServerError>({
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The limit on commands that wait for a latch or for Raft. */
 const commandsMax = 65_536
+/** How long a command waits for capacity before it fails. Failing at once would make TiKV's clients back off for seconds. */
+const waitMsMax = 1_000
 
 /**
  * Runs transactional commands: it takes latches on their keys, prefetches records, runs the action and proposes the changes.
@@ -97,7 +101,8 @@ export class Scheduler {
   readonly #latches = new Latches()
   readonly #writer = new BatchWriter()
   readonly #slab = new ByteSlab()
-  readonly #patience: OverloadQueue
+  /** Holds commands and their writes while the store has too many writes in progress, which usually lasts only milliseconds. */
+  readonly #waiting: AdmissionQueue
   readonly #repeats: RepeatedDeletes
   readonly #deletes = new RangeDeletes()
   #running = 0
@@ -106,7 +111,7 @@ export class Scheduler {
   constructor(ports: SchedulerPorts) {
     this.#ports = ports
     this.#repeats = new RepeatedDeletes(ports.env.knobs)
-    this.#patience = new OverloadQueue(ports.env, () => ports.store.isBusy)
+    this.#waiting = new AdmissionQueue(ports.env, () => ports.store.isBusy)
     ports.store.observe(this.#deletes)
   }
 
@@ -118,17 +123,6 @@ export class Scheduler {
   run<Request, Value>(command: Command<Request, Value>): void {
     if (this.#running >= commandsMax) return command.done(overloaded)
     this.#running++
-    const { store } = this.#ports
-    if (!store.isBusy || !store.leads(command.context.regionId)) return this.#start(command)
-    command.context.trace?.enter(Stage.queue)
-    this.#patience.wait(Math.min(this.#patience.end(), command.untilMs), hasCapacity => {
-      if (hasCapacity) return this.#start(command)
-      this.#running--
-      command.done(overloaded)
-    })
-  }
-
-  #start<Request, Value>(command: Command<Request, Value>): void {
     let reads: readonly KeyRead[]
     try {
       reads = command.action.reads(command.request)
@@ -136,6 +130,47 @@ export class Scheduler {
       this.#running--
       return command.done(err(failed(reportException(this.#ports.env, thrown))))
     }
+    const { env, store } = this.#ports
+    if (!store.isBusy || !store.leads(command.context.regionId)) return this.#start(command, reads)
+    command.context.trace?.enter(Stage.queue)
+    const [nowMs, priority] = [env.clock.monotonicMs(), command.mayUseReserve ? 'finishing' : 'new'] as const
+    this.#wait(priority, reads[0]?.engineKey ?? emptyBytes, nowMs, command.untilMs - nowMs, hasCapacity => {
+      if (hasCapacity) return this.#start(command, reads)
+      this.#running--
+      command.done(overloaded)
+    })
+  }
+
+  #wait(
+    priority: Priority,
+    key: Uint8Array,
+    sinceMs: number,
+    leftMs: number,
+    goOn: (hasCapacity: boolean) => void,
+  ): void {
+    this.#waiting.add({
+      priority,
+      share: keyspaceShareOf(key),
+      weight: usualWeight,
+      client: '',
+      arrivedAtMs: sinceMs,
+      timeoutMs: leftMs,
+      patienceMs: Infinity,
+      waitMsMax,
+      run: () => goOn(true),
+      refuse: () => goOn(false),
+      next: undefined,
+    })
+  }
+
+  /** A write holds its latches, so it goes before the commands that have not begun. */
+  readonly #waitToWrite: WriteTools['wait'] = (key, sinceMs, goOn) => {
+    const fromMs = sinceMs ?? this.#ports.env.clock.monotonicMs()
+    this.#wait('finishing', key, fromMs, Infinity, goOn)
+    return fromMs
+  }
+
+  #start<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[]): void {
     command.context.trace?.enter(Stage.latch)
     const keys = reads.map(read => read.engineKey)
     this.#latches.acquire(
@@ -336,7 +371,7 @@ export class Scheduler {
   #propose(write: Decided, { free, done }: WriteEnds): void {
     const { env, store, locks } = this.#ports
     const ends = { free: logging(env, free), done: contain(env, done, undetermined) }
-    new TermWrite({ store, locks, patience: this.#patience }, write, ends).run()
+    new TermWrite({ store, locks, wait: this.#waitToWrite }, write, ends).run()
   }
 
   #pack(modifies: readonly Modify[]): Uint8Array {

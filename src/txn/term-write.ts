@@ -13,7 +13,6 @@ import type { RegionStore } from '../store/api.js'
 import type { RequestContext } from '../wire/messages.js'
 import type { Modify } from './actions/changes.js'
 import type { LeaderLocks } from './leader-locks.js'
-import type { OverloadQueue } from './overload-queue.js'
 
 export interface Decided {
   readonly context: RequestContext
@@ -38,7 +37,11 @@ export interface WriteEnds {
 export interface WriteTools {
   readonly store: RegionStore
   readonly locks: LeaderLocks
-  readonly patience: OverloadQueue
+  /**
+   * Calls `goOn` once: with true if the store seems to have capacity, or with false if the write has waited too long.
+   * @returns when the write began to wait, to be passed as `sinceMs` if it has to wait again
+   */
+  readonly wait: (key: Uint8Array, sinceMs: number | undefined, goOn: (hasCapacity: boolean) => void) => number
 }
 
 type Written = Result<unknown, ServerError>
@@ -50,10 +53,10 @@ const storesValue = ({ cf, value }: Modify): boolean =>
 export class TermWrite {
   readonly #store: RegionStore
   readonly #locks: LeaderLocks
-  readonly #patience: OverloadQueue
+  readonly #wait: WriteTools['wait']
   readonly #write: Decided
   readonly #ends: WriteEnds
-  #patientUntilMs: number | undefined
+  #waitingSinceMs: number | undefined
   /** The store can no longer apply the write. */
   #isSettled = false
   /** The client got `Undetermined`. */
@@ -62,7 +65,7 @@ export class TermWrite {
   constructor(tools: WriteTools, write: Decided, ends: WriteEnds) {
     this.#store = tools.store
     this.#locks = tools.locks
-    this.#patience = tools.patience
+    this.#wait = tools.wait
     this.#write = write
     this.#ends = ends
   }
@@ -91,8 +94,7 @@ export class TermWrite {
   readonly #onWritten = (written: Written): void => {
     if (written.ok || written.error.kind !== 'ServerIsBusy') return this.#finish(written)
     // The write was not admitted and the latches are still held, so it is still valid and can be retried.
-    this.#patientUntilMs ??= this.#patience.end()
-    this.#patience.wait(this.#patientUntilMs, hasCapacity => {
+    this.#waitingSinceMs = this.#wait(this.#write.range.start, this.#waitingSinceMs, hasCapacity => {
       if (hasCapacity) this.#propose()
       else this.#finish(written)
     })

@@ -137,6 +137,14 @@ const cases: Record<ConditionKind, Case> = {
     event: 'apply-stalled',
     leaders: 'stay',
   },
+  // sim/overload.test.ts causes a real overload. Here its sign comes with the long round trips that it can cause.
+  overloaded: {
+    ...reported('overloaded'),
+    strike: async (c, names) => {
+      await reported('overloaded').strike(c, names)
+      slowLinks(c, names, 900)
+    },
+  },
   'pd-unreachable': { ...silent, shownAs: 'disconnected', strike: (c, names) => c.cut('pd-1', names) },
   clock: {
     strike: each((c, name) => c.machine(name).node.clock.jumpWall(5_000)),

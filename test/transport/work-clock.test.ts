@@ -1,6 +1,6 @@
 /** Budgets of a turn count what we did, not what others did on our core. */
 import t from 'tap'
-import { WorkClock } from '../../src/transport/incoming/work-clock.js'
+import { WorkClock } from '../../src/common/flow/work-clock.js'
 
 class Machine {
   atMs = 1_000

@@ -251,6 +251,21 @@ const rows = {
     remedy: 'reports each replica that has applied none for 30 s',
     advice: '`karst ctl status` names each region, with the cause and the repair',
   },
+  /** Other stores would be overloaded by the same requests, so it moves no leaders. The hot-region scheduler spreads an uneven load. */
+  overloaded: {
+    text: 'is overloaded',
+    plural: 'are overloaded',
+    problem: 'overloaded',
+    event: ['warn', 'overloaded'],
+    endEvent: ['overload-ended', 'is no longer overloaded'],
+    log: ['store.overloaded', 'store.overload-ended'],
+    alert: 'KarstOverloaded',
+    remedy: 'refuses background work and new transactions first, and moves no leaders for it',
+    advice: 'lower the load, or add stores or CPU; `karst top` shows the busiest stores and regions',
+    allowsRestarts: true,
+    afterMs: 3_000,
+    holdMs: 5_000,
+  },
   'disk-low': {
     ...diskSpace,
     text: 'is short of space',

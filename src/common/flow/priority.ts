@@ -1,5 +1,5 @@
 /**
- * What it costs to lose a request, which decides the order in which an overloaded server runs and refuses them (admission.ts).
+ * What it costs to lose a request, which decides the order in which an overloaded server runs and refuses them (admission-queue.ts).
  * It is a column of the tables of requests and gRPC methods. A request's context can move it between the first three.
  */
 export type Priority =

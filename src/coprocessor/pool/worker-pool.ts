@@ -123,6 +123,11 @@ export class WorkerPool {
     return this.#long.workersMax
   }
 
+  /** Whether the short lane, where every task begins, has enough waiting tasks to refill a worker. */
+  get isBacklogged(): boolean {
+    return this.#short.queue.size >= this.#limits.slots
+  }
+
   /** @returns a function that cancels the task; undefined if the pool is full, or the client has used up its quota */
   submit(task: PoolTask): (() => void) | undefined {
     const { client = insider } = task

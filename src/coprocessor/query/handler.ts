@@ -59,6 +59,7 @@ export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
           }),
         )
       },
+      client,
     )
   }
 }

@@ -1,4 +1,5 @@
 /** What a gRPC service sees of a call. Nothing here depends on the HTTP/2 implementation. */
+import type { LoadHints } from '../../transport/api.js'
 import type { Env } from '../../common/env.js'
 import type { Identity } from '../../common/roles.js'
 import type { MethodKind, Sent } from '../../kvproto/proto-codec.js'
@@ -62,6 +63,8 @@ export interface Caller {
   readonly claim?: ResponseClaim
   /** The commands of a batch share the context of their stream. Absent for a request from inside the process. */
   readonly call?: CallContext
+  /** Set by the service `tikvpb.Tikv`. */
+  hints?: LoadHints | undefined
 }
 
 export interface ResponseStream<Response> {

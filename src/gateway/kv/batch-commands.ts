@@ -12,6 +12,7 @@ import { batchedCommands } from '../methods.js'
 import type { Command } from '../methods.js'
 import { requestBytesMaxOf } from './large-requests.js'
 import type { FastPath } from './fast-path.js'
+import { CommandHints } from './load-hints.js'
 import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
@@ -114,7 +115,14 @@ class BatchStream implements MessageReceiver {
   #run({ id, bytes, arrivedAtMs }: UnparsedCommand): void {
     const call = this.#stream
     const claim = call.claim()
-    const caller = { remote: call.remote, arrivedAtMs, bytes: bytes.length, claim, call }
+    const caller = {
+      remote: call.remote,
+      arrivedAtMs,
+      bytes: bytes.length,
+      claim,
+      call,
+      hints: new CommandHints(bytes),
+    }
     this.#running++
     // A large request may run for long, and must not stop the stream's other commands. The store's limit on running requests counts it.
     const counted = bytes.length > limits.frameBytesMax ? 0 : bytes.length

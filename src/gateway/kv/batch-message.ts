@@ -84,6 +84,9 @@ const encodeDeclared = (all: readonly Sent<BatchedResponse>[], requestIds?: read
     healthFeedback: all.findLast(one => one.GetHealthFeedback !== undefined)?.GetHealthFeedback?.healthFeedback,
   })
 
+/** Encodes a response in advance, so that many commands can share it. */
+export const encodedResponse = (response: Sent<BatchedResponse>): Uint8Array => encodeDeclared([response])
+
 /** The maximum size of an id, and of the header of the id list. */
 const varintBytes = 10
 

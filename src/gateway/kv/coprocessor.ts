@@ -21,7 +21,7 @@ import type { Sent } from '../../kvproto/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
 import { checkTimestamp, refuse, Refused } from './region-errors.js'
-import { responseBytesMax, withRefusals } from './store-calls.js'
+import { responseBytesMax, rpcOf, withRefusals } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { readTsOf } from '../keys/txn-keys.js'
 import { readAt } from './txn-reading.js'
@@ -48,7 +48,7 @@ export function coprocessorCommands(
       const first = handedOver.get(caller)
       if (first !== undefined && handedOver.delete(caller)) resolve(first)
       else if (runs === undefined) refuse('this store has no coprocessor')
-      else runs.run(request, caller.call, resolve)
+      else runs.run(request, caller, resolve)
     })
 
   const runTask = withRefusals(
@@ -90,15 +90,20 @@ export class CallRuns {
 
   constructor(readonly service: Coprocessor) {}
 
-  run(request: CoprocessorRequest, call: CallContext | undefined, done: (result: CoprocessorResult) => void): void {
+  run(request: CoprocessorRequest, caller: Caller, done: (result: CoprocessorResult) => void): void {
+    const { call } = caller
     if (call?.isEnded === true) return done(err({ kind: 'DeadlineExceeded' }))
     const pending = call && this.#pendingOf(call)
     const entry: Cancellable = { cancel: undefined }
     pending?.add(entry)
-    entry.cancel = this.service.run(request, result => {
-      pending?.delete(entry)
-      done(result)
-    })
+    entry.cancel = this.service.run(
+      request,
+      result => {
+        pending?.delete(entry)
+        done(result)
+      },
+      rpcOf(caller),
+    )
   }
 
   #pendingOf(call: CallContext): InFlightSet<Cancellable> {

@@ -3,12 +3,13 @@
  * and encodes a successful result directly, with no decoded message and no promise, so a cached read is done before
  * `run` returns.
  *
- * The store runs each command once. If the result is not a plain success, the general path takes over with that result
+ * The store runs each command once. Unless it succeeds or admission refuses it, the general path takes over with that result
  * in place of its own first request, and does all error translation, paging and retrying. So the fast path must send
  * exactly the request that the general path would send first.
  *
  * It has no checks of its own. It calls those of the general path (request-checks.ts), and leaves it any command that they refuse.
  */
+import type { ServerError } from '../../common/errors.js'
 import type { Coprocessor, CoprocessorRequest } from '../../coprocessor/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -19,6 +20,7 @@ import type { Caller } from '../grpc/call.js'
 import { checkTxnKey } from '../keys/txn-keys.js'
 import { batchedCommands } from '../methods.js'
 import type { Command } from '../methods.js'
+import { encodedResponse } from './batch-message.js'
 import type { CommandResponse } from './batch-message.js'
 import { CallRuns, handedOver } from './coprocessor.js'
 import { FastCoprocessorRequest } from './fast-coprocessor.js'
@@ -26,7 +28,7 @@ import { delimited, FastReader, giveUp, unusual } from './fast-reader.js'
 import { batchRead, committed, locked, prewritten, rawRead, rawWritten, read, rolledBack } from './fast-responses.js'
 import { isPointCommand, pointRequestOf, snapshotAt } from './point-requests.js'
 import type { ParsedContext, PointRequest } from './point-requests.js'
-import { Refused } from './region-errors.js'
+import { Refused, regionErrorOut } from './region-errors.js'
 import { checkCommand } from './request-checks.js'
 import type { RunningRequests } from './running-requests.js'
 import { elapsedNs, rpcOf } from './store-calls.js'
@@ -72,6 +74,7 @@ export class FastPath {
   readonly #calls: StoreCalls
   readonly #running: RunningRequests
   readonly #coprocessor: CallRuns | undefined
+  #refusals: { readonly error?: ServerError; readonly byCommand: (Uint8Array | undefined)[] } = { byCommand: [] }
 
   constructor(
     options: StoreCallsOptions & { readonly coprocessor?: Coprocessor },
@@ -88,7 +91,7 @@ export class FastPath {
   // Hot path: measure changes with client-go raw get, client-go transactions.
   run(bytes: Uint8Array, caller: Caller, done: Done): void {
     const call = this.#parse(bytes, caller)
-    if (call?.name === 'Coprocessor') return this.#runCoprocessor(call, caller, done)
+    if (call?.name === 'Coprocessor') return this.#runCoprocessor(bytes, call, caller, done)
     const handler = call?.handler as RpcHandler<Name> | undefined
     if (call === undefined || handler === undefined || !this.#running.enter(caller)) return done(undefined)
     handler(
@@ -98,7 +101,9 @@ export class FastPath {
         // An empty response tells the client that a write may have happened. The general path must not get this result:
         // if it refused the command for lack of memory, the client would conclude that nothing was written.
         if (!result.ok && result.error.kind === 'Undetermined') return done({})
-        const response = result.ok ? (call.encode as Encode<Name>)(result.value, caller) : undefined
+        const response = result.ok
+          ? (call.encode as Encode<Name>)(result.value, caller)
+          : this.#overloaded(bytes, result.error)
         if (response === undefined) this.#calls.handOver(caller, call.name, result)
         done(response)
       },
@@ -106,14 +111,26 @@ export class FastPath {
     )
   }
 
-  #runCoprocessor({ parsed, request }: CoprocessorCall, caller: Caller, done: Done): void {
+  #runCoprocessor(bytes: Uint8Array, { parsed, request }: CoprocessorCall, caller: Caller, done: Done): void {
     if (this.#coprocessor === undefined || !this.#running.enter(caller)) return done(undefined)
-    this.#coprocessor.run(request, caller.call, result => {
+    this.#coprocessor.run(request, caller, result => {
       this.#running.leave(caller)
-      const response = result.ok ? parsed.encode(result.value, request.codec, caller) : undefined
+      const response = result.ok
+        ? parsed.encode(result.value, request.codec, caller)
+        : this.#overloaded(bytes, result.error)
       if (response === undefined) handedOver.set(caller, result)
       done(response)
     })
+  }
+
+  /** The response to a command that admission has refused. An overloaded store sends more of these than of any other. */
+  #overloaded(bytes: Uint8Array, error: ServerError): Uint8Array | undefined {
+    if (error.kind !== 'ServerIsBusy' || error.estimatedWaitMs === undefined) return undefined
+    if (this.#refusals.error !== error) this.#refusals = { error, byCommand: [] }
+    const command = new FastReader(bytes).small() >>> 3
+    return (this.#refusals.byCommand[command] ??= encodedResponse({
+      [rows[command]!.batch as string]: { regionError: regionErrorOut(error) },
+    }))
   }
 
   /** A bug in the parser is logged. Nothing has run by then, so the general path can still serve the command. */

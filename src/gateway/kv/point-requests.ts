@@ -84,7 +84,7 @@ const commands: Readonly<
   },
 }
 
-/** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the keyspace. */
+/** Fields of kvrpcpb.Context on which no result of the fast path depends: hints (see load-hints.ts), diagnostics and the keyspace. */
 const hints = [
   varint(Context.notFillCache),
   varint(Context.syncLog),

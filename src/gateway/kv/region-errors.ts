@@ -53,8 +53,12 @@ export function regionErrorOut(error: RegionError): Out {
     }
     case 'EpochNotMatch':
       return { message, epochNotMatch: { currentRegions: error.currentRegions.map(regionOut) } }
-    case 'ServerIsBusy':
-      return { message, serverIsBusy: { reason: error.reason, backoffMs: BigInt(Math.round(error.backoffMs)) } }
+    case 'ServerIsBusy': {
+      // client-go takes a refusal without an estimated wait for the sign of a slow store.
+      const { reason, backoffMs, estimatedWaitMs } = error
+      const busy = { reason, backoffMs: BigInt(Math.round(backoffMs)) }
+      return { message, serverIsBusy: estimatedWaitMs === undefined ? busy : { ...busy, estimatedWaitMs } }
+    }
     case 'StaleCommand':
       return { message, staleCommand: {} }
     case 'StoreNotMatch':

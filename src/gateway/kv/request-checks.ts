@@ -11,6 +11,7 @@ import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
 import { commandOf } from '../methods.js'
 import type { Command as Row } from '../methods.js'
+import { CommandHints } from './load-hints.js'
 import { refuse, Refused } from './region-errors.js'
 import { useV2Advice } from '../keys/key-view.js'
 import { wrongApiVersion } from '../keys/txn-keys.js'
@@ -63,6 +64,7 @@ export function checkedCommands<Commands extends object>(commands: Commands, cal
     const [keyField = ''] = Object.keys(row.keys)
     return withRefusals(inRegionError, async (request: Unusual, caller) => {
       const { context } = request
+      caller.hints ??= new CommandHints(context)
       checkCommand(calls, row, context, firstKeyIn((request as Readonly<Record<string, KeyField>>)[keyField]))
       checkFeatures(request)
       if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)

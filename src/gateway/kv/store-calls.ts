@@ -17,6 +17,7 @@ import type {
   RpcName,
   RpcResult,
 } from '../../wire/messages.js'
+import { rowOf } from '../../wire/requests.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
@@ -60,7 +61,7 @@ export const timeoutMsOf = (requestedMs: number): number =>
   requestedMs === 0 ? timeoutMsDefault : Math.min(requestedMs, timeoutMsMax)
 
 /** The handler context of a gRPC request. */
-export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
+export const rpcOf = ({ remote, arrivedAtMs, call, hints }: Caller): RpcHandlerContext => ({
   remote,
   identity: call?.identity,
   role: 'client',
@@ -68,6 +69,7 @@ export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext 
   features: 0n,
   arrivedAtMs,
   protocol: 'kvproto',
+  hints,
 })
 
 /** Nanoseconds since the request arrived. */
@@ -153,17 +155,23 @@ export class StoreCalls {
 
   /** Sends a request, retrying while the store is briefly unable to serve it. @throws Refused */
   async send<N extends RpcName>(name: N, request: Requests[N], caller: Caller): Promise<Responses[N]> {
-    const rpc = rpcOf(caller)
+    const { hints } = caller
+    const { priority } = rowOf(name)
+    // An import's stream may have been open for minutes, which is no waiting time.
+    const isImport = hints === undefined && priority === 'background'
+    const rpc = rpcOf(isImport ? { ...caller, arrivedAtMs: this.#nowMs } : caller)
     const busyUntilMs = this.#nowMs + busyMsMax
     for (;;) {
       const result = this.#takeHandedOver(name, caller) ?? (await this.#once(name, request, rpc))
       if (result.ok) {
+        if (hints !== undefined && priority !== 'exempt') hints.hasStarted = true
         checkTimestamp((result.value as { readonly errors?: readonly KeyError[] }).errors?.[0])
         return result.value
       }
       const { error } = result
+      // A request that admission has refused has had its wait.
       const waitMs =
-        error.kind === 'ServerIsBusy'
+        error.kind === 'ServerIsBusy' && error.estimatedWaitMs === undefined
           ? Math.max(1, error.backoffMs)
           : error.kind === 'MaxTimestampNotSynced'
             ? stepMs

@@ -17,7 +17,7 @@ const retryMs = 250
 
 /** Whether PD throttled the request. It also returns ServerIsBusy while it waits for the stores after a restart. */
 const isThrottled = (error: ServerError): boolean =>
-  error.kind === 'ServerIsBusy' && error.reason.includes('timestamps')
+  error.kind === 'ServerIsBusy' && (error.estimatedWaitMs !== undefined || error.reason.includes('timestamps'))
 
 export interface TsoSources {
   readonly env: Env

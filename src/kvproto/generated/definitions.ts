@@ -84,7 +84,7 @@ export const definitions: object = { "nested": {
   "RegionNotInitialized": {"fields":{"regionId":{"type":"uint64","id":1}}},
   "KeyNotInRegion": {"fields":{"key":{"type":"bytes","id":1},"regionId":{"type":"uint64","id":2},"startKey":{"type":"bytes","id":3},"endKey":{"type":"bytes","id":4}}},
   "EpochNotMatch": {"fields":{"currentRegions":{"rule":"repeated","type":"metapb.Region","id":1}}},
-  "ServerIsBusy": {"fields":{"reason":{"type":"string","id":1},"backoffMs":{"type":"uint64","id":2}}},
+  "ServerIsBusy": {"fields":{"reason":{"type":"string","id":1},"backoffMs":{"type":"uint64","id":2},"estimatedWaitMs":{"type":"uint32","id":3}}},
   "StaleCommand": {"fields":{}},
   "MaxTimestampNotSynced": {"fields":{}},
   "ProposalInMergingMode": {"fields":{"regionId":{"type":"uint64","id":1}}},

@@ -38,6 +38,7 @@ export interface EpochNotMatch {
 export interface ServerIsBusy {
   readonly reason: string
   readonly backoffMs: bigint
+  readonly estimatedWaitMs: number
 }
 
 export interface StaleCommand {

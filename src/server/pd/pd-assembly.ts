@@ -26,6 +26,7 @@ import { RequestTimings } from '../metrics/request-timings.js'
 import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
 import type { EventRequest } from '../events/event-service.js'
+import { RequestAdmission } from '../network/request-admission.js'
 import { RpcEndpoint } from '../network/rpc-endpoint.js'
 
 /** What a member needs from its host, which is a real process, a test or the simulator. */
@@ -59,6 +60,7 @@ export class PdAssembly {
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
   readonly timings: RequestTimings
+  readonly admission: RequestAdmission
   /** Set by `serve`, if the member keeps the event history. */
   events: EventService | undefined
   /** Set by `serve`. */
@@ -73,7 +75,10 @@ export class PdAssembly {
   constructor(place: PdPlace) {
     this.#place = place
     this.timings = new RequestTimings(place.env.clock)
-    this.#clients = new RpcEndpoint(servedBy('pd'), this.timings.timed)
+    this.admission = new RequestAdmission(place.env)
+    this.#clients = new RpcEndpoint(servedBy('pd'), (name, handler) =>
+      this.admission.admitted(name, this.timings.timed(name, handler)),
+    )
     this.#members = new RpcEndpoint(servedBy('pdPeer'), this.timings.timed)
   }
 
@@ -173,6 +178,7 @@ export class PdAssembly {
     this.node = createPdNode({
       ...options,
       env,
+      detectConditions: () => [...this.admission.poll(), ...(options.detectConditions?.() ?? [])],
       peerLinks: worsen?.(links) ?? links,
       openChannel: url => openChannel({ env, address: withoutScheme(url), hello: this.hello, secret }),
     })
@@ -227,7 +233,12 @@ export class PdAssembly {
   }
 
   metrics(): Record<string, number> {
-    return mergeMetrics([this.#links?.metrics(), this.timings.metrics(), this.#logBackup?.metrics()])
+    return mergeMetrics([
+      this.#links?.metrics(),
+      this.timings.metrics(),
+      this.admission.metrics(),
+      this.#logBackup?.metrics(),
+    ])
   }
   close(): Promise<void> {
     return this.#closers.run()

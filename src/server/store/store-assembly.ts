@@ -43,7 +43,7 @@ import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
 import { spoken } from '../../wire/features.js'
 import type { Feature } from '../../wire/features.js'
-import type { Hello, Responses, StoreMeta } from '../../wire/messages.js'
+import type { Hello, Responses, RpcName, StoreMeta } from '../../wire/messages.js'
 import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
 import { automaticChecks } from './automatic-checks.js'
@@ -58,6 +58,7 @@ import { savePdFacts } from './pd-facts.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
 import { RegistryCopy } from './registry-copy.js'
+import { RequestAdmission } from '../network/request-admission.js'
 import { RpcEndpoint } from '../network/rpc-endpoint.js'
 import { defaultSlowLogSettings } from '../metrics/slow-log.js'
 import type { SlowLogSettings } from '../metrics/slow-log.js'
@@ -109,6 +110,8 @@ export interface StorePlace
   readonly onServing?: () => void
   /** Lets the simulator add faults to the Raft links. */
   readonly worsen?: (links: RaftLinks) => RaftLinks
+  /** Lets the simulator charge CPU time for the requests that run. */
+  readonly metered?: (name: RpcName, handler: RpcHandler<RpcName>) => RpcHandler<RpcName>
 }
 
 /** The timeout of a call to PD. It can be short, because heartbeats are repeated anyway. */
@@ -120,6 +123,7 @@ const pdReconnectMs = 500
 export class StoreAssembly {
   readonly #place: StorePlace
   readonly latencies: LatencyRecorder
+  readonly admission: RequestAdmission
   readonly registry: RegistryCopy
   readonly #endpoint: RpcEndpoint
   readonly #incarnations = new Incarnations()
@@ -163,9 +167,11 @@ export class StoreAssembly {
       () => this.hello().nodeId as StoreId,
       place.slowLog ?? defaultSlowLogSettings,
     )
-    this.#endpoint = new RpcEndpoint(servedBy('store'), (name, handler) =>
-      this.latencies.timed(name, containedHandler(place.env, name, handler)),
-    )
+    this.admission = new RequestAdmission(containedEnv(place.env), () => this.resourceControl)
+    this.#endpoint = new RpcEndpoint(servedBy('store'), (name, handler) => {
+      const timed = this.latencies.timed(name, containedHandler(place.env, name, handler))
+      return this.admission.admitted(name, place.metered?.(name, timed) ?? timed)
+    })
   }
 
   readonly hello = (): Hello => ({
@@ -517,7 +523,7 @@ export class StoreAssembly {
       links: worsen?.(links) ?? links,
       pd: adapter,
       topology,
-      detectConditions: this.#place.detectConditions,
+      detectConditions: () => [...this.admission.poll(), ...(this.#place.detectConditions?.() ?? [])],
       checksum,
       bulkChannel: to => directory.bulkChannel(to),
       evaluator: rawEvaluator,
@@ -539,7 +545,9 @@ export class StoreAssembly {
 
   metrics(): Readonly<Record<string, number>> {
     return mergeMetrics(
-      [this.store, this.txns, this.#links, this.#checks, this.logBackup, this.latencies].map(part => part?.metrics()),
+      [this.store, this.txns, this.#links, this.#checks, this.logBackup, this.latencies, this.admission].map(part =>
+        part?.metrics(),
+      ),
     )
   }
 

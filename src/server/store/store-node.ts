@@ -374,6 +374,7 @@ export class StoreNode implements StorePageSource {
       reads: () => assembly.txns,
     })
     this.#closers.add(() => coprocessor.close())
+    const scans = assembly.admission.scans(coprocessor, () => coprocessor.isBacklogged)
     assembly.latencies.load = () => ({
       process: processLoad(),
       coprocessor: coprocessorLoad(coprocessor.metrics()),
@@ -399,7 +400,7 @@ export class StoreNode implements StorePageSource {
     this.#server = await assembly
       .listen(settings.address, {
         budgets: settings.budgets,
-        handlers: { ...handlers, ...this.#processHandlers(assembly, coprocessor, exports, external) },
+        handlers: { ...handlers, ...this.#processHandlers(assembly, scans, exports, external) },
       })
       .catch((error: unknown) => {
         throw new StartupError(
@@ -423,7 +424,7 @@ export class StoreNode implements StorePageSource {
         log: this.#options.log,
         settings,
         address: this.address,
-        coprocessor,
+        coprocessor: scans,
         tls: this.#tls,
         folder,
         exports,

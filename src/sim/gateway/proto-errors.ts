@@ -45,8 +45,15 @@ export function regionErrorOf(error: errorpb.Error, regionId: RegionId, keys: Cl
   if (notLeader) return { kind: 'NotLeader', regionId, leader: notLeader.leader && peerOf(notLeader.leader) }
   if (epochNotMatch)
     return { kind: 'EpochNotMatch', currentRegions: epochNotMatch.currentRegions.map(one => regionOf(one, keys)) }
-  if (serverIsBusy)
-    return { kind: 'ServerIsBusy', reason: serverIsBusy.reason, backoffMs: Number(serverIsBusy.backoffMs) }
+  if (serverIsBusy) {
+    const { reason, backoffMs, estimatedWaitMs } = serverIsBusy
+    return {
+      kind: 'ServerIsBusy',
+      reason,
+      backoffMs: Number(backoffMs),
+      ...(estimatedWaitMs > 0 && { estimatedWaitMs }),
+    }
+  }
   if (diskFull) return { kind: 'DiskFull', storeIds: [], reason: diskFull.reason }
   if (error.regionNotFound ?? error.mismatchPeerId) return { kind: 'RegionNotFound', regionId }
   if (error.storeNotMatch) {

@@ -70,7 +70,10 @@ export class HealthMonitor {
     const { shared, disk, handOver } = this.#ports
     const { conditions, disks } = shared
     const vitals = this.#measure(stats)
-    const signs = [...signsOf(vitals), ...(shared.deps.detectConditions?.() ?? [])]
+    const reported = shared.deps.detectConditions?.() ?? []
+    // The round trips of an overloaded store include the waits for its own event loop, which say nothing about its links.
+    const isOverloaded = [...reported, ...conditions.active].some(({ kind }) => kind === 'overloaded')
+    const signs = [...signsOf(isOverloaded ? { ...vitals, quorumRttMs: 0 } : vitals), ...reported]
     const { begun, ended } = conditions.poll(signs, storeLimits.pollMs)
     const { active } = conditions
     this.#log(active, vitals)

@@ -21,7 +21,7 @@ import type { ServerParts } from './server-parts.js'
 import { Tunnels } from './tunnel.js'
 import { Turns } from './turns.js'
 import { UnfinishedFrames } from '../memory/partial-frames.js'
-import { WorkClock } from './work-clock.js'
+import { WorkClock } from '../../common/flow/work-clock.js'
 import { WriterPool } from '../memory/writer-pool.js'
 
 export interface RpcServerOptions {

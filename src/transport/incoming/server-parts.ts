@@ -15,7 +15,7 @@ import type { Tunnels } from './tunnel.js'
 import type { Compression } from '../segments/compression.js'
 import type { Schedulable, Turns } from './turns.js'
 import type { UnfinishedFrames } from '../memory/partial-frames.js'
-import type { WorkClock } from './work-clock.js'
+import type { WorkClock } from '../../common/flow/work-clock.js'
 import type { WriterPool } from '../memory/writer-pool.js'
 
 /** What the connections of one server share. */

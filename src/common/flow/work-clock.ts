@@ -1,4 +1,4 @@
-import type { Clock } from '../../common/env.js'
+import type { Clock } from '../env.js'
 
 /** The CPU time is read only if this long has passed since the last clock reading, because it costs a system call. */
 const gapMsMin = 0.25

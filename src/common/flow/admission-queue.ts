@@ -1,0 +1,268 @@
+/**
+ * Admission by waiting time, for both protocols, on stores and on PD.
+ *
+ * A server that runs every request as it reads it has its queue in the sockets, where it can neither measure the wait nor choose what
+ * runs next. Under overload, every request is then served just after its client has given up. So requests run at once only for a slice of
+ * each event-loop iteration. The rest wait here, which is cheap, and the event loop keeps reading its sockets and serving Raft.
+ *
+ * Keyspaces and resource groups get the working time by their weights, and within each, connections take turns. As in CoDel, a long
+ * wait alone is no overload: a burst, a pause or a closed loop causes one too, and then requests wait for as long as their deadlines
+ * allow. A share is overloaded when the wait stays long and the queue does not stop growing. Its requests then wait only briefly, so that
+ * those that do run are still of use, and the oldest are refused. A refused request has not begun, so its outcome is never unknown.
+ */
+import type { Env, Timer } from '../env.js'
+import type { ServerError } from '../errors.js'
+import { knob, knobValues } from '../knobs.js'
+import type { KnobValues } from '../knobs.js'
+import { err } from '../result.js'
+import type { Result } from '../result.js'
+import type { Priority } from './priority.js'
+import { WaitingShare } from './waiting-share.js'
+import type { Ticket } from './waiting-share.js'
+import { WorkClock } from './work-clock.js'
+
+const knobs = {
+  /** The working time of an event-loop iteration after which requests wait. Half as much is then spent on them in each iteration. */
+  sliceUs: knob('admission.slice-us', { usual: 4_000, least: 400 }),
+  /** An iteration is timed from this request on, so that a lightly loaded server times few. */
+  untimedRequests: knob('admission.untimed-requests', { usual: 16, least: 0 }),
+  /** The requests that run between two readings of the clock. */
+  batchRequests: knob('admission.batch-requests', { usual: 8, least: 1 }),
+}
+
+export const admissionLimits = {
+  /** The longest wait in an overloaded share. */
+  overloadedWaitMs: { background: 100, new: 250, continuing: 1_000, finishing: Infinity, exempt: Infinity },
+  /** A request is refused when less than a quarter of its time limit is left, or less than this. It could not finish in time. */
+  reserveMsMax: 1_000,
+  /** A request that has waited this long before it is dispatched is part of a backlog. */
+  lagMs: 20,
+  /** Waits are checked this often, and overload is decided once in a period. */
+  sweepMs: 10,
+  periodMs: 250,
+  /** The requests that may wait in one share. Their memory counts against the limits of their protocol. */
+  waitingMax: 65_536,
+  /** Keyspaces and groups beyond this number wait in one share. */
+  sharesMax: 256,
+} as const
+
+/** All background work is one share. Its weight is that of a resource group with the lowest priority. */
+export const backgroundShare = { share: -1, weight: 1 } as const
+/** The weight of a keyspace, which is that of a resource group with the default priority. */
+export const usualWeight = 8
+const overflowShare = -2
+/** The least that a request counts for, in ms. It bounds a slice if the clock stands still. */
+const requestMsMin = 0.001
+/** After a batch that took this long, the clock is read after each request. */
+const slowBatchMs = 0.5
+
+type Refusal = Result<never, ServerError>
+const expired: Refusal = err({ kind: 'DeadlineExceeded' })
+
+// Hot path: measure changes with bench get, client-go raw get.
+export class AdmissionQueue {
+  readonly #env: Env
+  readonly #isBlocked: (() => boolean) | undefined
+  readonly #knobs: KnobValues<typeof knobs>
+  readonly #work: WorkClock
+  readonly #shares = new Map<string | number, WaitingShare>()
+  #length = 0
+  /** The `usedMs` of the share that ran last. A share that was empty starts from here, so it cannot save up time. */
+  #usedMs = 0
+  #isDrainDue = false
+  #timer: Timer | undefined
+  #sweptAtMs = 0
+  #periodFromMs = 0
+  #refusal: { readonly waitMs: number; readonly result: Refusal } | undefined
+
+  /** The state of `mayRun`. */
+  #arrivedAtMs = 0
+  #nowMs = 0
+  #unclocked = 0
+  #untimed = 0
+  #isTiming = false
+  #timedFromMs = 0
+
+  /** The longest wait at the last check. */
+  waitMs = 0
+  readonly refused: Record<Priority, number> = { background: 0, new: 0, continuing: 0, finishing: 0, exempt: 0 }
+  expired = 0
+  /** The number of periods in which some request had waited for the least of `overloadedWaitMs`. */
+  slowPeriods = 0
+  #isSlowPeriod = false
+
+  /** @param isBlocked  for a queue in front of something other than the event loop: whether that has no capacity now */
+  constructor(env: Env, isBlocked?: () => boolean) {
+    this.#env = env
+    this.#isBlocked = isBlocked
+    this.#knobs = knobValues(knobs, env.knobs)
+    this.#work = new WorkClock(env.clock)
+  }
+
+  get length(): number {
+    return this.#length
+  }
+
+  /** Whether the event loop has time for a request now. If not, the caller adds it. */
+  mayRun(arrivedAtMs: number, timeoutMs: number): boolean {
+    if (this.#length > 0) return false
+    this.#untimed++
+    if (arrivedAtMs !== this.#arrivedAtMs || ++this.#unclocked >= this.#knobs.batchRequests) {
+      this.#arrivedAtMs = arrivedAtMs
+      this.#unclocked = 0
+      this.#nowMs = this.#env.clock.monotonicMs()
+      if (this.#isSliceSpent()) return false
+    }
+    const waitedMs = this.#nowMs - arrivedAtMs
+    return waitedMs < admissionLimits.lagMs && waitedMs < timeoutMs
+  }
+
+  #isSliceSpent(): boolean {
+    if (this.#isTiming) return 1_000 * (this.#work.now() - this.#timedFromMs) >= this.#knobs.sliceUs
+    if (this.#untimed < this.#knobs.untimedRequests) return false
+    this.#isTiming = true
+    this.#timedFromMs = this.#work.now()
+    this.#env.defer(this.#endTiming)
+    return false
+  }
+
+  readonly #endTiming = (): void => {
+    this.#isTiming = false
+    this.#untimed = 0
+  }
+
+  /** Queues a request. If it could not wait long enough, it is refused before this returns. */
+  add(ticket: Ticket): void {
+    const share = this.#shareOf(ticket)
+    const isFull = share.length >= admissionLimits.waitingMax
+    if (isFull || ticket.waitMsMax < Infinity) {
+      const waitMs = ticket.arrivedAtMs - (share.aheadOf(ticket) ?? ticket).arrivedAtMs
+      if (isFull || waitMs > ticket.waitMsMax) return this.#refuse(ticket, waitMs)
+    }
+    if (share.length === 0) share.usedMs = Math.max(share.usedMs, this.#usedMs)
+    share.push(ticket)
+    this.#length++
+    if (this.#isBlocked === undefined) this.wake()
+    if (this.#timer !== undefined) return
+    this.#periodFromMs = this.#env.clock.monotonicMs()
+    this.#timer = this.#env.setTimer(admissionLimits.sweepMs, this.#onTimer)
+  }
+
+  /** Runs waiting requests at the end of this event-loop iteration. Without this call, a blocked queue is checked at each sweep. */
+  wake(): void {
+    if (this.#isDrainDue || this.#length === 0) return
+    this.#isDrainDue = true
+    this.#env.defer(this.#drain)
+  }
+
+  #shareOf(ticket: Ticket): WaitingShare {
+    const known = this.#shares.get(ticket.share)
+    if (known !== undefined) return known
+    const key = this.#shares.size < admissionLimits.sharesMax ? ticket.share : overflowShare
+    if (!this.#shares.has(key)) this.#shares.set(key, new WaitingShare())
+    return this.#shares.get(key)!
+  }
+
+  readonly #drain = (): void => {
+    this.#isDrainDue = false
+    const { clock } = this.#env
+    if (clock.monotonicMs() - this.#sweptAtMs >= admissionLimits.sweepMs) this.#sweep()
+    let [atMs, spentMs, batch] = [this.#work.now(), 0, 1]
+    // A request that finds no capacity after all is added again. It must wait for the next check.
+    for (let left = this.#length; left > 0 && this.#length > 0 && this.#isBlocked?.() !== true; ) {
+      const share = this.#nextShare()
+      const count = this.#runBatch(share, Math.min(batch, left), clock.monotonicMs())
+      const endMs = this.#work.now()
+      const tookMs = Math.max(endMs - atMs, count * requestMsMin)
+      this.#usedMs = share.usedMs
+      share.usedMs += tookMs / share.weight
+      left -= count
+      atMs = endMs
+      spentMs += tookMs
+      batch = tookMs < slowBatchMs ? this.#knobs.batchRequests : 1
+      if (2_000 * spentMs >= this.#knobs.sliceUs) return this.wake()
+    }
+  }
+
+  #nextShare(): WaitingShare {
+    let next: WaitingShare | undefined
+    for (const share of this.#shares.values())
+      if (share.length > 0 && (next === undefined || share.usedMs < next.usedMs)) next = share
+    return next!
+  }
+
+  /** @returns the number of requests that have left the queue, at least one */
+  #runBatch(share: WaitingShare, most: number, nowMs: number): number {
+    let count = 0
+    do {
+      const ticket = share.shift()
+      const waitMs = nowMs - ticket.arrivedAtMs
+      this.#length--
+      if (waitMs >= lastStartMs(ticket)) this.#refuse(ticket, waitMs)
+      else ticket.run()
+    } while (++count < most && share.length > 0 && this.#isBlocked?.() !== true)
+    return count
+  }
+
+  readonly #onTimer = (): void => {
+    const { periodMs, sweepMs } = admissionLimits
+    try {
+      this.#sweep()
+      if (this.#sweptAtMs - this.#periodFromMs >= periodMs) this.#endPeriod()
+      if (this.#isBlocked?.() === false) this.wake()
+    } finally {
+      // While the queue drains, it sweeps by itself.
+      const delayMs = this.#isBlocked === undefined ? periodMs : sweepMs
+      this.#timer = this.#shares.size === 0 ? undefined : this.#env.setTimer(delayMs, this.#onTimer)
+    }
+  }
+
+  /** A period counts once however long it took, so that a pause of the process is not taken for a lasting overload. */
+  #endPeriod(): void {
+    this.#periodFromMs = this.#sweptAtMs
+    if (this.#isSlowPeriod) this.slowPeriods++
+    this.#isSlowPeriod = false
+    for (const [key, share] of this.#shares) if (!share.endPeriod()) this.#shares.delete(key)
+  }
+
+  /** Refuses the requests that have waited too long. Background work gives way to an overload of any share. */
+  #sweep(): void {
+    const nowMs = (this.#sweptAtMs = this.#env.clock.monotonicMs())
+    const { overloadedWaitMs } = admissionLimits
+    const shares = [...this.#shares]
+    const isAnyOverloaded = shares.some(([, share]) => share.isOverloaded)
+    let longestMs = 0
+    for (const [key, share] of shares) {
+      const isOverloaded = key === backgroundShare.share ? isAnyOverloaded : share.isOverloaded
+      const removed = share.remove(nowMs, ticket => {
+        const waitMs = nowMs - ticket.arrivedAtMs
+        if (key !== backgroundShare.share) longestMs = Math.max(longestMs, waitMs)
+        return waitMs >= lastStartMs(ticket) || (isOverloaded && waitMs >= overloadedWaitMs[ticket.priority])
+      })
+      this.#length -= removed.length
+      for (const ticket of removed) this.#refuse(ticket, nowMs - ticket.arrivedAtMs)
+    }
+    this.waitMs = longestMs
+    this.#isSlowPeriod ||= longestMs >= overloadedWaitMs.background
+  }
+
+  #refuse(ticket: Ticket, exactMs: number): void {
+    if (exactMs >= ticket.timeoutMs) {
+      this.expired++
+      return ticket.refuse(expired)
+    }
+    this.refused[ticket.priority]++
+    // The rounding lets many requests share one error, and its encoding.
+    const waitMs = exactMs < 100 ? Math.max(1, Math.ceil(exactMs)) : 50 * Math.ceil(exactMs / 50)
+    if (this.#refusal?.waitMs !== waitMs) {
+      const reason = `overloaded: requests wait ${waitMs} ms`
+      const backoffMs = Math.min(waitMs, admissionLimits.overloadedWaitMs.new)
+      this.#refusal = { waitMs, result: err({ kind: 'ServerIsBusy', reason, backoffMs, estimatedWaitMs: waitMs }) }
+    }
+    ticket.refuse(this.#refusal.result)
+  }
+}
+
+/** The wait after which a request is no longer started. */
+const lastStartMs = ({ timeoutMs, waitMsMax }: Ticket): number =>
+  Math.min(waitMsMax, timeoutMs - Math.min(timeoutMs / 4, admissionLimits.reserveMsMax))

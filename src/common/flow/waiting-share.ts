@@ -1,0 +1,173 @@
+import type { ServerError } from '../errors.js'
+import type { Result } from '../result.js'
+import type { Priority } from './priority.js'
+
+/** A request that waits to be admitted. Exactly one of `run` and `refuse` is called. */
+export interface Ticket {
+  readonly priority: Priority
+  /** The keyspace or resource group that it counts for, and that one's weight. */
+  readonly share: string | number
+  readonly weight: number
+  /** Its connection. */
+  readonly client: string
+  readonly arrivedAtMs: number
+  /** Its time limit, from its arrival. */
+  readonly timeoutMs: number
+  /** A longer wait is a sign of overload, if the queue does not shrink. */
+  readonly patienceMs: number
+  /** After this wait it is refused, whether or not the server is overloaded. */
+  readonly waitMsMax: number
+  readonly run: () => void
+  readonly refuse: (refusal: Result<never, ServerError>) => void
+  /** The next request of the same connection. Only the queue uses it. */
+  next: Ticket | undefined
+}
+
+interface Line {
+  first: Ticket
+  last: Ticket
+}
+
+/** Requests of one priority. Connections take turns, and the requests of each keep their order. */
+class Lines {
+  readonly #byClient = new Map<string, Line>()
+  /** The lines from `#at` on have their turn next. A line that has had its turn joins the end. */
+  #turns: Line[] = []
+  #at = 0
+
+  get next(): Ticket | undefined {
+    return this.#turns[this.#at]?.first
+  }
+
+  firstOf(client: string): Ticket | undefined {
+    return this.#byClient.get(client)?.first
+  }
+
+  push(ticket: Ticket): void {
+    const line = this.#byClient.get(ticket.client)
+    if (line !== undefined) line.last = line.last.next = ticket
+    else {
+      const fresh = { first: ticket, last: ticket }
+      this.#byClient.set(ticket.client, fresh)
+      this.#turns.push(fresh)
+    }
+  }
+
+  /** Removes `next`, which must exist. */
+  shift(): Ticket {
+    const line = this.#turns[this.#at++]!
+    const ticket = line.first
+    if (this.#advance(line)) this.#turns.push(line)
+    if (this.#at >= 256 && 2 * this.#at >= this.#turns.length) this.#turns = this.#turns.slice(this.#takeAt())
+    return ticket
+  }
+
+  /** Moves requests from the front of each line to `removed`, for as long as they pass the test. */
+  remove(test: (ticket: Ticket) => boolean, removed: Ticket[]): void {
+    this.#turns = this.#turns.slice(this.#takeAt()).filter(line => {
+      while (test(line.first)) {
+        removed.push(line.first)
+        if (!this.#advance(line)) return false
+      }
+      return true
+    })
+  }
+
+  #takeAt(): number {
+    const at = this.#at
+    this.#at = 0
+    return at
+  }
+
+  /** @returns false if the line is now empty */
+  #advance(line: Line): boolean {
+    const { first } = line
+    const { next } = first
+    // A request that has reached the old generation would otherwise keep all later ones alive.
+    first.next = undefined
+    if (next === undefined) this.#byClient.delete(first.client)
+    else line.first = next
+    return next !== undefined
+  }
+}
+
+/** A later step of a transaction goes before new work, unless that has waited this much longer. */
+const headStartMs = 1_000
+/** A share is overloaded after this many bad periods in a row, and until this many in a row have had no refusal. */
+const badPeriodsMin = 3
+const calmPeriodsMin = 4
+/** A queue grows if arrivals exceed the requests that ran by this factor. That of a closed loop does not. */
+const growthFactor = 1.2
+/** A longer queue may have filled its clients' windows, so that it grows where the server cannot see it. */
+const longQueue = 2_048
+
+/** The waiting requests of one keyspace or resource group, and the verdict on whether it sends more than its share can serve. */
+export class WaitingShare {
+  readonly #started = new Lines()
+  readonly #fresh = new Lines()
+  length = 0
+  weight = 1
+  /** The working time of its requests, divided by its weight. The share with the least runs next. */
+  usedMs = 0
+  isOverloaded = false
+  /** What has happened in the current period. */
+  #arrived = 0
+  #ran = 0
+  #refused = 0
+  #wasImpatient = false
+  #badPeriods = 0
+  #calmPeriods = 0
+
+  /** The oldest request of the same connection and priority. */
+  aheadOf(ticket: Ticket): Ticket | undefined {
+    return this.#linesOf(ticket).firstOf(ticket.client)
+  }
+
+  push(ticket: Ticket): void {
+    this.length++
+    this.#arrived++
+    this.weight = ticket.weight
+    this.#linesOf(ticket).push(ticket)
+  }
+
+  /** Removes the request whose turn it is. The share must not be empty. */
+  shift(): Ticket {
+    const [started, fresh] = [this.#started.next, this.#fresh.next]
+    const isStarted = started !== undefined && started.arrivedAtMs - headStartMs <= (fresh?.arrivedAtMs ?? Infinity)
+    this.length--
+    this.#ran++
+    return (isStarted ? this.#started : this.#fresh).shift()
+  }
+
+  /** Removes the requests that have waited too long. The test also sees the oldest request that stays in each line. */
+  remove(nowMs: number, isOver: (ticket: Ticket) => boolean): Ticket[] {
+    const removed: Ticket[] = []
+    const test = (ticket: Ticket): boolean => {
+      this.#wasImpatient ||= nowMs - ticket.arrivedAtMs > ticket.patienceMs
+      return isOver(ticket)
+    }
+    this.#started.remove(test, removed)
+    this.#fresh.remove(test, removed)
+    this.length -= removed.length
+    this.#refused += removed.length
+    return removed
+  }
+
+  /** @returns false if the share is idle, and can be forgotten */
+  endPeriod(): boolean {
+    const isGrowing = this.#arrived > (this.length >= longQueue ? 1 / growthFactor : growthFactor) * this.#ran
+    const isBad = this.#wasImpatient && (isGrowing || (this.#refused > 0 && this.#arrived > this.#ran))
+    this.#badPeriods = isBad ? this.#badPeriods + 1 : 0
+    this.#calmPeriods = this.#refused === 0 && !isBad ? this.#calmPeriods + 1 : 0
+    if (this.#badPeriods >= badPeriodsMin) this.isOverloaded = true
+    if (this.#calmPeriods >= calmPeriodsMin) this.isOverloaded = false
+    const isActive = this.isOverloaded || this.length + this.#arrived > 0
+    this.#arrived = this.#ran = this.#refused = 0
+    this.#wasImpatient = false
+    return isActive
+  }
+
+  #linesOf({ priority }: Ticket): Lines {
+    return priority === 'new' || priority === 'background' ? this.#fresh : this.#started
+  }
+}

@@ -1,0 +1,277 @@
+// Admission by waiting time, on a simulated machine whose requests cost CPU time.
+import t from 'tap'
+import type { ResourceControl } from '../../../src/common/cluster/resource-control.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
+import type { ServerError } from '../../../src/common/errors.js'
+import { KeyCodec } from '../../../src/common/keys/key-codec.js'
+import { ok } from '../../../src/common/result.js'
+import type { CoprocessorRequest, CoprocessorResult } from '../../../src/coprocessor/api.js'
+import { wireKey } from '../../../src/rawkv/codec.js'
+import { RequestAdmission } from '../../../src/server/network/request-admission.js'
+import { SimRandom } from '../../../src/sim/random.js'
+import { Scheduler } from '../../../src/sim/scheduler.js'
+import { SimNode } from '../../../src/sim/sim-env.js'
+import type { SimEnv, SimWorld } from '../../../src/sim/sim-env.js'
+import { Trace } from '../../../src/sim/trace.js'
+import type { ReadHints, RpcHandler, RpcHandlerContext } from '../../../src/transport/api.js'
+import { noExtras } from '../../../src/wire/context.js'
+import type { RequestExtras, Requests, RpcName } from '../../../src/wire/messages.js'
+
+interface Load {
+  readonly name?: RpcName
+  readonly timeoutMs?: number
+  readonly keyspace?: number
+  readonly extras?: Partial<RequestExtras>
+  readonly fields?: () => object
+  readonly rpc?: Partial<RpcHandlerContext>
+  /** Makes it a kvproto request. */
+  readonly hints?: Partial<ReadHints>
+}
+
+interface Call {
+  readonly startMs: number
+  endMs: number
+  hasRun: boolean
+  error: ServerError | undefined
+}
+
+/** It serves 200 requests a second. */
+class Server {
+  readonly scheduler: Scheduler
+  readonly node: SimNode
+  readonly env: SimEnv
+  readonly admission: RequestAdmission
+
+  constructor(control?: ResourceControl) {
+    const random = new SimRandom(1, 'admission')
+    const scheduler = (this.scheduler = new Scheduler(random.fork('scheduler')))
+    const onCrash = (_node: SimNode, error: unknown): never => {
+      throw error
+    }
+    const world = { scheduler, random, trace: new Trace(undefined), networkOf: () => ({}), onCrash }
+    this.node = new SimNode(world as unknown as SimWorld, 'server')
+    this.env = this.node.boot()
+    this.admission = new RequestAdmission(this.env, control && (() => control))
+  }
+
+  send(load: Load, done?: () => void): Call {
+    const { name = 'RawGet', timeoutMs = 3_000, keyspace = 0, extras, hints } = load
+    const call: Call = { startMs: this.scheduler.now, endMs: Infinity, hasRun: false, error: undefined }
+    const handler: RpcHandler<RpcName> = (_request, respond) => {
+      call.hasRun = true
+      this.node.charge(5)
+      respond(ok({}))
+    }
+    const key = wireKey(keyspace, utf8('k'))
+    const context = { timeoutMs, extras: extras && { ...noExtras, ...extras } }
+    const request = { context, key, keys: [key], ...load.fields?.() } as unknown as Requests[RpcName]
+    const read = (withGroup: boolean): ReadHints => ({
+      ...{ isRetry: false, busyThresholdMs: 0, group: '', priority: 0, source: '', ...hints },
+      ...(!withGroup && { group: '', source: '' }),
+    })
+    this.env.post(0, () => {
+      const rpc = { ...this.rpc(), ...(hints && { protocol: 'kvproto' as const, hints: { hasStarted: false, read } }) }
+      const respond: Parameters<typeof handler>[1] = result => {
+        call.endMs = this.scheduler.now
+        call.error = result.ok ? undefined : result.error
+        done?.()
+      }
+      this.admission.admitted(name, handler)(request, respond, { ...rpc, ...load.rpc })
+    })
+    return call
+  }
+
+  rpc(): RpcHandlerContext {
+    return { remote: 'a', role: 'client', nodeId: 0, features: 0n, arrivedAtMs: this.env.clock.monotonicMs() }
+  }
+
+  /** An open loop, from now on. @returns its calls, once it has run */
+  offer(perSecond: number, forMs: number, load: Load = {}): Call[] {
+    const calls: Call[] = []
+    for (let atMs = 0; atMs < forMs; atMs += 1_000 / perSecond)
+      this.scheduler.after(atMs, () => calls.push(this.send(load)))
+    return calls
+  }
+
+  run(ms = Infinity): void {
+    for (const untilMs = this.scheduler.now + ms; this.scheduler.step(untilMs); );
+  }
+}
+
+const failed = (calls: readonly Call[]): Call[] => calls.filter(({ error }) => error !== undefined)
+/** The calls that succeeded a second, from the fourth second to the eighth. */
+const rateOf = (calls: readonly Call[]): number =>
+  calls.filter(({ error, endMs }) => error === undefined && endMs >= 4_000 && endMs < 8_000).length / 4
+const longestMs = (calls: readonly Call[]): number => Math.max(...calls.map(({ startMs, endMs }) => endMs - startMs))
+const enforced: ResourceControl = { isEnforced: true, background: [{ group: 'default', jobTypes: ['stats'] }] }
+
+t.test('four times the capacity: requests run soon or are refused, and the server recovers at once', async t => {
+  for (const load of [{}, { hints: {}, timeoutMs: 30_000 }, { name: 'Tso' }, { name: 'GetRegion' }] as const) {
+    const server = new Server()
+    const calls = server.offer(800, 8_000, load)
+    server.run(7_000)
+    server.admission.poll()
+    server.run(1_000)
+    t.match(server.admission.poll(), [{ kind: 'overloaded', detail: /refused/ }])
+    const later = server.offer(140, 3_000, load)
+    server.run()
+    t.ok(rateOf(calls) >= 195, `${rateOf(calls)} a second`)
+    t.ok(longestMs(calls.filter(({ startMs }) => startMs > 4_000)) < ('name' in load ? 1_100 : 300))
+    t.ok(
+      failed(calls).every(
+        ({ hasRun, error }) => !hasRun && error?.kind === 'ServerIsBusy' && error.estimatedWaitMs! > 0,
+      ),
+    )
+    t.same(failed(later.filter(({ startMs }) => startMs > 9_000)), [])
+    t.equal(server.scheduler.pending, 0, 'no timer is left')
+    const metrics = Object.entries(server.admission.metrics()).filter(([, value]) => value > 0)
+    t.match(metrics, [[/^admission_refused_total/, failed(calls).length + failed(later).length]])
+  }
+})
+
+t.test('a burst that fits its deadlines, a closed loop and a pause cause no refusal', async t => {
+  for (const load of [{ timeoutMs: 30_000 }, { timeoutMs: 30_000, hints: {} }]) {
+    const burst = new Server()
+    const calls = burst.offer(10_000, 500, load)
+    burst.run()
+    t.same([calls.length, failed(calls).length], [5_000, 0])
+
+    const closed = new Server()
+    const made: Call[] = []
+    const loop = (): void => {
+      if (closed.scheduler.now < 12_000) made.push(closed.send(load, loop))
+    }
+    for (let client = 0; client < 400; client++) loop()
+    closed.run(5_000)
+    closed.node.pause()
+    closed.run(2_000)
+    closed.node.resume()
+    closed.run()
+    t.ok(longestMs(made) > 3_900 && failed(made).length === 0)
+  }
+})
+
+t.test('a request that has expired, or is about to, does not run', async t => {
+  const server = new Server()
+  const late = server.send({ name: 'KvGet', timeoutMs: 10, rpc: { arrivedAtMs: server.env.clock.monotonicMs() - 15 } })
+  server.run()
+  t.match(late, { hasRun: false, error: { kind: 'DeadlineExceeded' } })
+  const calls = server.offer(100_000, 4, { timeoutMs: 1_000 })
+  server.run()
+  t.ok(longestMs(calls.filter(({ hasRun }) => hasRun)) < 900)
+  t.ok(failed(calls).length > 200 && failed(calls).every(({ hasRun }) => !hasRun))
+})
+
+t.test('background work is refused first, then new transactions; other work passes', async t => {
+  const server = new Server(enforced)
+  const flood = server.offer(800, 8_000, { name: 'KvGet', hints: {}, fields: () => ({ at: { ts: tsAgo(0) } }) })
+  const tsAgo = (ms: number): bigint => BigInt(server.env.clock.wallMs() - ms) << 18n
+  const passing: Record<string, Load> = {
+    commit: { name: 'KvCommit' },
+    rollback: { name: 'KvBatchRollback' },
+    'lock resolution': { name: 'KvCheckTxnStatus' },
+    'health check': { name: 'Ping' },
+    "a store's request": { rpc: { role: 'store' } },
+    'second read': { name: 'KvGet', extras: { continues: true } },
+    'second lock': { name: 'KvPessimisticLock', hints: {}, fields: () => ({ isFirstLock: false }) },
+    'pessimistic prewrite': { name: 'KvPrewrite', fields: () => ({ mutations: [], forUpdateTs: 1n }) },
+    "client-go's second read": { name: 'KvGet', hints: {}, fields: () => ({ at: { ts: tsAgo(300) } }) },
+  }
+  const background: Record<string, Load> = {
+    'by its row': { name: 'KvScanLock' },
+    'by its priority': { extras: { priority: 'low' } },
+    'by its task type': { hints: { group: 'g', source: 'internal_stats' } },
+  }
+  const offered = (loads: Record<string, Load>, rate: number): [string, Call[]][] =>
+    Object.entries(loads).map(([what, load]) => [what, server.offer(rate, 8_000, load)])
+  const [passed, yielded] = [offered(passing, 5), offered(background, 50)]
+  const retried = server.offer(20, 8_000, { ...passing["client-go's second read"], hints: { isRetry: true } })
+  server.run()
+  for (const [what, calls] of passed) t.same(failed(calls), [], what)
+  t.ok(
+    yielded.reduce((sum, [, calls]) => sum + rateOf(calls), 0) < 25,
+    'a ninth of the time is left to background work',
+  )
+  t.ok(rateOf(flood) > 100)
+  t.ok(failed(retried).length > 40, 'a retry is old without having been served')
+})
+
+t.test('keyspaces, groups and connections share a server', async t => {
+  const ratesOf = (loads: readonly (readonly [number, Load])[], control?: ResourceControl): number[] => {
+    const server = new Server(control)
+    const all = loads.map(([rate, load]) => server.offer(rate, 8_000, load))
+    server.run()
+    return all.map(calls => 10 * Math.round(rateOf(calls) / 10))
+  }
+  const group = (name: string, priority: number): Load => ({ hints: { group: name, priority } })
+  const floods = [
+    [1_200, group('a', 16)],
+    [400, group('b', 1)],
+  ] as const
+  t.same(
+    ratesOf([
+      [1_200, {}],
+      [300, { keyspace: 1 }],
+      [20, { keyspace: 2 }],
+    ]),
+    [90, 90, 20],
+  )
+  t.same(
+    ratesOf([
+      [800, {}],
+      [20, { rpc: { remote: 'b' } }],
+    ]),
+    [180, 20],
+  )
+  t.same(
+    ratesOf(
+      [
+        [800, group('a', 16)],
+        [20, group('b', 8)],
+      ],
+      enforced,
+    ),
+    [180, 20],
+  )
+  t.same(ratesOf(floods, enforced), [190, 10])
+  t.ok(
+    ratesOf([
+      [800, group('a', 1)],
+      [73, group('b', 16)],
+    ])[1]! < 40,
+    'groups that are not enforced are one queue',
+  )
+})
+
+t.test('busy_threshold_ms refuses a read that would wait longer, and no write', async t => {
+  const server = new Server()
+  const load = { timeoutMs: 30_000, hints: { busyThresholdMs: 100 } }
+  server.offer(10_000, 50, { timeoutMs: 30_000, hints: {} })
+  server.run(500)
+  const [read, write] = [server.send(load), server.send({ ...load, name: 'RawPut' })]
+  server.run()
+  t.ok(read.error?.kind === 'ServerIsBusy' && read.error.estimatedWaitMs! > 100 && longestMs([read]) < 20)
+  t.equal(write.error, undefined)
+})
+
+t.test('push-down requests wait for the workers, and can be cancelled meanwhile', async t => {
+  const server = new Server()
+  const running: ((result: CoprocessorResult) => void)[] = []
+  const service = {
+    run: (_request: CoprocessorRequest, done: (result: CoprocessorResult) => void) => {
+      running.push(done)
+      return () => undefined
+    },
+  }
+  const scans = server.admission.scans(service, () => running.length > 0)
+  const request = { context: { timeoutMs: 1_000 }, codec: KeyCodec.keyspace(0) } as CoprocessorRequest
+  const ends: string[] = []
+  const cancels = ['first', 'cancelled', 'second', 'late'].map(name =>
+    scans.run(request, result => ends.push(`${name} ${result.ok ? 'ok' : result.error.kind}`), server.rpc()),
+  )
+  server.run(100)
+  cancels[1]!()
+  running.pop()!(ok({ kind: 'cacheHit', dataVersion: 1 }))
+  server.run()
+  t.same([running.length, ends], [1, ['cancelled DeadlineExceeded', 'first ok', 'late ServerIsBusy']])
+})
