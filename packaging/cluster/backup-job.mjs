@@ -60,10 +60,18 @@ async function start() {
   createBase(true)
 }
 
+/** During an upgrade, this host's command may be older than the files that a store writes, and would take them for missing. */
+function isOwnTurn() {
+  /** @type {{ members: { name: string, isLeader: boolean }[], problems: { kind: string }[] }} */
+  const { members, problems } = karst('ctl', 'status', ...job.connection)
+  if (!members.some(({ name, isLeader }) => isLeader && name === job.member)) return false
+  const isUpgrading = problems.some(({ kind }) => kind === 'versions')
+  if (isUpgrading) console.log('the stores run different releases, so bases and pruning wait for the end of the upgrade')
+  return !isUpgrading
+}
+
 function tick() {
-  /** @type {{ name: string, isLeader: boolean }[]} */
-  const members = karst('ctl', 'status', ...job.connection).members
-  if (!members.some(({ name, isLeader }) => isLeader && name === job.member)) return
+  if (!isOwnTurn()) return
   const task = logTask()
   if (task === null || task.kind !== 'karst' || task.hasEnded)
     throw new Error('the continuous backup does not run: see `karst backup status`, and start it with `karst cluster deploy`')
@@ -77,6 +85,7 @@ function tick() {
     createBase(mustResume)
     if (!hasBase(dueMs)) throw new Error('the new backup is not a base of the log: see `karst backup status`')
   }
+  if (!isOwnTurn()) return
   console.log(`pruned ${inLocation('prune', '--keep', job.keep, '--yes').files} files that the last ${job.keep} do not need`)
   writeFileSync(donePath, mark)
 }

@@ -27,8 +27,10 @@ export const tidbCommit = () => /pingcap\/tidb v\S+-(\w+)/.exec(readFileSync(joi
 const cacheName = program =>
   `${program}-${tidbCommit()}-${hashOf(['packaging/tidb/go.mod'], process.platform, process.arch).substring(0, 8)}`
 
+export const tidbCacheName = () => cacheName('tidb-server')
+
 /** The path of the pinned tidb-server, if it has been built. */
-export const cachedTidb = () => findCached(cacheName('tidb-server'))
+export const cachedTidb = () => findCached(tidbCacheName())
 
 export const isTidbBuildable = () => cachedTidb() !== undefined || hasCommand('go')
 

@@ -46,10 +46,10 @@ t.test('the template, its commented options and the example of the manual are va
   t.same(node.labels('server.labels'), { zone: 'a', host: 'fd00--1', rack: 'r1' })
   t.equal(node.number('node.stores'), 8, "a host's setting overrides the cluster's")
   t.same([...pd.warnings, ...node.warnings], [])
-  t.same(load(/```toml\n([^]*?)```/.exec(read('docs/deployment.md'))![1]!).node.list('storage.data-dir'), [
-    '/mnt/a/karst',
-    '/mnt/b/karst',
-  ])
+  t.same(
+    load(/## The topology\s+```toml\n([^]*?)```/.exec(read('docs/deployment.md'))![1]!).node.list('storage.data-dir'),
+    ['/mnt/a/karst', '/mnt/b/karst'],
+  )
 })
 
 t.test('all mistakes are reported with their lines', async t => {

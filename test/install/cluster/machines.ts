@@ -56,6 +56,8 @@ export class Machine {
   readonly #network: string
   readonly #cgroups: string[]
   #nspawn: ChildProcess | undefined
+  #usedSeconds = 0
+  #isMounted = false
 
   /** Its files are an overlay on `base`, and stay in `folder`. The caller's mount namespace must be its own. */
   constructor(
@@ -113,6 +115,7 @@ export class Machine {
       `lowerdir=${this.#base},upperdir=${upper},workdir=${work}`,
       this.root,
     )
+    this.#isMounted = true
     if (isNew) this.write('/etc/machine-id', '')
     this.write('/etc/hostname', `${this.#link}\n`)
   }
@@ -147,10 +150,10 @@ export class Machine {
   }
 
   /** Runs a script as root, in /root. @param onText  gets the output as it arrives */
-  shell(script: string, onText?: (text: string) => void): Promise<Result> {
+  async shell(script: string, onText?: (text: string) => void): Promise<Result> {
     const enter = ['--all', '--root', '--wd', '--target', this.#init]
     const command = ['/usr/bin/env', '-i', 'PATH=/usr/sbin:/usr/bin', 'HOME=/root', 'sh', '-ec', `cd; ${script}`]
-    return new Promise(resolve => {
+    return await new Promise(resolve => {
       const child = execFile('nsenter', [...enter, ...command], { maxBuffer: 64 << 20 }, (error, out, err) => {
         resolve({ code: error === null ? 0 : Number(error.code ?? 128), text: `${out}${err}`.trim() })
       })
@@ -165,15 +168,31 @@ export class Machine {
     return text
   }
 
-  /** Stops the machine, and leaves it with the files of a new system. */
-  async wipe(): Promise<void> {
+  /** Boots a new system that has the ssh keys of the old one. */
+  async reinstall(): Promise<void> {
+    const keys = ['/etc/ssh/ssh_host_ed25519_key', '/root/.ssh/authorized_keys'].map(
+      path => [path, this.read(path)] as const,
+    )
     await this.kill()
     for (const name of ['upper', 'work']) rmSync(join(this.#folder, name), { recursive: true })
     this.#mount()
+    for (const [path, text] of keys) this.write(path, text, 0o600)
+    await this.boot()
+  }
+
+  /** The CPU time of its services so far, without that of `shell`. It is 0 on a kernel without cgroup v2. */
+  get cpuSeconds(): number {
+    const path = this.#cgroups.map(cgroup => join(cgroup, 'cpu.stat')).find(existsSync)
+    return (
+      this.#usedSeconds +
+      (path === undefined ? 0 : Number(/usage_usec (\d+)/.exec(readFileSync(path, 'utf8'))?.[1]) / 1e6)
+    )
   }
 
   async kill(): Promise<void> {
-    const nspawn = this.#nspawn
+    if (!this.#isMounted) return
+    this.#isMounted = false
+    const [nspawn, usedSeconds] = [this.#nspawn, this.cpuSeconds]
     if (nspawn?.exitCode === null && nspawn.signalCode === null) {
       const ended = once(nspawn, 'exit')
       // The kernel kills a machine's other processes with its first one.
@@ -185,6 +204,7 @@ export class Machine {
       return true
     }
     await waitFor('the cgroups are empty', 10_000, removed, 100)
+    this.#usedSeconds = usedSeconds
     run('umount', '--lazy', this.root)
   }
 }

@@ -1,0 +1,182 @@
+/** The steps in which a host, the operator's folder or the whole cluster is lost, and the check of the ports after them. */
+import assert from 'node:assert/strict'
+import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
+import { checkSqlPort, openPorts, servedTo } from './ports.js'
+import type { Credential } from './ports.js'
+import {
+  allScraped,
+  ask,
+  assertWell,
+  clusterPath,
+  commandsOf,
+  editTopology,
+  first,
+  fourth,
+  mustRefuse,
+  ok,
+  operator,
+  pemOf,
+  pidsOf,
+  remaining,
+  scrapes,
+  second,
+  sql,
+  third,
+  type,
+  withS3,
+} from './site.js'
+
+const location = 's3://backups/karst'
+/** On the operator's machine, so that a run that continues has them. */
+const keptPath = '/root/removed-host'
+const removedCertificates = {
+  node: '/etc/karst/tls/node',
+  tidb: '/etc/karst-tidb/',
+  exporter: '/etc/karst-node-exporter/',
+}
+
+const bases = async (): Promise<number> =>
+  (await ask<{ backups: { status: string }[] }>(withS3(`karst backup list ${location}`))).backups.filter(
+    one => one.status === 'complete',
+  ).length
+
+/** Waits until the log has everything that is committed by now. */
+async function awaitLog(): Promise<void> {
+  const nowMs = Date.now()
+  const hasPassed = async (): Promise<true | undefined> => {
+    const { task } = await ask<{ task: { checkpointTs: string } }>('karst backup status')
+    return Number(BigInt(task.checkpointTs) >> 18n) > nowMs || undefined
+  }
+  await waitFor('the log advances', patienceMs, hasPassed, 5_000)
+}
+
+/** The host leads PD when it is cut off, so it is the one that would take the next base. */
+export async function loseHost(): Promise<void> {
+  for (const [name, path] of Object.entries(removedCertificates)) {
+    const [cert, key] = path.endsWith('/') ? [`${path}cert.pem`, `${path}key.pem`] : [`${path}.pem`, `${path}-key.pem`]
+    operator.write(`${keptPath}/${name}.json`, JSON.stringify({ cert: first.read(cert), key: first.read(key) }))
+  }
+  const curl = `cd ${clusterPath}/tls; curl -fsS --cacert ca.pem --cert admin.pem --key admin-key.pem`
+  await operator.must(`${curl} -X POST https://10.0.0.1:2379/pd/api/v1/leader/transfer/pd-10.0.0.1`)
+  first.connect(false)
+  await awaitLog()
+  const before = await bases()
+  editTopology(text => text.replace('[backup]\n', `$&at = "${new Date().toISOString().substring(11, 16)}"\n`))
+  await type('karst cluster deploy --skip 10.0.0.1')
+  // As their timers do.
+  await Promise.all([second, third].map(host => host.must('systemctl start karst-backup')))
+  assert.equal(await bases(), before + 1)
+  await ok('without the host that led PD, the log advances, and one other host takes the daily base')
+}
+
+export async function addHost(): Promise<void> {
+  const [block] = commandsOf('Add a host or change settings') as [string]
+  const [edit, commands] = block
+    .replace('deploy karst.deb', 'deploy karst-new.deb --skip 10.0.0.1')
+    .split(/(?<=\nEND\n)/) as [string, string]
+  const before = await pidsOf([second, third])
+  await mustRefuse(edit + commands, /10\.0\.0\.4: Host key verification failed/)
+  await type(`cat fourth-key >> .ssh/known_hosts\n${commands}`)
+  assert.deepEqual(await pidsOf([second, third]), before)
+  await ok('its replacement is added through sudo once ssh knows its key, and no PD member or node restarts')
+}
+
+export async function removeHost(): Promise<void> {
+  editTopology(text => text.replace(/\[\[host]]\naddress = "10\.0\.0\.1"[^]*?(?=\[\[host]])/, ''))
+  await mustRefuse(
+    'karst cluster deploy',
+    /`karst ctl member remove pd-10\.0\.0\.1`[^]*`karst ctl node remove 10\.0\.0\.1 --wait`/,
+  )
+  await type(commandsOf('Remove a host')[0]!)
+  const advice = await type('karst cluster deploy')
+  assert.match(advice, /systemctl disable --now karst-node@node-10\.0\.0\.1[^]*systemctl disable --now karst-tidb/)
+  await first.must('ls /var/lib/karst/node-10.0.0.1/NODE.json')
+  await assertWell()
+  assert.deepEqual(await scrapes(), allScraped(remaining))
+  await ok('removing the host is refused until ctl has drained it, its data stays, and Prometheus follows')
+  await first.must(`timeout 5 systemctl kill --signal KILL 'karst-*' || true; systemctl stop 'karst-*'`)
+  first.connect(true)
+  await checkPorts()
+}
+
+const credentialOf = (name: string): Credential => ({ cert: pemOf(name), key: pemOf(`${name}-key`) })
+
+/** A port must serve the right credential, or else the probes would prove nothing about it. */
+export async function checkPorts(): Promise<void> {
+  const refused: Record<string, Credential> = {
+    plaintext: undefined,
+    'no certificate': {},
+    exporter: credentialOf('exporter-10.0.0.4'),
+  }
+  for (const name of await operator.must(`ls ${keptPath}`).then(text => text.split('\n')))
+    refused[name] = JSON.parse(operator.read(`${keptPath}/${name}`)) as Credential
+  let count = 0
+  for (const host of remaining) {
+    const ports = await openPorts(host)
+    for (const port of [2379, 20160, 9100, host === third ? 9090 : 4000])
+      assert.ok(ports.includes(port), `${host.address}:${port}`)
+    count += ports.length
+    for (const port of ports) {
+      if (port === 4000) {
+        await checkSqlPort(host, pemOf('ca'))
+        continue
+      }
+      const right = credentialOf(port === 9100 ? 'monitor-10.0.0.3' : 'admin')
+      assert.notDeepEqual(await servedTo(right, host, port), [], `${host.address}:${port} serves nobody`)
+      const others = { ...refused, ...(port === 10080 && { 'read-only': credentialOf('monitor') }) }
+      for (const [name, credential] of Object.entries(others)) {
+        // An exporter accepts its own certificate, for the check of its readiness.
+        if (name === 'exporter' && port === 9100 && host === fourth) continue
+        const served = await servedTo(credential, host, port)
+        assert.deepEqual(served, [], `${host.address}:${port} responds to ${name} with ${served.join()}`)
+      }
+    }
+  }
+  await ok(`all ${count} listening ports refuse plaintext, a client without a credential, and the removed host`)
+}
+
+export async function recoverFolder(): Promise<void> {
+  operator.write(`${keptPath}/lost-admin.json`, JSON.stringify(credentialOf('admin')))
+  const before = await pidsOf(remaining)
+  await type('rm -r karst-cluster copy; karst cluster recover 10.0.0.2 --yes')
+  await type('karst cluster reset-sql-password')
+  assert.equal(await sql('SELECT CURRENT_USER()'), 'root@%')
+  await ok('a lost folder is rebuilt from the hosts, and root gets a new password')
+  await type('karst cluster replace-ca --finish --yes')
+  assert.match(await type('karst cluster deploy --dry-run'), /nothing to change/)
+  assert.deepEqual(await pidsOf(remaining), before)
+  await assertWell()
+  await awaitLog()
+  await ok('the cluster has a new CA, and no PD member or node has restarted')
+}
+
+/** The tool of 0.5.0 deploys the target, on the host that was removed. Its backup goes to a directory. */
+export async function restoreIntoOldCluster(): Promise<void> {
+  const [target, summary] = [
+    '/root/old-cluster',
+    'SELECT COUNT(*), SUM(id) FROM shop.orders JOIN shop.payments USING (id)',
+  ]
+  const rows = await sql(summary)
+  await awaitLog()
+  await Promise.all(remaining.map(host => host.kill()))
+  await first.reinstall()
+  await first.must('mkdir /mnt/backups')
+  const oldKarst = `old/opt/karst/node/node old/opt/karst/bin/karst.mjs`
+  await type(
+    `rm -rf old ${target}; dpkg-deb --extract karst.deb old; ${oldKarst} cluster init 10.0.0.1 --cluster ${target}`,
+  )
+  editTopology(text => text.replace(/^\[pd].*\n/m, '$&replication.max-replicas = 1\n'), target)
+  await type(`${oldKarst} cluster deploy karst.deb --cluster ${target}`)
+  await type(withS3(`karst backup restore ${location} --to latest --cluster ${target}`))
+  await type(`cp karst-cluster/sql-root-password ${target}`)
+  editTopology(
+    text => `backup.location = "/mnt/backups"\n${text.replace('["pd", "node"]', '["pd", "node", "tidb", "monitor"]')}`,
+    target,
+  )
+  // A single host cannot restart without an outage.
+  await type(`karst cluster deploy --force --cluster ${target}`)
+  assert.equal(await sql(summary, target), rows)
+  await assertWell(target)
+  assert.match(await first.must('karst backup verify /mnt/backups'), /log-\S+ is intact/)
+  await ok('the backup restores every row into a cluster of 0.5.0, which gets TiDB, Prometheus and a backup by an edit')
+}
