@@ -8,7 +8,7 @@
 // `secure` and `reset` print whose password root has afterwards: `ours`, `other`, or `unknown` if there was no way to log in.
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { userInfo } from 'node:os'
+import { networkInterfaces, userInfo } from 'node:os'
 import { connect as connectTls } from 'node:tls'
 
 const [socketPath = '', port = '', command = '', hash = '', requiresTls] = process.argv.slice(2)
@@ -73,8 +73,11 @@ async function logIn(plain, user) {
 async function ownSession() {
   const own = await logIn(connect(socketPath), ownName)
   if (own !== undefined || command !== 'secure') return own
-  // TiDB does not take this address for localhost, so it picks the account that a client on another host would get.
-  const root = await logIn(connect({ host: '127.0.0.1', port: Number(port), localAddress: '127.0.0.2' }), 'root')
+  // From an address other than loopback, TiDB picks the account that a client on another host would get.
+  const outer = Object.values(networkInterfaces()).flat().find(one => one?.family === 'IPv4' && !one.internal)?.address
+  let root
+  for (const localAddress of [outer ?? [], '127.0.0.1'].flat())
+    root ??= await logIn(connect({ host: '127.0.0.1', port: Number(port), localAddress }), 'root')
   await root?.(`CREATE USER IF NOT EXISTS '${ownName}'@'localhost' IDENTIFIED WITH auth_socket`)
   await root?.(`GRANT ALL ON *.* TO '${ownName}'@'localhost'`)
   return root

@@ -38,7 +38,9 @@ export const tidbPaths = {
 /** Takes the words of packaging/cluster/tidb-admin.mjs. */
 export const adminCommand = `${hostNode} ${tidbPaths.admin} ${tidbPaths.socket} ${tidbPorts.sql}`
 
-export const initializeSql = (user: string): string => `ALTER USER 'root'@'%' ACCOUNT LOCK;
+/** ALTER USER fails in this file, and TiDB only logs that. */
+export const initializeSql = (user: string): string => `UPDATE mysql.user SET account_locked = 'Y' WHERE user = 'root';
+FLUSH PRIVILEGES;
 CREATE USER '${user}'@'localhost' IDENTIFIED WITH auth_socket;
 GRANT ALL ON *.* TO '${user}'@'localhost';
 `
