@@ -36,10 +36,13 @@ export class Findings {
   }
 }
 
+/** A key's value in the text of a configuration file. */
+export const configuredValue = (text: string | undefined, key: string): unknown =>
+  readToml(text ?? '').entries.find(({ path }) => path.join('.') === key)?.value
+
 /** A key's value in the node's configuration file on the host. */
 const deployedValue = ({ host, facts }: Surveyed, key: string): unknown =>
-  readToml(facts.texts.get(configPathOf(host.address, 'node')) ?? '').entries.find(({ path }) => path.join('.') === key)
-    ?.value
+  configuredValue(facts.texts.get(configPathOf(host.address, 'node')), key)
 
 const deployedDisks = (one: Surveyed): string[] => [deployedValue(one, dataDirsKey) ?? []].flat().map(String)
 

@@ -6,7 +6,18 @@ import { integerOption } from '../arguments.js'
 import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 import { readPackage } from './debian-package.js'
 import { ClusterFolder, createFolder, topologyPath } from './folder.js'
-import { deploy, render, renewCertificates, restart, restartAwaitsHealth, status, upgrade } from './operations.js'
+import {
+  deploy,
+  reload,
+  render,
+  renewCertificates,
+  restart,
+  restartAwaitsHealth,
+  start,
+  status,
+  stop,
+  upgrade,
+} from './operations.js'
 import { registerResetPassword } from './services/reset-password-command.js'
 import { change, dashboardOf, defaultFolder, hostArgument, subcommandsOf, worldOf } from './subcommand.js'
 import type { ChangeOptions, Options } from './subcommand.js'
@@ -19,6 +30,8 @@ Examples:
   karst cluster deploy karst.deb                    check the hosts, install, start, and wait until the cluster is healthy
   karst cluster status                              show each host and the cluster's health
   karst cluster deploy --dry-run                    show what an edit of the topology would change
+  karst cluster reload                              apply the edited settings that need no restart
+  karst cluster stop                                stop the whole cluster, until you run karst cluster start
   karst cluster upgrade karst-new.deb               upgrade PD and then the nodes, one host at a time
   karst ctl node --cluster karst-cluster            other commands take the addresses and the certificate from the folder
 
@@ -62,9 +75,38 @@ export function register(program: Command): void {
     .action((addresses: readonly string[], options: ChangeOptions) =>
       change(options, session => restart(session, addresses), restartAwaitsHealth(options.force === true, addresses)),
     )
+  const skip = [
+    '--skip <address>',
+    'leave this host alone, as while it is down; may be repeated',
+    hostArgument,
+  ] as const
+  stopping('stop', 'stop the whole cluster, or some hosts when that is safe')
+    .argument('[addresses...]', 'only these hosts', hostArgument)
+    .option(...skip)
+    .action((addresses: readonly string[], options: ChangeOptions) =>
+      change(options, session => stop(session, addresses, options.skip ?? []), false, 'stopped'),
+    )
+  changing('start', 'start the services that do not run')
+    .argument('[addresses...]', 'only these hosts', hostArgument)
+    .option(...skip)
+    .action((addresses: readonly string[], options: ChangeOptions) =>
+      change(
+        options,
+        session => start(session, addresses, options.skip ?? []),
+        addresses.length === 0 && !options.skip,
+      ),
+    )
+  changing('reload', "write the topology's settings, and apply those that need no restart")
+    .option(...skip)
+    .action((options: ChangeOptions) =>
+      change(options, session => reload(session, options.skip ?? []), false, 'reloaded'),
+    )
   stopping('upgrade', 'install another release: first for PD, then for the nodes, one host at a time')
     .argument('<package>', 'the Debian package')
-    .action((path: string, options: ChangeOptions) => change(options, session => upgrade(session, readPackage(path))))
+    .option(...skip)
+    .action((path: string, options: ChangeOptions) =>
+      change(options, session => upgrade(session, readPackage(path), options.skip), !options.skip),
+    )
   changing('renew-certificates', 'issue all certificates anew, and replace those of the hosts without a restart')
     .option('--days <number>', 'how long they are valid', integerOption(1, 3_650), 365)
     .option('--skip <address>', 'leave this host alone, as while it is down; may be repeated', hostArgument)

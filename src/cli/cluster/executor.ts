@@ -1,5 +1,6 @@
 /** Carries out a plan. It records in the state what a later command must finish if this one is interrupted. */
 import { X509Certificate } from 'node:crypto'
+import { reportedEventsMax } from '../../wire/event-messages.js'
 import { CommandError } from '../output.js'
 import { hostPaths, instanceOf } from './layout.js'
 import type { Service } from './layout.js'
@@ -7,16 +8,20 @@ import { nodeOn } from './live-cluster.js'
 import type { LiveCluster } from './live-cluster.js'
 import { certificateFiles, certificateOf } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
+import { isDead, outstanding, stopObstacles } from './restart-safety.js'
 import {
   configureScript,
   disableScript,
   installScript,
+  journalScript,
   stageScript,
+  stopScript,
   switchPdScript,
   unitScript,
   upgradeScript,
   uploadCommand,
 } from './scripts.js'
+import { withEdit, withWritten } from './setting-events.js'
 import type { Remote } from './ssh.js'
 import type { State } from './state.js'
 import { actionText, serviceNames } from './steps.js'
@@ -29,6 +34,8 @@ export interface World {
   readonly cluster: LiveCluster
   /** Whether this command still excludes those of other operators (host-locks.ts). */
   readonly holdsLocks: () => boolean
+  /** Who runs the command, for the event history. */
+  readonly author: string
   readonly nowMs: () => number
   readonly sleep: (ms: number) => Promise<void>
   /** Reports progress. */
@@ -61,6 +68,8 @@ export interface StepContext {
 const pollMs = 1_000
 /** A wait reports its reason after this long, and then this often. */
 const reportMs = 10_000
+/** How long a command waits at its end for PD to add or move replicas. */
+const repairMsMax = 120_000
 /** More than `pdMembersMax`, because PD's founders must all start together. */
 const parallelMax = 16
 
@@ -96,6 +105,8 @@ export class Executor {
   readonly #world: World
   readonly #options: ExecutorOptions
   readonly #plan: Plan
+  /** The stores and PD members that must come back before another host stops. */
+  readonly #restarted = new Set<number | string>()
   #state: State
 
   constructor(world: World, plan: Plan, options: ExecutorOptions) {
@@ -105,7 +116,7 @@ export class Executor {
     this.#state = plan.state
   }
 
-  async run(stages = this.#plan.stages): Promise<void> {
+  async run(stages: Plan['stages'] = [this.#plan.checks ?? [], ...this.#plan.stages]): Promise<void> {
     this.#update({})
     for (const stage of stages) {
       await forAll(stage, async step => {
@@ -115,15 +126,34 @@ export class Executor {
     }
   }
 
-  /** Waits until `karst ctl status` finds no problem that would hold up a restart. @returns the other problems */
+  /** Waits until `karst ctl status` finds no problem that a restart causes. @returns the other problems */
   async untilHealthy(): Promise<readonly string[]> {
+    const { cluster, nowMs } = this.#world
+    const patienceEndMs = nowMs() + Math.min(repairMsMax, this.#options.timeoutMs)
     let remaining: readonly string[] = []
     await this.#until('the cluster is not healthy', async () => {
-      const { problems, obstacles } = await this.#world.cluster.health()
+      const { problems, details } = await cluster.health()
+      const { failures, repairs } = outstanding(details)
       remaining = problems
-      return obstacles
+      return nowMs() < patienceEndMs ? [...failures, ...repairs] : failures
     })
     return remaining
+  }
+
+  /** Sends PD the changes of settings that it lacks. If PD does not serve, they are left for a later command. */
+  async recordEvents(): Promise<void> {
+    for (;;) {
+      const { unrecorded = [] } = this.#state
+      const batch = unrecorded.filter(one => one.awaits === undefined).slice(0, reportedEventsMax)
+      if (batch.length === 0) return
+      try {
+        await this.#world.cluster.record(batch.map(one => one.event))
+      } catch (error) {
+        if (!(error instanceof CommandError)) throw error
+        return this.#world.say(`the next command adds the changed settings to the event history: ${error.message}`)
+      }
+      this.#update({ unrecorded: unrecorded.filter(one => !batch.includes(one)) })
+    }
   }
 
   #update(change: Partial<State>): void {
@@ -160,13 +190,19 @@ export class Executor {
       }
       case 'configure': {
         const outdated = step.outdates.map(service => instanceOf(address, service))
-        this.#update({ pendingRestarts: [...new Set([...this.#state.pendingRestarts, ...outdated])] })
-        return await this.#configure(step.host, step.files, step.newDisks)
+        const hasEvents = step.settings.length > 0
+        this.#update({
+          pendingRestarts: [...new Set([...this.#state.pendingRestarts, ...outdated])],
+          ...(hasEvents && { unrecorded: withEdit(this.#state, step, this.#world.author, this.#world.nowMs()) }),
+        })
+        await this.#configure(step.host, step.files, step.newDisks)
+        if (hasEvents) this.#update({ unrecorded: withWritten(this.#state, step) })
+        return
       }
       case 'start': {
         // A service that is still starting may have read the old files. Otherwise it continues, as its recovery may be long.
         const isOutdated = this.#state.pendingRestarts.includes(instanceOf(address, step.service))
-        return await this.#unit(isOutdated ? 'restart' : 'start', step.host, step.service)
+        return await this.#unit(isOutdated ? 'restart' : 'start', step.host, step.service, true)
       }
       case 'disable':
         return await this.#script(step.host, disableScript(address, step.service))
@@ -174,20 +210,31 @@ export class Executor {
         return await this.#returnToService()
       case 'renew':
         return await this.#renew(step.host, step.running)
+      case 'stop':
+        return await this.#whileStopped(step, () => this.#script(step.host, stopScript(address, step.services)))
       case 'restart':
-        return await this.#whileStopped(step, async () => {
-          for (const service of step.services) await this.#unit('restart', step.host, service)
-        })
       case 'switch-pd':
       case 'upgrade':
-        return await this.#whileStopped(step, async () => {
-          const { host, release } = step
-          if (step.kind === 'switch-pd') await this.#script(host, switchPdScript(release, address))
-          else await this.#script(host, upgradeScript(step.isInstalled ? undefined : release, address))
-          // The package restarts only units that were running, and does not fail with them.
-          for (const service of step.services) await this.#unit('start', host, service)
-        })
+        return await this.#whileStopped(step, () => this.#restart(step))
     }
+  }
+
+  async #restart(step: Step & Stop): Promise<void> {
+    const { host, services, running } = step
+    const { address } = host
+    // A node is not ready with a failed disk, or while most others are down. A restart need not cure that.
+    const wasReady =
+      running.includes('node') &&
+      (await this.#world.cluster.ready(address, 'node').then(
+        () => true,
+        (error: unknown) => (error as CommandError).code !== 'NotReady',
+      ))
+    if (step.kind === 'switch-pd') await this.#script(host, switchPdScript(step.release, address))
+    if (step.kind === 'upgrade')
+      await this.#script(host, upgradeScript(step.isInstalled ? undefined : step.release, address))
+    // The package restarts only units that were running, and does not fail with them.
+    for (const service of services)
+      await this.#unit(step.kind === 'restart' ? 'restart' : 'start', host, service, service === 'pd' || wasReady)
   }
 
   async #script(host: Host, script: string): Promise<void> {
@@ -207,7 +254,7 @@ export class Executor {
     await this.#script(host, configureScript([{ path: hostPaths.serial, text: `${serial}\n` }, ...files], newDisks))
   }
 
-  async #unit(action: 'start' | 'restart', host: Host, service: Service): Promise<void> {
+  async #unit(action: 'start' | 'restart', host: Host, service: Service, awaitsReady: boolean): Promise<void> {
     const { address } = host
     await this.#script(host, unitScript(action, address, service))
     const done = action === 'restart' ? instanceOf(address, service) : ''
@@ -215,43 +262,52 @@ export class Executor {
       pendingRestarts: this.#state.pendingRestarts.filter(name => name !== done),
       isFounded: this.#state.isFounded || service === 'pd',
     })
-    await this.#until(`${address}: ${serviceNames[service]} is not ready`, () =>
-      this.#world.cluster.ready(address, service),
+    if (service === 'pd') this.#restarted.add(instanceOf(address, service))
+    if (!awaitsReady) return
+    const { cluster, remote } = this.#world
+    await this.#until(`${address}: ${serviceNames[service]} is not ready`, () => cluster.ready(address, service)).catch(
+      async (error: unknown) => {
+        if (!(error instanceof CommandError)) throw error
+        const log = await remote.run(host, journalScript(address, service)).catch(() => '')
+        throw new CommandError(error.code, [error.message, ...log.split('\n').filter(Boolean)].join('\n    '))
+      },
     )
   }
 
-  async #whileStopped({ host: { address }, running }: Stop, work: () => Promise<void>): Promise<void> {
-    const { cluster } = this.#world
-    const isChecked = running.length > 0 && !this.#options.force
-    const [unsafe, before] = [`${address} is not safe to stop`, this.#state.interrupted]
-    if (isChecked) await this.#until(unsafe, () => this.#obstacles(address, running, before !== null))
-    this.#checkLocks()
-    let maintenance = before?.maintenance ?? false
-    if (isChecked && running.includes('node')) {
-      await this.#until(unsafe, async () => {
-        const node = nodeOn(await cluster.nodes(), address)
-        if (node === undefined) return ['PD knows no store on this host']
-        // Maintenance that the operator began is the operator's to end.
-        maintenance ||= !node.isInMaintenance
-        this.#update({ interrupted: { address, maintenance } })
-        return await cluster.beginMaintenance(node.name)
-      })
+  async #whileStopped(step: Step & Stop, work: () => Promise<void>): Promise<void> {
+    const { running } = step
+    if (running.length === 0) {
+      this.#checkLocks()
+      return await work()
     }
+    const stores = this.#options.force ? [] : await this.#untilSafe(step)
     this.#checkLocks()
-    this.#update({ interrupted: { address, maintenance } })
+    this.#update({
+      interrupted: { address: step.host.address, maintenance: this.#state.interrupted?.maintenance ?? false },
+    })
     await work()
+    for (const id of step.kind === 'stop' ? [] : stores) this.#restarted.add(id)
     await this.#returnToService()
   }
 
-  /** @param isResumed  the host may itself be what is wrong with the cluster, so only the quorums and its own keys count */
-  async #obstacles(address: string, running: readonly Service[], isResumed: boolean): Promise<readonly string[]> {
-    const { obstacles, members } = await this.#world.cluster.health()
-    const voters = members.filter(({ role = 'voter' }) => role === 'voter')
-    const others = voters.filter(({ name, answers }) => answers && name !== instanceOf(address, 'pd'))
-    const losesQuorum = running.includes('pd') && others.length <= voters.length / 2
-    // The node's stores are checked when its maintenance begins.
-    const own = members.find(({ name }) => running.includes('pd') && name === instanceOf(address, 'pd'))
-    return [...(isResumed ? (own?.stopBars ?? []) : obstacles), ...(losesQuorum ? ['PD would lose its quorum'] : [])]
+  /** Waits until the services are safe to stop, and begins the node's maintenance. @returns the ids of its stores that respond */
+  async #untilSafe({ host: { address }, running }: Stop): Promise<number[]> {
+    const { cluster } = this.#world
+    const [unsafe, stopsNode] = [`${address} is not safe to stop`, running.includes('node')]
+    let stores: number[] = []
+    await this.#until(unsafe, async () => {
+      const [health, nodes] = await Promise.all([cluster.health(), stopsNode ? cluster.nodes() : []])
+      const obstacles = stopObstacles(health, nodes, { address, services: running, restarted: this.#restarted })
+      const node = nodeOn(nodes, address)
+      if (obstacles.length > 0 || node === undefined || isDead(node, health.details)) return obstacles
+      this.#checkLocks()
+      stores = node.stores.filter(store => store.responds && !store.isOffline).map(store => store.id)
+      // Maintenance that the operator began is the operator's to end.
+      const maintenance = this.#state.interrupted?.maintenance === true || !node.isInMaintenance
+      this.#update({ interrupted: { address, maintenance } })
+      return await cluster.beginMaintenance(node.name, running.includes('pd'))
+    })
+    return stores
   }
 
   async #returnToService(): Promise<void> {
@@ -260,7 +316,9 @@ export class Executor {
     if (interrupted?.maintenance) {
       await this.#until(`${interrupted.address} is still in maintenance`, async () => {
         const node = nodeOn(await cluster.nodes(), interrupted.address)
-        if (node?.isInMaintenance) await cluster.endMaintenance(node.name)
+        // A node that is being removed does not show its maintenance.
+        if (node?.isInMaintenance || node?.stores.every(store => store.isOffline))
+          await cluster.endMaintenance(node.name)
       })
     }
     this.#update({ interrupted: null })
@@ -285,7 +343,8 @@ export class Executor {
     const { timeoutMs } = this.#options
     for (let [endMs, reportAtMs] = [nowMs() + timeoutMs, nowMs() + reportMs]; ; await sleep(pollMs)) {
       const result = await attempt().catch((error: unknown) => {
-        if (error instanceof CommandError) return [error.message]
+        // Waiting does not bring lost locks back.
+        if (error instanceof CommandError && error.code !== 'Busy') return [error.message]
         throw error
       })
       if (!Array.isArray(result) || result.length === 0) return

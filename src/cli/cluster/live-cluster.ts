@@ -5,34 +5,40 @@ import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
-import { problemKindsWith } from '../../common/cluster/conditions.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { commandTls, tlsEnvironment } from '../../server/network/command-tls.js'
 import { httpGet } from '../../server/network/http-get.js'
-import { CommandError } from '../output.js'
+import type { ClusterEvent } from '../../wire/event-messages.js'
+import { CommandError, exitCodes } from '../output.js'
 import { ports, withoutPort, withPort } from './layout.js'
 import type { Service } from './layout.js'
+import { allowsRestart } from './restart-safety.js'
 import { adminFiles } from './state.js'
+
+export interface Problem {
+  readonly kind: string
+  /** The id of a store or a region, or the name or id of a PD member. */
+  readonly subject: number | string
+  readonly text: string
+}
 
 export interface Health {
   /** Empty if `karst ctl status` exits with 0. */
   readonly problems: readonly string[]
-  /** The problems that make it unsafe to stop a host. */
-  readonly obstacles: readonly string[]
+  /** The same problems, with their kinds. */
+  readonly details: readonly Problem[]
   readonly members: readonly {
     readonly name: string
     readonly role?: string
     readonly isLeader: boolean
     readonly answers: boolean
-    /** Why it could not start again, such as a lost master key. */
-    readonly stopBars?: readonly string[]
   }[]
 }
 
 /** The part of `karst ctl status --json` that is read here. */
 export interface StatusJson {
   readonly members: Health['members']
-  readonly problems: readonly { readonly kind: string; readonly text: string }[]
+  readonly problems: readonly Problem[]
 }
 
 export interface LiveStore {
@@ -55,11 +61,15 @@ export interface LiveNode {
 export interface LiveCluster {
   health(): Promise<Health>
   nodes(): Promise<readonly LiveNode[]>
-  /** Returns when the node leads no region and is safe to stop. */
-  beginMaintenance(name: string): Promise<void>
+  /** Returns when the node is safe to stop, and leads no region if PD can move its leaders. */
+  beginMaintenance(name: string, stopsPd: boolean): Promise<void>
   endMaintenance(name: string): Promise<void>
   /** Fails unless `/ready` returns 200. */
   ready(address: string, service: Service): Promise<void>
+  /** The settings that the service has in effect, by key. */
+  settings(address: string, service: Service): Promise<Readonly<Record<string, unknown>>>
+  /** Adds events to the history. PD ignores those that it has. */
+  record(events: readonly ClusterEvent[]): Promise<void>
   /** The SHA-256 fingerprint of the certificate that the service presents. */
   fingerprint(address: string, service: Service): Promise<string>
 }
@@ -73,36 +83,14 @@ export const nodeOn = (nodes: readonly LiveNode[], address: string): LiveNode | 
   nodes.find(node => storesOn([node], address).length > 0) ??
   nodes.find(node => node.stores.some(store => store.host === address))
 
-/**
- * The problems that a restart would not make worse. Stores have different versions throughout a rolling upgrade. PD replicates GC's holds
- * and the log backup's progress, and new settings may be what a log backup needs. A kind that this release does not know is an obstacle.
- */
-const harmlessKinds = [
-  'versions',
-  'gc-paused',
-  'gc-hold-stale',
-  'log-backup-stalled',
-  'log-backup-paused',
-  'log-backup-failed',
-  'log-backup-lost',
-  ...problemKindsWith('allowsRestarts'),
-]
 const responseMsMax = 10_000
 const outputBytesMax = 64 << 20
 
-export function healthOf({ problems, members }: StatusJson): Health {
-  const obstacles = problems.filter(({ kind }) => !harmlessKinds.includes(kind))
-  const bars = problems.filter(({ kind }) => problemKindsWith('barsStop').includes(kind)).map(one => one.text)
-  return {
-    problems: problems.map(one => one.text),
-    obstacles: obstacles.map(one => one.text),
-    // PD keeps the last report of a member that has stopped since.
-    members: members.map(member => ({
-      ...member,
-      stopBars: bars.filter(bar => member.answers && bar.startsWith(`PD member ${member.name} `)),
-    })),
-  }
-}
+export const healthOf = ({ problems, members }: StatusJson): Health => ({
+  problems: problems.map(one => one.text),
+  details: problems,
+  members,
+})
 
 export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number): LiveCluster {
   const ctl = <T>(...args: string[]): Promise<T> =>
@@ -114,11 +102,18 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
         const parsed = parseJson(out)
         const result = parsed.ok && isObject(parsed.value) ? parsed.value : undefined
         const { error } = (result ?? { error: { message: `karst ctl ${args.join(' ')} did not finish ${err}` } }) as {
-          error?: { message: string }
+          error?: { message: string; details?: Record<string, unknown> }
         }
         if (error === undefined) resolve(result as T)
         else
-          reject(new CommandError('CtlFailed', error.message.replace(/\. (Nothing was|It stays in|Check --pd).*/s, '')))
+          reject(
+            new CommandError(
+              'CtlFailed',
+              error.message.replace(/\. (Nothing was|It stays in|Check --pd).*/s, ''),
+              exitCodes.failed,
+              error.details,
+            ),
+          )
       })
     })
   const get = async (address: string, service: Service, path: string): Promise<IncomingMessage> => {
@@ -156,7 +151,12 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
           })),
       }))
     },
-    beginMaintenance: name => ctl('node', 'maintenance', name),
+    beginMaintenance: async (name, stopsPd) => {
+      await ctl('node', 'maintenance', name).catch((error: unknown) => {
+        const obstacles = (error as CommandError).details?.['obstacles'] as readonly string[] | undefined
+        if (obstacles?.every(obstacle => allowsRestart(obstacle, stopsPd)) !== true) throw error
+      })
+    },
     endMaintenance: name => ctl('node', 'maintenance', name, '--end'),
     ready: async (address, service) => {
       const response = await get(address, service, '/ready?verbose')
@@ -164,6 +164,13 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
       if (response.statusCode !== 200)
         throw new CommandError('NotReady', `/ready returns ${response.statusCode}: ${body.trim().replace(/\s+/g, ' ')}`)
     },
+    settings: async (address, service) => {
+      const response = await get(address, service, '/config')
+      const parsed = parseJson(await text(response).catch(String))
+      if (response.statusCode === 200 && parsed.ok && isObject(parsed.value)) return parsed.value
+      throw new CommandError('NotReady', `${address}: /config returns ${response.statusCode}`)
+    },
+    record: events => ctl('events', `--record=${JSON.stringify(events)}`),
     fingerprint: async (address, service) => {
       const response = await get(address, service, '/live')
       const { fingerprint256 } = (response.socket as TLSSocket).getPeerCertificate()

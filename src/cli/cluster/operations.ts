@@ -8,7 +8,9 @@ import type { ClusterFolder } from './folder.js'
 import { instanceOf, slugOf } from './layout.js'
 import type { Health } from './live-cluster.js'
 import { configureStep, planDeployment, stateFor, tlsProblem } from './plan-deploy.js'
-import { planRenewal, planRestart, planUpgrade } from './plan-rolling.js'
+import { planReload, planStart, planStop } from './plan-lifecycle.js'
+import { planRenewal, planRestart } from './plan-rolling.js'
+import { planUpgrade } from './plan-upgrade.js'
 import { stateOf } from './probe.js'
 import { hostFiles } from './render.js'
 import type { DebianPackage } from './scripts.js'
@@ -73,10 +75,67 @@ export async function restart(session: Session, addresses: readonly string[]): P
   })
 }
 
-export async function upgrade(session: Session, release: DebianPackage): Promise<boolean> {
-  const input = await rollingInput(session)
+/** @param skipped  hosts that are down, and stay on their release */
+export async function upgrade(
+  session: Session,
+  release: DebianPackage,
+  skipped: readonly string[] = [],
+): Promise<boolean> {
+  checkSkipped(session.folder, skipped)
+  const input = await rollingInput(session, skipped)
   return await carryOut(session, planUpgrade(input, release), input.survey, {
     request: { command: 'upgrade', release },
+    awaitsHealth: skipped.length === 0,
+  })
+}
+
+/** The deployed hosts that a command leaves alone. @param addresses  empty: all but the skipped ones */
+function othersThan({ folder }: Session, addresses: readonly string[], skipped: readonly string[]): string[] {
+  checkSkipped(folder, skipped)
+  const deployed = (folder.state ?? mustState(folder.path)).hosts.map(({ address }) => address)
+  const unknown = addresses.filter(
+    address => !deployed.includes(address) || !folder.topology.hosts.some(host => host.address === address),
+  )
+  if (unknown.length > 0) throw refused(unknown.map(address => `${address}: the cluster has no such host`))
+  return deployed.filter(address => skipped.includes(address) || (addresses.length > 0 && !addresses.includes(address)))
+}
+
+export async function stop(
+  session: Session,
+  addresses: readonly string[],
+  skipped: readonly string[],
+): Promise<boolean> {
+  const input = await rollingInput(session, othersThan(session, addresses, skipped))
+  const isWhole = input.skipped.every(address => skipped.includes(address))
+  return await carryOut(session, planStop(input, isWhole), input.survey, {
+    request: { command: 'stop' },
+    awaitsHealth: false,
+  })
+}
+
+export async function start(
+  session: Session,
+  addresses: readonly string[],
+  skipped: readonly string[],
+): Promise<boolean> {
+  const input = await rollingInput(session, othersThan(session, addresses, skipped))
+  return await carryOut(session, planStart(input), input.survey, {
+    request: { command: 'start' },
+    awaitsHealth: input.skipped.length === 0,
+  })
+}
+
+export async function reload(session: Session, skipped: readonly string[]): Promise<boolean> {
+  const { folder } = session
+  const { topology } = folder
+  const input = await rollingInput(session, othersThan(session, [], skipped))
+  if (tlsProblem(topology, input.state).length > 0) throw refused(tlsProblem(topology, input.state))
+  folder.issue()
+  const plan = planReload({ ...input, topology, credentials: folder.credentials, release: undefined }, input)
+  return await carryOut(session, plan, input.survey, {
+    request: { command: 'reload' },
+    prepare: () => folder.issue(),
+    awaitsHealth: false,
   })
 }
 
@@ -136,7 +195,7 @@ export async function status(folder: ClusterFolder, world: World): Promise<Statu
     forAll(topology.hosts, host => probe(world, host, { state, topology }).catch(messageOf)),
     world.cluster
       .health()
-      .catch((error: unknown): Health => ({ problems: [messageOf(error)], obstacles: [], members: [] })),
+      .catch((error: unknown): Health => ({ problems: [messageOf(error)], details: [], members: [] })),
   ])
   const nodes = (await liveView(world, health).catch(() => undefined))?.nodes ?? []
   const reached = probes.filter(one => typeof one !== 'string')

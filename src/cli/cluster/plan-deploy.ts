@@ -13,12 +13,15 @@ import {
   newDisksOf,
   sha256Of,
 } from './checks.js'
+import { checkFeasible } from './feasibility.js'
 import { configPathOf, dataPathOf, instanceOf, services as allServices } from './layout.js'
 import type { Service } from './layout.js'
 import { finishPlan, isOlder, rollingOrder, runningOf, startStages, stopOf } from './plan-rolling.js'
 import { dataDirsOf, hostFiles } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'
+import { settingChanges } from './setting-events.js'
+import { startCheckSteps } from './start-check.js'
 import { addressesOf } from './state.js'
 import type { HostRecord, State } from './state.js'
 import type { Plan, Step, Survey, Surveyed } from './steps.js'
@@ -89,7 +92,8 @@ export function configureStep(
     kind: 'configure',
     host,
     files,
-    newDisks: host.disks.length === 0 ? [] : newDisksOf(one),
+    newDisks: host.disks.length > 0 && files.some(file => file.service === 'node') ? newDisksOf(one) : [],
+    settings: settingChanges(one, files),
     outdates: allServices.filter(
       service =>
         facts.texts.has(configPathOf(host.address, service)) &&
@@ -164,6 +168,37 @@ function rejoinLostMembers(
   return [...state.hosts]
 }
 
+/** A service that runs gets its file just before its restart, so that a bad setting reaches only one host. */
+function hostSteps(
+  { topology, survey, credentials }: DeployInput,
+  state: State,
+): { checks: Step[]; early: Step[]; rolling: Record<Service, Step[]> } {
+  const [checks, early, rolling] = [[] as Step[], [] as Step[], { pd: [] as Step[], node: [] as Step[] }]
+  for (const one of rollingOrder({ state, survey })) {
+    const { host } = one
+    const [files, running] = [hostFiles(topology, state, host, credentials), runningOf(one)]
+    const changed = configureStep(one, files)?.outdates ?? []
+    const isOutdated = (service: Service): boolean =>
+      changed.includes(service) || state.pendingRestarts.includes(instanceOf(host.address, service))
+    const services = host.services.filter(service => !running.includes(service) || isOutdated(service))
+    checks.push(...startCheckSteps(one, { services, files }))
+    // The files that belong to no service are written with the first that do.
+    const first = running.length === host.services.length ? rolling.pd : early
+    const listOf = ({ service }: RenderedFile): Step[] =>
+      service !== undefined && running.includes(service) ? rolling[service] : first
+    for (const list of [early, rolling.pd, rolling.node]) {
+      const configure = configureStep(
+        one,
+        files.filter(file => listOf(file) === list),
+      )
+      if (configure !== undefined) list.push(configure)
+    }
+    for (const service of running.filter(isOutdated))
+      rolling[service].push({ kind: 'restart', ...stopOf(one, [service]) })
+  }
+  return { checks, early, rolling }
+}
+
 export function planDeployment(input: DeployInput): Plan {
   const { topology, survey, credentials, release, force } = input
   const found = new Findings()
@@ -176,6 +211,7 @@ export function planDeployment(input: DeployInput): Plan {
   const before = isBlank ? undefined : input.state
   found.problems.push(...tlsProblem(topology, before))
   checkDistinct(found, survey.hosts)
+  checkFeasible(found, topology, survey)
   if (input.state !== undefined) checkSerial(found, input.state, survey)
   checkUnknownHosts(found, [...topology.hosts, ...(before?.hosts ?? [])], survey)
   if (input.state === undefined && survey.hosts.some(({ facts }) => facts.hasPdData))
@@ -210,18 +246,13 @@ export function planDeployment(input: DeployInput): Plan {
     pendingRestarts: next.pendingRestarts.filter(name => instances.includes(name)),
   }
   const installing = installSteps(found, input)
-  // A host whose services all run gets its files just before its restart, so that a bad setting reaches only one host.
-  const [early, rolling] = [[] as Step[], [] as Step[]]
-  for (const one of rollingOrder({ state, survey })) {
-    const { host } = one
-    const configure = configureStep(one, hostFiles(topology, state, host, credentials))
-    const isOutdated = (service: Service): boolean =>
-      configure?.outdates.includes(service) === true ||
-      state.pendingRestarts.includes(instanceOf(host.address, service))
-    const restarted = runningOf(one).filter(isOutdated)
-    if (configure !== undefined) (runningOf(one).length < host.services.length ? early : rolling).push(configure)
-    if (restarted.length > 0) rolling.push({ kind: 'restart', ...stopOf(one, restarted) })
-  }
+  const { checks, early, rolling } = hostSteps(input, state)
   const starting = startStages({ state, survey }, () => true)
-  return finishPlan(found, { state, force }, [disabling, installing, early, ...starting], rolling)
+  // PD's settings may be what keeps a node from starting or from being safe to stop, so PD has them before any node's turn.
+  return finishPlan(
+    found,
+    { state, force },
+    [installing, checks, disabling, early, ...starting.slice(0, -1)],
+    [...rolling.pd.map(step => [step]), ...starting.slice(-1), ...rolling.node.map(step => [step])],
+  )
 }

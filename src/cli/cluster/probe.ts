@@ -85,6 +85,8 @@ dpkg --print-architecture | each architecture
 dpkg-query --show --showformat '\${db:Status-Status} \${Version}\\n' karst | each package
 sed -n 's/^# version /staged /p' ${shellWord(upgradeDropInOf(address))}
 each serial < ${hostPaths.serial}
+nproc | each cores
+sed -n 's/^MemTotal:/memory/p' /proc/meminfo
 hostname -I | each own
 getent ahosts ${shellWord(address)} | each resolved
 systemctl list-units --all --plain --no-legend 'karst-*@*' | each unit

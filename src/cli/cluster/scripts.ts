@@ -35,9 +35,12 @@ with_apt() {
     -o Dpkg::Options::=--force-confold "$@"
 }`
 
+/** How much of a service's log a halt shows. */
+const journalLines = 20
+
 const uploadOf = ({ sha256 }: DebianPackage): string => `${hostPaths.staging}/${sha256}.deb`
 const unpackedOf = ({ sha256 }: DebianPackage): string => `${hostPaths.staging}/${sha256.substring(0, 16)}`
-const stagedProgram = (release: DebianPackage): string =>
+export const stagedProgram = (release: DebianPackage): string =>
   `${unpackedOf(release)}/opt/karst/node/node ${unpackedOf(release)}/opt/karst/bin/karst.mjs`
 
 /** A one-line command that stores the package from its standard input, unless that ends early. */
@@ -82,6 +85,7 @@ sync ${temporary}`
 /**
  * Returns when the service serves. That has no time limit of its own, as behind a firewall, so the script reports the
  * service's last log line meanwhile. `reset-failed` also resets the unit's limit of five starts in ten minutes.
+ * With --since, the --lines of Debian 12's journalctl counts from the start, so `tail` takes the last lines.
  */
 export function unitScript(action: 'start' | 'restart', address: string, service: Service): string {
   const unit = shellWord(unitOf(address, service))
@@ -89,11 +93,24 @@ export function unitScript(action: 'start' | 'restart', address: string, service
 systemctl reset-failed ${unit} 2>/dev/null || true
 systemctl enable --quiet ${unit}
 since=@$(date +%s)
-journal() { journalctl --no-pager --quiet --output cat --since $since --lines $1 --unit ${unit}; }
+journal() { journalctl --no-pager --quiet --output cat --since $since --unit ${unit} | tail -n $1; }
 while sleep 15 >/dev/null 2>&1; do echo "${progressPrefix}$(journal 1)"; done &
 trap "kill $! 2>/dev/null || true" EXIT
-systemctl ${action} ${unit} || { journal 12 >&2; exit 1; }`
+systemctl ${action} ${unit} || { journalctl --sync >/dev/null 2>&1 || true; journal ${journalLines} >&2; exit 1; }`
 }
+
+export const journalScript = (address: string, service: Service): string =>
+  `journalctl --no-pager --quiet --output cat --lines ${journalLines} --unit ${shellWord(unitOf(address, service))}`
+
+/** The units stay enabled. A node stops before the PD member that it may need meanwhile. */
+export const stopScript = (address: string, services: readonly Service[]): string =>
+  [
+    waitForOtherScripts,
+    ...services.toReversed().map(service => `systemctl stop ${shellWord(unitOf(address, service))}`),
+  ].join('\n')
+
+export const reloadScript = (address: string, service: Service): string =>
+  `systemctl daemon-reload\nsystemctl reload ${shellWord(unitOf(address, service))}`
 
 export const disableScript = (address: string, service: Service): string =>
   `systemctl disable --quiet --now ${shellWord(unitOf(address, service))}`

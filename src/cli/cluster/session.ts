@@ -10,6 +10,7 @@ import type { Health } from './live-cluster.js'
 import type { RollingInput } from './plan-rolling.js'
 import { isActive, parseFacts, probeScript } from './probe.js'
 import { dataDirsOf } from './render.js'
+import { withSettledEdits } from './setting-events.js'
 import { mustState } from './state.js'
 import type { State } from './state.js'
 import { planLines } from './steps.js'
@@ -44,8 +45,10 @@ export async function probe(
   return { host, facts: parseFacts(output, disks, sentMs, nowMs()) }
 }
 
-export async function liveView({ cluster }: World, { members }: Health): Promise<Survey['live']> {
-  return members.some(member => member.isLeader) ? { members, nodes: await cluster.nodes() } : undefined
+export async function liveView({ cluster }: World, { members, details }: Health): Promise<Survey['live']> {
+  return members.some(member => member.isLeader)
+    ? { members, nodes: await cluster.nodes(), problems: details }
+    : undefined
 }
 
 export async function survey({ world, folder }: Session, wanted: readonly Host[]): Promise<Survey> {
@@ -90,6 +93,7 @@ async function extended(
     problems: [...plan.problems, ...found.problems],
     warnings: [...plan.warnings, ...found.warnings],
     state: plan.state,
+    checks: plan.checks ?? [],
     stages: [...parts.flatMap(part => part.before ?? []), ...plan.stages],
     after: [...(plan.after ?? []), ...parts.flatMap(part => part.after ?? [])],
   }
@@ -111,15 +115,22 @@ export async function carryOut(session: Session, own: Plan, surveyed: Survey, co
     )
   }
   const save = (state: State): void => folder.save(state)
-  const executor = new Executor(world, plan, { timeoutMs, force, credentials: folder.credentials, save })
+  const executor = new Executor(
+    world,
+    { ...plan, state: withSettledEdits(plan.state, surveyed) },
+    { timeoutMs, force, credentials: folder.credentials, save },
+  )
   try {
     await executor.run()
     const remaining = course.awaitsHealth === false ? [] : await executor.untilHealthy()
+    if (course.request?.command !== 'stop') await executor.recordEvents()
     if (plan.after?.length) await executor.run(plan.after)
     session.onDone?.(remaining)
   } catch (error) {
     const advice = 'Halted. Fix the cause and run the same command again: it continues from here.'
     const message = `${messageOf(error)}\n${advice} \`karst cluster status\` shows each host.`
+    // The change may be the cause, so the history should have it now.
+    await executor.recordEvents()
     throw new CommandError((error as CommandError).code, message)
   }
   return true

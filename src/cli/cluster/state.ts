@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { readFileIfThere } from '../../server/data/files.js'
 import type { CertificateFiles } from '../../server/network/certificate-authority.js'
+import type { ClusterEvent } from '../../wire/event-messages.js'
 import { CommandError, exitCodes } from '../output.js'
 import type { Addon, Service } from './layout.js'
 
@@ -14,6 +15,12 @@ export interface HostRecord {
   readonly disks: readonly string[]
   /** Whether the host's PD member joins an existing group, instead of being one of the founders. */
   readonly joins: boolean
+}
+
+export interface UnrecordedEvent {
+  readonly event: ClusterEvent
+  /** Set until the host is known to have the file that the event describes. */
+  readonly awaits?: { readonly address: string; readonly path: string; readonly sha256: string }
 }
 
 export interface State {
@@ -30,6 +37,8 @@ export interface State {
   readonly pendingRestarts: readonly string[]
   /** Whether `karst cluster restart` added them, and so continues with them. */
   readonly isRestarting: boolean
+  /** The changes of settings that PD's event history does not have yet. */
+  readonly unrecorded?: readonly UnrecordedEvent[]
   /** The host that a command has begun to stop and not yet returned to service, and whether it put the node into maintenance. */
   readonly interrupted: { readonly address: string; readonly maintenance: boolean } | null
 }

@@ -1,10 +1,11 @@
 /** A plan: the steps that a command will take, and how they are shown. */
 import type { StepContext } from './executor.js'
 import type { Service } from './layout.js'
-import type { Health, LiveNode } from './live-cluster.js'
+import type { Health, LiveNode, Problem } from './live-cluster.js'
 import type { Facts } from './probe.js'
 import type { RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'
+import type { SettingChange } from './setting-events.js'
 import type { State } from './state.js'
 import type { Host } from './topology.js'
 
@@ -17,7 +18,13 @@ export interface Surveyed {
 export interface Survey {
   readonly hosts: readonly Surveyed[]
   /** Undefined if PD does not serve. */
-  readonly live: { readonly members: Health['members']; readonly nodes: readonly LiveNode[] } | undefined
+  readonly live:
+    | {
+        readonly members: Health['members']
+        readonly nodes: readonly LiveNode[]
+        readonly problems: readonly Problem[]
+      }
+    | undefined
 }
 
 /** A step that stops services. */
@@ -49,6 +56,7 @@ export type Step =
       readonly newDisks: readonly string[]
       /** The services that need a restart afterwards. */
       readonly outdates: readonly Service[]
+      readonly settings: readonly SettingChange[]
       /** The lines that are removed and added. */
       readonly changes: readonly string[]
     }
@@ -56,7 +64,7 @@ export type Step =
   | { readonly kind: 'disable'; readonly host: Host; readonly service: Service }
   | { readonly kind: 'resume'; readonly host: Pick<Host, 'address'> }
   | { readonly kind: 'renew'; readonly host: Host; readonly running: readonly Service[] }
-  | (Stop & { readonly kind: 'restart' })
+  | (Stop & { readonly kind: 'restart' | 'stop' })
   | (Stop & { readonly kind: 'switch-pd'; readonly release: DebianPackage })
   | (Stop & { readonly kind: 'upgrade'; readonly release: DebianPackage; readonly isInstalled: boolean })
 
@@ -66,14 +74,17 @@ export interface Plan {
   readonly warnings: readonly string[]
   /** The state to save before the first step. */
   readonly state: State
-  /** Stages run one after another, and the steps of a stage together. A stage with a `Stop` has no other step. */
+  /** Stages run one after another, and the steps of a stage together. A `Stop` of running services has a stage to itself. */
   readonly stages: readonly (readonly Step[])[]
+  /** Checks that come before every other step, also before those of the extensions. */
+  readonly checks?: readonly Step[]
   /** Stages that run after the wait for the cluster's health. */
   readonly after?: Plan['stages']
 }
 
 export const serviceNames = { pd: 'PD', node: 'the node' } as const
-const namesOf = (services: readonly Service[]): string => services.map(service => serviceNames[service]).join(' and ')
+export const namesOf = (services: readonly Service[]): string =>
+  services.map(service => serviceNames[service]).join(' and ')
 
 export function actionText(step: Step): string {
   switch (step.kind) {
@@ -98,15 +109,22 @@ export function actionText(step: Step): string {
       return 'replace the certificate'
     case 'restart':
       return `restart ${namesOf(step.services)}`
+    case 'stop':
+      return `stop ${namesOf(step.services)}`
     case 'switch-pd':
-      return `restart PD with karst ${step.release.version}`
+      return `${step.running.length === 0 ? 'start' : 'restart'} PD with karst ${step.release.version}`
     case 'upgrade':
-      return `${step.isInstalled ? 'return to' : 'install'} karst ${step.release.version}, and restart ${namesOf(step.services)}`
+      return [
+        `${step.isInstalled ? 'return to' : 'install'} karst ${step.release.version}`,
+        ...(step.services.length === 0
+          ? []
+          : [`${step.running.length === 0 ? 'start' : 'restart'} ${namesOf(step.services)}`]),
+      ].join(', and ')
   }
 }
 
-export const planLines = ({ stages, after = [] }: Plan): string[] =>
-  [...stages, ...after]
+export const planLines = ({ checks = [], stages, after = [] }: Plan): string[] =>
+  [checks, ...stages, ...after]
     .flat()
     .flatMap(step => [
       `${step.host.address}: ${actionText(step)}`,

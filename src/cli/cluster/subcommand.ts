@@ -1,4 +1,5 @@
 /** The flags and the output that the subcommands of `karst cluster` share. */
+import { hostname, userInfo } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
@@ -69,9 +70,18 @@ export function subcommandsOf(cluster: Command): Subcommands {
   const stopping = (name: string, about: string): Command =>
     changing(name, about).option(
       '--force',
-      'restart services even if that is not safe; the cluster may be unavailable meanwhile',
+      'stop services even if that is not safe; the cluster may be unavailable meanwhile',
     )
   return { add, changing, stopping }
+}
+
+function operatorName(): string {
+  try {
+    return `${process.env['SUDO_USER'] ?? userInfo().username}@${hostname()}`
+  } catch {
+    // A container's user may have no name.
+    return hostname()
+  }
 }
 
 export const worldOf = (
@@ -80,6 +90,7 @@ export const worldOf = (
   holdsLocks = (): boolean => false,
 ): World => ({
   holdsLocks,
+  author: topology.tls ? `admin (${operatorName()})` : operatorName(),
   remote: openSsh(topology.ssh, path, timeoutMs, printNote),
   cluster: openLiveCluster(path, state?.isFounded ? state.tls : topology.tls, timeoutMs),
   nowMs: Date.now,
@@ -91,6 +102,7 @@ export async function change(
   options: ChangeOptions,
   run: (session: Session) => Promise<boolean>,
   awaitsHealth = true,
+  uncheckedText = 'done; the other hosts were not checked',
 ): Promise<void> {
   const folder = new ClusterFolder(options.cluster)
   const { json, timeout: timeoutMs } = options
@@ -127,12 +139,7 @@ export async function change(
   if (json) printJson({ ok, isApplied, ...shown })
   else if (!isApplied) printLine('no host was changed')
   else if (remaining.length > 0) printLine(`done, but the problems above remain. Dashboard: ${dashboardOf(folder)}`)
-  else
-    printLine(
-      awaitsHealth
-        ? `the cluster is healthy. Dashboard: ${dashboardOf(folder)}`
-        : 'done; the other hosts were not checked',
-    )
+  else printLine(awaitsHealth ? `the cluster is healthy. Dashboard: ${dashboardOf(folder)}` : uncheckedText)
 }
 
 export const dashboardOf = ({ topology }: ClusterFolder): string =>

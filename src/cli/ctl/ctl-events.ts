@@ -1,6 +1,7 @@
 /** `karst ctl events`: prints the cluster's event history. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { isObject, parseJson } from '../../common/encoding/json.js'
 import { storeId } from '../../common/ids.js'
 import { printable } from '../../dashboard/format.js'
 import { PdRefusedError } from '../../pd/api.js'
@@ -19,6 +20,7 @@ interface EventOptions {
   readonly kind?: string
   readonly store?: number
   readonly node?: string
+  readonly record?: string
 }
 
 const help = `
@@ -38,8 +40,10 @@ export function addEvents(ctl: Command): void {
     .option('--kind <prefix>', 'only kinds that start with this')
     .option('--store <id>', 'only those of this store', idOption)
     .addOption(new Option('--node <name>', 'only those of this node and its stores').conflicts('store'))
+    .addOption(new Option('--record <json>', 'for karst cluster: add these events').hideHelp())
     .addHelpText('after', help)
     .action(async (given: EventOptions, command: Command) => {
+      if (given.record !== undefined) return await record(given.record, command)
       const withinMs = given.since === undefined ? 0 : parseDurationMs(given.since)
       if (withinMs === undefined || (withinMs <= 0 && given.since !== undefined))
         throw usageError(`--since is "${given.since}": expected a duration such as 10m or 48h`)
@@ -53,6 +57,20 @@ export function addEvents(ctl: Command): void {
         if (!isDurable) printLine("! until every node is upgraded, a change of PD's leader clears the history")
       })
     })
+}
+
+async function record(json: string, command: Command): Promise<void> {
+  const parsed = parseJson(json)
+  const isEvent = (one: unknown): one is ClusterEvent =>
+    isObject(one) &&
+    ['id', 'atMs', 'storeId'].every(key => Number.isSafeInteger(one[key]) && Number(one[key]) >= 0) &&
+    ['level', 'kind', 'node', 'text', 'by'].every(key => typeof one[key] === 'string')
+  const events: unknown = parsed.ok ? parsed.value : undefined
+  if (!Array.isArray(events) || !events.every(isEvent)) throw usageError('--record takes a JSON list of events')
+  await onCluster(command, async ({ pd }) => {
+    await pd.reportEvents({ events, sentAtMs: Date.now(), isBySender: false }).catch(explainOldPd)
+    printJson({ ok: true })
+  })
 }
 
 async function fetchEvents(pd: PdClient, given: EventOptions, withinMs: number): Promise<EventList> {

@@ -15,6 +15,7 @@ export interface NodeOptions {
   /** Not a flag; see `watchRepeats`. */
   readonly repeatedFlags?: readonly string[]
   readonly configCheck?: true
+  readonly startCheck?: true
   readonly configInfo?: 'json'
   readonly set?: readonly string[]
   readonly failpoint?: readonly string[]
@@ -52,6 +53,10 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
     .option('--config <file>', 'TOML configuration file; may be repeated. Later files and flags override it', collect)
     .option('--set <key=value>', 'set any configuration key; may be repeated', collect)
     .option('--config-check', 'validate the file and flags, report all errors, and exit')
+    .option(
+      '--start-check',
+      'like --config-check, and also try the secret, the folders, the log file and the master key',
+    )
     .addOption(
       new Option('--config-info <format>', 'print every key with its description and default').choices(['json']),
     )
@@ -115,7 +120,7 @@ function shown(value: Value): string {
 }
 
 /**
- * Loads the configuration. Returns undefined if no node should start (--config-check, --config-info).
+ * Loads the configuration. Returns undefined if no node should start (--config-check, --start-check, --config-info).
  * @throws CommandError that lists all errors
  */
 export async function readNodeOptions(command: Command, schema: Schema): Promise<ConfigValues | undefined> {
@@ -134,7 +139,11 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   })
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
-  if (options.configCheck === undefined) return loaded.values
+  if (options.configCheck === undefined && options.startCheck === undefined) return loaded.values
+  if (options.startCheck) {
+    mistakes.push(...(await (await import('./start-check.js')).startMistakes(loaded.values)))
+    if (mistakes.length > 0) throw mistakesError(mistakes)
+  }
   const warnings = [...loaded.values.warnings, ...(await checkTls(loaded.values))]
   if (options.json) printJson({ ok: true, mistakes: [], warnings, config: loaded.values.all() })
   else {

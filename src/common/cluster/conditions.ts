@@ -297,6 +297,7 @@ const rows = {
     endEvent: ['clock-recovered', "has a clock that agrees with PD's again"],
     remedy: 'only reports it',
     advice: "synchronize the host's clock",
+    allowsRestarts: true,
   },
   'certificate-unusable': {
     text: 'could not start with its TLS files',
@@ -331,6 +332,8 @@ const rows = {
     alert: 'KarstEncryptionIncomplete',
     remedy: 'keeps the old key, and tries again within ten minutes',
     advice: 'keep the old master key, remove the cause, and run `karst ctl encryption rotate {flag}`',
+    // `karst cluster` tries the master key before it stops a process.
+    allowsRestarts: true,
   },
   /** Every process that does not encrypt reports it. It is a problem only while another reports `encrypted` (pd/core/findings.ts). */
   plaintext: {
@@ -392,6 +395,7 @@ const rows = {
     problem: 'store-offline',
     advice: '`karst ctl explain store {id}` shows what is left',
     isAbsence: true,
+    allowsRestarts: true,
   },
   stopping: { text: 'is stopping', barsLeaders: 'always', barsReplicas: 'always' },
   /** An operator's order: `evict-leader`, or maintenance. */

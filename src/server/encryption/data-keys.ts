@@ -18,6 +18,14 @@ import type { MasterKey } from './master-key.js'
 const dataKeysMax = 4_096
 const keyBytesOf = (method: EncryptionMethod): number => Number(method.substring(3, 6)) / 8
 
+const refuse =
+  (source: MasterKeySource) =>
+  (error: unknown): never => {
+    if (!(error instanceof MasterKeyError)) throw error
+    const message = `${describeSource(source)} cannot be the master key: ${error.message}`
+    throw new StartupError('encryptionKey', message, { cause: error })
+  }
+
 /** Calls that change keys must not overlap. */
 export class DataKeys {
   readonly ring = new KeyRing()
@@ -41,27 +49,40 @@ export class DataKeys {
    */
   static async open(folder: string, settings: EncryptionSettings): Promise<DataKeys> {
     const keys = new DataKeys(folder, settings.method)
+    if (await keys.#read(settings)) await keys.#checkFiles()
+    const { masterKey } = settings
+    if (masterKey !== undefined && keys.isNeeded) await keys.changeMasterKey(masterKey).catch(refuse(masterKey))
+    if (settings.method === 'plaintext') return keys
+    const newest = keys.#keys.at(-1)
+    if (newest?.key.length === keyBytesOf(settings.method)) keys.ring.use(newest.id)
+    else keys.#save(keys.#masterKey!, keys.#withNewKey())
+    return keys
+  }
+
+  /** Checks that `open` would find its master keys. It changes nothing, so the folders may be in use. @throws StartupError */
+  static async check(folders: readonly string[], settings: EncryptionSettings): Promise<void> {
+    let isNeeded = settings.method !== 'plaintext'
+    for (const folder of folders) {
+      const keys = new DataKeys(folder, settings.method)
+      await keys.#read(settings)
+      isNeeded ||= keys.isNeeded
+    }
+    const { masterKey } = settings
+    if (masterKey !== undefined && isNeeded) await newMasterKey(masterKey).catch(refuse(masterKey))
+  }
+
+  /** @returns whether the folder has ever been encrypted */
+  async #read(settings: EncryptionSettings): Promise<boolean> {
+    const folder = this.#folder
     const [file, log] = [readKeysFile(folder), logEncryptionOf(folder)]
-    if (file !== undefined) await keys.#load(file, settings)
+    if (file !== undefined) await this.#load(file, settings)
     else if (log === 'on') {
       throw new StartupError(
         'encryptionKey',
         `${folder} is encrypted, but its file ${keysFileName} with the data keys is missing. Put it back. No data was changed`,
       )
     }
-    if (file !== undefined || log !== 'unused') await keys.#checkFiles()
-    try {
-      if (settings.masterKey !== undefined && keys.isNeeded) await keys.changeMasterKey(settings.masterKey)
-    } catch (error) {
-      if (!(error instanceof MasterKeyError)) throw error
-      const source = describeSource(settings.masterKey!)
-      throw new StartupError('encryptionKey', `${source} cannot be the master key: ${error.message}`, { cause: error })
-    }
-    if (settings.method === 'plaintext') return keys
-    const newest = keys.#keys.at(-1)
-    if (newest?.key.length === keyBytesOf(settings.method)) keys.ring.use(newest.id)
-    else keys.#save(keys.#masterKey!, keys.#withNewKey())
-    return keys
+    return file !== undefined || log !== 'unused'
   }
 
   /** Whether the folder has encrypted data, or will get some. */

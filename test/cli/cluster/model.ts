@@ -9,12 +9,14 @@ import type { World } from '../../../src/cli/cluster/executor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../../src/cli/cluster/folder.js'
 import { configPathOf, hostPaths, instanceOf, services, unitOf } from '../../../src/cli/cluster/layout.js'
 import type { Service } from '../../../src/cli/cluster/layout.js'
-import type { LiveCluster } from '../../../src/cli/cluster/live-cluster.js'
+import type { LiveCluster, Problem } from '../../../src/cli/cluster/live-cluster.js'
 import type { DebianPackage } from '../../../src/cli/cluster/scripts.js'
 import type { Session } from '../../../src/cli/cluster/session.js'
 import type { State } from '../../../src/cli/cluster/state.js'
 import { CommandError } from '../../../src/cli/output.js'
 import { readText } from '../../../src/server/data/text-file.js'
+import { readToml } from '../../../src/server/config/toml.js'
+import type { ClusterEvent } from '../../../src/wire/event-messages.js'
 import { X509Certificate } from 'node:crypto'
 
 export const release = (version: string): DebianPackage => ({
@@ -38,6 +40,8 @@ export class ModelHost {
   /** The services that have data, and those of them that the cluster counts on. */
   readonly data = new Set<Service>()
   readonly joined = new Set<Service>()
+  /** The services that systemd keeps starting, because they crash. */
+  readonly crashing = new Set<Service>()
   /** The version and configuration with which each running service has started. */
   readonly running = new Map<Service, { readonly version: string; readonly config: string }>()
 
@@ -54,12 +58,16 @@ export class Model {
   warnings: readonly string[] = []
   state: State | undefined
   /** Problems that `ctl status` reports besides stopped services. */
-  problems: string[] = []
+  problems: Problem[] = []
+  readonly events = new Map<number, ClusterEvent>()
+  /** What the check of a host's start reports for its script; '' if the services would start. */
+  startFailure: (address: string, script: string) => string = () => ''
   /** The command dies after this many more effects, as if it were killed. */
   effectsLeft = Infinity
   /** Whether a service with this version and configuration fails to start. */
   isBroken: (service: Service, version: string, config: string) => boolean = () => false
   force = false
+  needsMaintenance = true
   holdsLocks = true
   nowMs = Date.now()
 
@@ -99,6 +107,7 @@ export class Model {
       },
       cluster: this.#cluster,
       holdsLocks: () => this.holdsLocks,
+      author: 'alice@laptop',
       nowMs: () => this.nowMs,
       sleep: async ms => void (this.nowMs += ms),
       say: () => {},
@@ -118,7 +127,19 @@ export class Model {
   #run(host: ModelHost, script: string): string {
     if (!host.isReachable) throw new CommandError('Unreachable', `${host.address}: no route to host`)
     if (script.includes('echo clock')) return this.#probe(host, script)
+    if (script.startsWith('journalctl')) return 'the last line of the log\n'
+    if (script.includes('--start-check')) {
+      const failure = this.startFailure(host.address, script)
+      if (failure === '') return ''
+      throw new CommandError('HostFailed', `${host.address}: ${failure}`)
+    }
     this.#effect(() => {
+      for (const [, action, name] of script.matchAll(/^systemctl (stop|reload) karst-(pd|node)@/gm)) {
+        const [service, started] = [name as Service, host.running.get(name as Service)]
+        host.crashing.delete(service)
+        if (action === 'stop') host.running.delete(service)
+        else host.running.set(service, { ...started!, config: host.files.get(configPathOf(host.address, service))! })
+      }
       for (const [, text, path] of script.matchAll(/^printf %s ('(?:[^']|'\\'')*') > (\S+)\.new$/gm))
         host.files.set(path!, unquoted(text!))
       const [staged, installed] = [
@@ -128,6 +149,7 @@ export class Model {
       if (staged !== undefined) host.stagedPd = staged
       if (script.includes('karst-upgrade.conf.old')) host.stagedPd = ''
       if (installed !== undefined) {
+        assert.equal(host.crashing.size, 0, 'the package restarts only active units, so no other may be starting')
         host.version = installed
         for (const service of [...host.running.keys()].sort()) this.#start(host, service)
       }
@@ -143,11 +165,16 @@ export class Model {
 
   #start(host: ModelHost, service: Service): void {
     const others = [...this.hosts.values()].filter(other => other !== host)
-    if (host.running.has(service) && !this.force) {
-      assert.ok(service === 'pd' || host.isInMaintenance, `${host.address} stops outside maintenance`)
-      for (const other of others)
-        assert.ok(other.running.size >= other.joined.size, `${host.address} stops while ${other.address} is down`)
+    if (host.running.has(service) && !this.force && this.#hasMajority('node')) {
+      assert.ok(
+        service === 'pd' || host.isInMaintenance || !this.needsMaintenance,
+        `${host.address} stops outside maintenance`,
+      )
+      const down = others.filter(other => other.joined.has(service) && !other.running.has(service))
+      const spare = service === 'pd' ? Math.ceil(this.#having('pd').length / 2) - 2 : 0
+      assert.ok(down.length <= Math.max(0, spare), `${host.address} stops while ${down[0]?.address} is down`)
     }
+    host.crashing.delete(service)
     const version = (service === 'pd' && host.stagedPd) || host.version
     const config = host.files.get(configPathOf(host.address, service))
     assert.ok(version !== '' && config !== undefined, 'a service starts after its package and its file')
@@ -173,6 +200,7 @@ export class Model {
       host.data.has('pd') ? 'pd yes' : '',
       ...[...host.data].map(service => `data ${instanceOf(address, service)}`),
       ...[...host.running.keys()].map(service => `unit ${unitOf(address, service)} loaded active running`),
+      ...[...host.crashing].map(service => `unit ${unitOf(address, service)} loaded activating auto-restart`),
       ...[...files].map(([path, text]) => `hash ${sha256Of(text)} ${path}`),
       ...[...files].flatMap(([path, text]) => (/\.(toml|conf)$/.test(path) ? `text ${path} ${btoa(text)}` : [])),
       ...(script.match(/^disk .*/gm) ?? []).map(disk),
@@ -183,21 +211,33 @@ export class Model {
     return [...this.hosts.values()].filter(host => host.joined.has(service))
   }
 
+  #hasMajority(service: Service): boolean {
+    return this.#having(service).filter(host => host.running.has(service)).length > this.#having(service).length / 2
+  }
+
+  #storeIdsOf(host: ModelHost): number[] {
+    return Array.from({ length: host.stores }, (_, slot) => 10 * (this.#having('node').indexOf(host) + 1) + slot)
+  }
+
   readonly #cluster: LiveCluster = {
     health: async () => {
       const members = this.#having('pd')
       const up = members.filter(host => host.running.has('pd'))
       if (up.length <= members.length / 2) throw new CommandError('CtlFailed', 'PD is unavailable')
       const down = services.flatMap(service =>
-        this.#having(service).flatMap(host =>
-          host.running.has(service) ? [] : `${service} of ${host.address} is down`,
-        ),
+        this.#having(service).flatMap((host): Problem[] => {
+          const text = `${service} of ${host.address} is down`
+          if (host.running.has(service)) return []
+          if (service === 'pd') return [{ kind: 'pd-member-down', subject: instanceOf(host.address, 'pd'), text }]
+          return this.#storeIdsOf(host).map(subject => ({ kind: 'store-disconnected', subject, text }))
+        }),
       )
       const versions = new Set(this.#having('node').flatMap(host => host.running.get('node')?.version ?? []))
-      const obstacles = [...this.problems, ...down]
+      const mixed = versions.size > 1 ? [{ kind: 'versions', subject: 0, text: 'stores run different versions' }] : []
+      const details = [...this.problems, ...down, ...mixed]
       return {
-        problems: [...obstacles, ...(versions.size > 1 ? ['stores run different versions'] : [])],
-        obstacles,
+        problems: details.map(one => one.text),
+        details,
         members: members.map(host => ({
           name: instanceOf(host.address, 'pd'),
           isLeader: host === up[0],
@@ -226,6 +266,18 @@ export class Model {
     endMaintenance: async name => this.#effect(() => (this.host(name).isInMaintenance = false)),
     ready: async (address, service) => {
       if (!this.host(address).running.has(service)) throw new CommandError('Unreachable', 'connection refused')
+      if (!this.#hasMajority(service)) throw new CommandError('NotReady', 'there is no leader')
+    },
+    settings: async (address, service) =>
+      Object.fromEntries(
+        readToml(this.host(address).running.get(service)!.config).entries.map(({ path, value }) => [
+          path.join('.'),
+          value,
+        ]),
+      ),
+    record: async events => {
+      if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')
+      this.#effect(() => events.map(event => this.events.set(event.id, event)))
     },
     fingerprint: async address =>
       new X509Certificate(this.host(address).files.get('/etc/karst/tls/node.pem')!).fingerprint256,

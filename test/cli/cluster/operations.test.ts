@@ -9,6 +9,7 @@ import { healthOf } from '../../../src/cli/cluster/live-cluster.js'
 import type { StatusJson } from '../../../src/cli/cluster/live-cluster.js'
 import { deploy, render, renewCertificates, restart, status, upgrade } from '../../../src/cli/cluster/operations.js'
 import { folder } from '../kit.js'
+import { assertSettled, interruptEverywhere } from './model-checks.js'
 import { Model, release } from './model.js'
 
 const root = folder(t)
@@ -31,37 +32,6 @@ const addHost = (model: Model, services = '"pd", "node"'): void =>
 const dropFirst = (model: Model): void => model.edit(text => text.replace(/\[\[host]][^]*?(?=\[\[host]])/, ''))
 const configOf = (model: Model, at: number, service: 'pd' | 'node'): string =>
   model.host(at).files.get(configPathOf(`10.0.0.${at}`, service))!
-
-/** Every service runs the given version on its current settings, and no work is left. */
-async function assertSettled(model: Model, version: string): Promise<void> {
-  const settings = (text = ''): string => text.replace(/^(join|pd\.endpoints) .*/m, '')
-  for (const host of model.hosts.values()) {
-    for (const [service, started] of host.running) {
-      assert.equal(started.version, version)
-      assert.equal(settings(started.config), settings(host.files.get(configPathOf(host.address, service))))
-    }
-  }
-  const { folder: cluster, world } = model.session
-  const { problems, notes } = await status(cluster, world)
-  assert.deepEqual([...problems, ...notes], [])
-}
-
-/** Kills the command after each of its effects in turn, and runs it again. @returns the number of effects */
-async function interruptEverywhere(
-  prepare: () => Promise<Model>,
-  command: (model: Model) => Promise<boolean>,
-  check: (model: Model) => Promise<void>,
-): Promise<number> {
-  for (let effects = 1; ; effects++) {
-    const model = await prepare()
-    model.effectsLeft = effects
-    const isDone = await command(model).catch((error: unknown) => assert.match(String(error), /killed/))
-    model.effectsLeft = Infinity
-    if (isDone !== true) await command(model)
-    await check(model)
-    if (isDone === true) return effects
-  }
-}
 
 t.test('a first deployment starts PD and then the nodes, and a second changes nothing', async t => {
   const model = blank(4)
@@ -117,7 +87,8 @@ t.test('an edit shows its lines, and restarts only what it affects, with the PD 
     model.starts.map(start => start.split(' ', 2).join(' ')),
     ['pd 10.0.0.2', 'pd 10.0.0.3', 'pd 10.0.0.9', 'pd 10.0.0.1'],
   )
-  t.same(model.plan.slice(0, 3), [
+  t.same(model.plan.slice(3, 7), [
+    '10.0.0.1: check that PD can start',
     '10.0.0.2: write pd-10.0.0.2.toml',
     '    + log.level = "warn"',
     '10.0.0.2: restart PD',
@@ -143,7 +114,7 @@ t.test('plaintext and expiring certificates allow restarts, and a lost key stops
   const { cluster } = model.session.world
   const modelled = cluster.health.bind(cluster)
   let problems: StatusJson['problems'] = ['plaintext', 'plaintext-left', 'certificate-expiring', 'rule-unmatched'].map(
-    kind => ({ kind, text: kind }),
+    kind => ({ kind, subject: 0, text: kind }),
   )
   cluster.health = async () => healthOf({ members: (await modelled()).members, problems })
   t.ok(await restart(model.session, []))
@@ -155,7 +126,7 @@ t.test('plaintext and expiring certificates allow restarts, and a lost key stops
   })
   model.starts.length = 0
   const name = instanceOf('10.0.0.2', 'pd')
-  problems = [{ kind: 'master-key-lost', text: `PD member ${name} would lose its data if it stopped` }]
+  problems = [{ kind: 'master-key-lost', subject: 2, text: `PD member ${name} would lose its data if it stopped` }]
   await t.rejects(redeploy(model), /is not safe to stop.*would lose its data/s)
   t.same(model.starts, [])
   t.ok(model.session.folder.state!.interrupted, 'the command was a resumed one')
@@ -166,7 +137,7 @@ t.test('only a problem that a restart could make worse holds it up, and the othe
   const { cluster } = model.session.world
   const modelled = cluster.health.bind(cluster)
   const have = (...kinds: string[]): void => {
-    const problems = kinds.map(kind => ({ kind, text: kind }))
+    const problems = kinds.map(kind => ({ kind, subject: 0, text: kind }))
     cluster.health = async () => healthOf({ members: (await modelled()).members, problems })
   }
   const harmless = ['store-slow', 'store-slow', 'store-slow', 'store-low-space', 'gc-hold-stale', 'log-backup-stalled']
@@ -211,7 +182,7 @@ t.test('hosts with only PD are upgraded before any node', async t => {
 
 t.test('nothing stops while that is unsafe', async t => {
   const model = await deployed()
-  model.problems = ['region 4 has no leader']
+  model.problems = [{ kind: 'region-without-leader', subject: 4, text: 'region 4 has no leader' }]
   await t.rejects(restart(model.session, []), /10\.0\.0\.2 is not safe to stop after 30 s: region 4 has no leader/)
   model.problems = []
   model.host(3).isInMaintenance = true
@@ -371,7 +342,7 @@ t.test('an upgrade after a halted restart still begins with PD', async t => {
   await upgrade(model.session, next)
   t.same(
     model.starts.slice(0, 4).map(start => start.replace(/ \S+ /, ' ')),
-    ['node 0.4.0-1', ...Array<string>(3).fill('pd 0.10.0-1')],
+    Array<string>(4).fill('pd 0.10.0-1'),
   )
 })
 

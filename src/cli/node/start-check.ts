@@ -1,0 +1,62 @@
+/** `--start-check`: tries what a start needs from the host. It writes nothing and takes no lock, so the server may be running. */
+import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { encryptionSettings } from '../../server/config/encryption-fields.js'
+import type { ConfigMistake, ConfigValues } from '../../server/config/load.js'
+import { DataKeys } from '../../server/encryption/data-keys.js'
+import { readSecretFile } from '../../server/network/cluster-secret.js'
+import { slotPattern } from '../../server/node/record.js'
+import { StartupError } from '../../server/process/startup-error.js'
+
+const { R_OK, W_OK, X_OK } = constants
+const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code
+
+/** Throws unless this process can write the file, or create it with its folders. */
+function checkWritable(path: string, mode = W_OK): void {
+  try {
+    accessSync(path, mode)
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error
+    checkWritable(dirname(path), W_OK | X_OK)
+  }
+}
+
+/** @returns what would keep the server from starting */
+export async function startMistakes(values: ConfigValues): Promise<ConfigMistake[]> {
+  const mistakes = new Map<string, ConfigMistake>()
+  const has = (key: string): boolean => values.schema.fields.some(field => field.key === key)
+  const attempt = async (where: string, run: () => unknown, isTolerated = (_code?: string) => false): Promise<void> => {
+    try {
+      await run()
+    } catch (error) {
+      if (!(error instanceof StartupError) && isTolerated(codeOf(error))) return
+      const text = `${error instanceof StartupError ? '' : `${where} cannot be used: `}${(error as Error).message}`
+      mistakes.set(text, { where, text })
+    }
+  }
+  for (const [key, name] of [
+    ['security.cluster-secret-file', 'the cluster secret'],
+    ['security.status-token-file', 'the status token'],
+  ] as const)
+    if (has(key) && values.text(key) !== '') await attempt(key, () => readSecretFile(values.text(key), name))
+
+  const [isNode, dataKey] = [has('node.stores'), has('data-dir') ? 'data-dir' : 'storage.data-dir']
+  const dataDirs = isNode ? values.list(dataKey) : [values.text(dataKey)]
+  const folders: string[] = []
+  for (const dataDir of dataDirs) {
+    const open = (): void => {
+      accessSync(dataDir, R_OK | W_OK | X_OK)
+      const slots = isNode ? readdirSync(dataDir).filter(name => slotPattern.test(name)) : []
+      folders.push(dataDir, ...slots.map(name => join(dataDir, name)))
+    }
+    // The start creates a missing folder, and a node starts without a disk that has failed.
+    await attempt(dataKey, open, code => code === 'ENOENT' || (isNode && dataDirs.length > 1 && code !== 'EACCES'))
+  }
+
+  const logFile = values.text('log.file.filename')
+  const isInNewFolder = dataDirs.some(path => !existsSync(path) && resolve(logFile).startsWith(`${resolve(path)}/`))
+  if (logFile !== '' && !isInNewFolder) await attempt('log.file.filename', () => checkWritable(resolve(logFile)))
+
+  await attempt('security.encryption', () => DataKeys.check(folders, encryptionSettings(values)))
+  return [...mistakes.values()]
+}
