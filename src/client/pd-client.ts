@@ -431,6 +431,13 @@ class RemotePdClient implements PdClient {
   async setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void> {
     await this.#call('SetStoreLabels', { storeId, labels })
   }
+  async setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]> {
+    // PD waits for the other nodes twice: to check the names, and to deliver the change.
+    return (await this.#call('SetGrants', { changes }, 6_000)).unconfirmed
+  }
+  async getRegistry(): Promise<Uint8Array> {
+    return (await this.#call('GetRegistry', {})).registry
+  }
   async raiseSafePoint(safePoint: Ts): Promise<GcStatus> {
     return await this.#call('RaiseSafePoint', { safePoint })
   }

@@ -259,6 +259,11 @@ const table = {
   },
 } as const satisfies MethodRows
 
+/** The methods of a service that need less than admin. Each has a rule for tenants (tenant-rules.ts). */
+export type BelowAdmin<Service extends keyof typeof table> = {
+  [Name in keyof (typeof table)[Service]]: (typeof table)[Service][Name] extends { role: 'admin' } ? never : Name
+}[keyof (typeof table)[Service]]
+
 export interface NamedMethod extends MethodRow, Partial<CommandColumns> {
   readonly service: string
   readonly name: string

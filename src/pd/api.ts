@@ -192,6 +192,10 @@ export interface PdClient {
   checkPlacement(): Promise<PlacementReport>
   /** @param labels  an empty value removes a label; labels that are not listed stay unchanged */
   setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>
+  /** @returns the stores that have not confirmed the change */
+  setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]>
+  /** The encoded registry (common/cluster/registry.ts), which has the keyspaces and the grants. */
+  getRegistry(): Promise<Uint8Array>
   close(): void
 }
 

@@ -1,3 +1,4 @@
+import { grantsOf } from '../common/cluster/grants.js'
 import { validateTxnBoundary } from '../common/keys/boundary.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
@@ -224,7 +225,11 @@ export class Leadership {
       isOverdue: store => liveness.isOverdue(store, this.#nowMs),
       troubleOf: store => this.coordinator.cluster.conditions.of(store).trouble,
       nodeOf: store => state().nodes.of(store),
-      bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
+      bounds: () => ({
+        ...liveness.splitSizes(),
+        rules: this.placement.rules,
+        isGranted: keyspace => grantsOf(state().registry).accessTo(keyspace) !== undefined,
+      }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
   }

@@ -250,9 +250,8 @@ class Store implements StoreApi {
 
   peers(regionId: RegionId | 0): readonly PeerInfo[] {
     const { peers, log } = this.#shared
-    return [...peers.values()]
-      .filter(peer => regionId === 0 || peer.regionId === regionId)
-      .map(peer => peerInfo(peer, log))
+    const found = regionId === 0 ? [...peers.values()] : [peers.get(regionId) ?? []].flat()
+    return found.map(peer => peerInfo(peer, log))
   }
 
   stats(): StoreStats {

@@ -15,7 +15,7 @@ export const keyFieldsOf = (name: RpcName, ...uses: readonly KeyUse[]): readonly
   Object.entries<KeyUse>(rowOf(name).keys).flatMap(([field, use]) => (uses.includes(use) ? [field] : []))
 
 /** @returns the first key in a field that passes the test */
-function findKey(request: Request, field: string, test: (key: Uint8Array) => boolean): Uint8Array | undefined {
+export function findKey(request: Request, field: string, test: (key: Uint8Array) => boolean): Uint8Array | undefined {
   const value = (request as Readonly<Record<string, KeyField>>)[field]
   if (value === undefined) return undefined
   if (value instanceof Uint8Array) return test(value) ? value : undefined

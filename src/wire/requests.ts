@@ -264,6 +264,10 @@ const table = {
     writes: false, response: unreserved, keys: {} },
   RestoreRegistry: { kind: 261, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: { registry: 'noKey' } },
+  SetGrants: { kind: 280, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
+    writes: true, response: small, keys: { changes: 'keyspace' } },
+  CheckGrants: { kind: 281, server: ['storeProcess', 'pd'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',
+    writes: false, response: small, keys: {} },
   SyncRegistry: { kind: 262, server: ['store'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: {} },
 
@@ -282,6 +286,9 @@ const table = {
 export type ServedBy<S extends Server> = {
   [N in RpcName]: S extends (typeof table)[N]['server'][number] ? N : never
 }[RpcName]
+
+/** The names of the requests that need less than admin. Each has a rule for tenants (tenant-rules.ts). */
+export type BelowAdmin = { [N in RpcName]: (typeof table)[N]['role'] extends 'admin' ? never : N }[RpcName]
 
 /** A row with its name, for code that treats all requests alike. */
 export interface NamedRow extends RequestRow<RpcName> {

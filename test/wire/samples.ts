@@ -355,6 +355,8 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   SetLeaderPriority: [{ memberId: 7, priority: -5 }],
   GetRegistry: [{}],
   RestoreRegistry: [{ registry: Uint8Array.of(1, 2), isCheck: true }],
+  SetGrants: [{ changes: [{ name: 'shop', keyspace: 7, access: 'read-only' }] }],
+  CheckGrants: [{ names: ['shop', 'blog'] }],
   SyncRegistry: [{ revision: 2 ** 40 }],
   SyncHeat: [{ untilMs: 1_800_000_000_000 }],
   SyncRegions: [
@@ -594,6 +596,8 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SetLeaderPriority: [{}],
   GetRegistry: [{ registry: Uint8Array.of(1, 2) }],
   RestoreRegistry: [{ warnings: ['one', 'two'] }],
+  SetGrants: [{ unconfirmed: [1, top] }],
+  CheckGrants: [{}],
   SyncRegistry: [{}],
   SyncHeat: [{ column: undefined }, { column: Uint8Array.of(1, 2) }],
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],

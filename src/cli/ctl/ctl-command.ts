@@ -11,6 +11,7 @@ import { addDeclareRewind } from './ctl-declare-rewind.js'
 import { addEncryption } from './ctl-encryption.js'
 import { addEvents } from './ctl-events.js'
 import { addGc } from './ctl-gc.js'
+import { addGrants } from './ctl-grant.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
 import { addNodes } from './ctl-node.js'
@@ -76,6 +77,7 @@ Examples:
   karst ctl lock                                    list lock waits and locks
   karst ctl slow --since 10m                        list the slowest requests with a time breakdown
   karst ctl gc                                      show the GC safe point and what holds it back
+  karst ctl grant add shop-app shop                 limit the certificate shop-app to the keyspace shop; also 'list' and 'remove'
   karst ctl resolved                                show each store's resolved timestamp
   karst ctl feed                                    list the subscriptions of change feeds
   karst ctl compact --store 3                       compact a store's files to reclaim the space of deleted data
@@ -97,6 +99,7 @@ export function register(program: Command): void {
   addLock(ctl)
   addSlow(ctl)
   addGc(ctl)
+  addGrants(ctl)
   addPlacement(ctl)
   addScheduling(ctl)
   addResolved(ctl)

@@ -35,7 +35,11 @@ export class LockCleaner {
   readonly #resolver: LockResolver
   readonly #parts: ClientParts
 
-  constructor(parts: ClientParts) {
+  readonly #mayDiscard: ((lock: LockInfo) => boolean) | undefined
+
+  /** @param mayDiscard  whether to roll back a lock that cannot be resolved. Default: never. */
+  constructor(parts: ClientParts, mayDiscard?: (lock: LockInfo) => boolean) {
+    this.#mayDiscard = mayDiscard
     const { env, pd, openChannel } = parts
     this.#parts = parts
     const aborts = parts.aborts ?? new AbortWatch()
@@ -63,7 +67,7 @@ export class LockCleaner {
       else {
         const { page, next } = await this.#page(from, maxTs, deadline)
         const inFlight = page.errors.map(inMemory)
-        for (const lock of await this.#resolver.clearAll(page.locks, deadline)) {
+        for (const lock of await this.#resolver.clearAll(page.locks, deadline, this.#mayDiscard)) {
           if (oldest === undefined || lock.lockVersion < oldest.lockVersion) oldest = lock
         }
         // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.

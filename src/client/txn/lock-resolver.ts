@@ -4,7 +4,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { Backoff } from '../backoff.js'
-import { keyText } from '../errors.js'
+import { KarstError, keyText } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { lockOf, txnErrorOf, userKey } from './errors.js'
@@ -17,6 +17,9 @@ type Verdict =
   | { readonly kind: 'pushed' | 'alive'; readonly minCommitTs: Ts }
   /** A pessimistic lock that is no longer needed. `isAll`: nor are the transaction's other pessimistic locks. */
   | { readonly kind: 'stray'; readonly isAll: boolean }
+
+/** The key that a prewritten lock names as its primary has a lock that names another. */
+class PrimaryMismatchError extends KarstError {}
 
 const alive: Verdict = { kind: 'alive', minCommitTs: tsZero }
 
@@ -100,11 +103,46 @@ export class LockResolver {
     return living
   }
 
-  /** For GC: checks every transaction, whether or not its locks have expired. @returns a lock of each that still has any */
-  async clearAll(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo[]> {
+  /**
+   * For GC: checks every transaction, whether or not its locks have expired.
+   *
+   * A client that breaks the protocol can leave a lock that no outcome fits: its primary names yet another primary, or has committed at a
+   * timestamp that the lock rules out. Such a lock would stop GC for ever.
+   * @param mayDiscard  whether to roll back such a lock
+   * @returns a lock of each transaction that still has any
+   */
+  async clearAll(
+    locks: readonly LockInfo[],
+    deadline: Deadline,
+    mayDiscard: (lock: LockInfo) => boolean = () => false,
+  ): Promise<LockInfo[]> {
     const remaining: LockInfo[] = []
-    for (const group of groupsOf(locks)) if (!(await this.#remove(group, deadline))) remaining.push(group[0]!)
+    for (const group of groupsOf(locks)) {
+      const isGone = group.every(mayDiscard) ? this.#removeOrDiscard(group, deadline) : this.#remove(group, deadline)
+      if (!(await isGone)) remaining.push(group[0]!)
+    }
     return remaining
+  }
+
+  /** @returns whether the locks are gone */
+  async #removeOrDiscard(group: readonly LockInfo[], deadline: Deadline): Promise<boolean> {
+    let commitTs = tsZero
+    try {
+      if (await this.#remove(group, deadline)) return true
+      const verdict = await this.#checkStatus(group[0]!, tsZero, deadline)
+      if (verdict.kind !== 'ended') return false
+      commitTs = verdict.commitTs
+    } catch (error) {
+      if (!(error instanceof PrimaryMismatchError)) throw error
+    }
+    // One lock fails the request for all, so each gets its transaction's outcome alone before it is given up.
+    let isGone = true
+    for (const lock of group) {
+      const alone = [{ ...lock, txnSize: 1n }]
+      if (await this.#finish(alone, commitTs, deadline)) continue
+      if (!(await this.#finish(alone, tsZero, deadline))) isGone = false
+    }
+    return isGone
   }
 
   /** @returns whether the locks are gone */
@@ -185,6 +223,8 @@ export class LockResolver {
       const [error] = errors
       if (error !== undefined) {
         if (error.kind === 'PrimaryMismatch' && resolvingPessimisticLock) return { kind: 'stray', isAll: false }
+        if (error.kind === 'PrimaryMismatch')
+          throw new PrimaryMismatchError('Refused', `the store returned ${error.kind}`)
         if (error.kind !== 'TxnNotFound') throw txnErrorOf(error, lockTs)
         if (!hasExpired(lock, currentTs)) return alive
         rollbackIfNotExist = true

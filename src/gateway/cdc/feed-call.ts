@@ -5,6 +5,7 @@ import type { Env } from '../../common/env.js'
 import { overQuota } from '../../common/flow/quota.js'
 import type { Share } from '../../common/flow/quota.js'
 import type { RegionId, Ts } from '../../common/ids.js'
+import type { EngineRange } from '../../common/keys/key-codec.js'
 import type {
   ChangeConsumer,
   ChangeSession,
@@ -131,11 +132,12 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
     const isOld = this.#version < sendsClusterIdFrom
     const refusal = this.#refusalOf(request, isOld)
     if (refusal !== undefined) return output.sendError(request, refusal)
+    const range = this.#admitted(keys!.engineRange(...clientBounds(request.startKey, request.endKey, isOld)))
+    if (typeof range === 'string') return output.sendError(request, finalError(range))
     const session = (this.#session ??= this.#open())
     const share = consumers.subscriptions.take(this.#call)
     if (share === undefined)
       return output.sendError(request, busyError(overQuota(this.#call, 'subscriptions', consumers.subscriptions.max)))
-    const range = keys!.engineRange(...clientBounds(request.startKey, request.endKey, isOld))
     const end = compareBytes(range.start, range.end) < 0 ? range.end : range.start
     const bytes = subscriptionBytes + range.start.length + end.length
     const position = {
@@ -168,6 +170,13 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
       return finalError('this cluster has TTL (storage.enable-ttl), so it has only raw keys, which have no change feed')
     if (regionId === 0n || regionId > Number.MAX_SAFE_INTEGER) return { regionNotFound: { regionId } }
     return this.#byRequest.get(requestId)?.has(regionId) === true ? { duplicateRequest: { regionId } } : undefined
+  }
+
+  /** @returns why a tenant may not follow the range, or else the range */
+  #admitted(range: EngineRange): EngineRange | string {
+    const { identity } = this.#call
+    const own = identity?.tenant?.range(range.start, range.end, 'txn') ?? range
+    return typeof own === 'string' ? identity!.tenantDenial('EventFeed', own) : own
   }
 
   #open(): ChangeSession<Followed> {
@@ -257,7 +266,7 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
       if (error.kind === 'region' && error.error.kind === 'KeyNotInRegion' && !tag.isEmpty)
         return this.#followEmpty(tag, error.error.startKey)
       if (error.kind === 'gap') this.#logGap(tag, error.cause, error.reason)
-      this.#output.sendError(tag, feedErrorOut(error, tag.regionId))
+      this.#output.sendError(tag, feedErrorOut(error, tag.regionId, this.#call.identity?.tenant))
       this.#remove(tag)
     })
   }

@@ -1,7 +1,9 @@
 /** The errors of the store's change stream as those of `cdcpb`. */
+import type { Tenant } from '../../common/tenant.js'
 import type { StreamError } from '../../txn/stream/api.js'
 import type * as cdcpb from '../../kvproto/generated/cdcpb.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
+import { shownError } from '../../wire/tenant-views.js'
 import { regionErrorOut } from '../kv/region-errors.js'
 
 export type FeedError = Sent<cdcpb.Error>
@@ -16,10 +18,14 @@ export const finalError = (reason: string): FeedError => ({
 
 export const busyError = (reason: string): FeedError => ({ serverIsBusy: { reason } })
 
-export function feedErrorOut(failure: StreamError, regionId: bigint): FeedError {
-  if (failure.kind === 'gap') return finalError(failure.reason)
+export function feedErrorOut(failure: StreamError, regionId: bigint, tenant?: Tenant): FeedError {
+  // The reason of a gap can name a key of the region that is outside the subscription.
+  if (failure.kind === 'gap')
+    return finalError(
+      tenant === undefined ? failure.reason : `changes are missing (${failure.cause}): see cdc.gap in the store's log`,
+    )
   if (failure.kind === 'busy') return busyError(failure.reason)
-  const { error } = failure
+  const error = tenant === undefined ? failure.error : shownError(tenant, failure.error)
   if (error.kind === 'NotLeader') return { notLeader: regionErrorOut(error).notLeader }
   if (error.kind === 'EpochNotMatch') return { epochNotMatch: regionErrorOut(error).epochNotMatch }
   if (error.kind === 'ServerIsBusy') return busyError(error.reason)

@@ -170,6 +170,7 @@ export function decoded<Message>(codec: { decode(bytes: Uint8Array): Message }, 
   try {
     return codec.decode(bytes)
   } catch (error) {
+    if (error instanceof CallError) throw error
     throw new CallError(Status.INVALID_ARGUMENT, `cannot decode the request: ${(error as Error).message}`)
   }
 }

@@ -7,7 +7,6 @@ import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import type { Env } from '../../common/env.js'
 import { overQuota, Quota } from '../../common/flow/quota.js'
 import type { Client } from '../../common/flow/quota.js'
-import { isRole } from '../../common/roles.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status } from './call.js'
 import { endStream } from './http2-call.js'
@@ -29,7 +28,7 @@ export function callerOf(sender: Identity, headers: Fields): Identity {
   const caller = headers.get(callerHeader)
   if (caller === undefined) return sender
   const [role = '', name = ''] = caller.split(' ')
-  return sender.actingFor(Buffer.from(name, 'base64').toString(), isRole(role) ? role : 'read-only')
+  return sender.actingFor(Buffer.from(name, 'base64').toString(), role)
 }
 
 export interface ForwarderTls {
@@ -78,7 +77,7 @@ export class Forwarder {
     // Mark the call as proxied. Without TLS, the target would otherwise give the client the trust that it has in this store's address.
     headers['via'] = '2 karst'
     if (caller !== undefined)
-      headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
+      headers[callerHeader] = `${caller.standing} ${Buffer.from(caller.commonName).toString('base64')}`
     const share = this.#calls.take(client)
     const relay = new Relay(this.#env, stream, () => {
       share?.change(-1)

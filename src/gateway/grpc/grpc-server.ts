@@ -4,7 +4,7 @@ import { limits } from '../../common/flow/limits.js'
 import { identityOf } from '../../common/roles.js'
 import { ServingStatus } from '../../kvproto/generated/grpc.js'
 import type { HealthService } from '../../kvproto/generated/grpc.js'
-import { methodAt } from '../methods.js'
+import { methodDenial } from '../tenant-rules.js'
 import { CallError, Status } from './call.js'
 import { callerOf, forwardedHostHeader, Forwarder } from './forwarder.js'
 import type { ForwarderTls } from './forwarder.js'
@@ -111,7 +111,7 @@ export class GrpcServer extends MethodTable {
     const identity = connection.identity && callerOf(connection.identity, headers)
     // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.
     const denial =
-      handler === undefined && forwarder === undefined ? undefined : identity?.denial(path, methodAt(path)?.role)
+      handler === undefined && forwarder === undefined ? undefined : identity && methodDenial(identity, path)
     if (denial !== undefined) return endStream(stream, new CallError(Status.PERMISSION_DENIED, denial))
     const from = identity === connection.identity ? connection : { ...connection, identity }
     try {

@@ -2,6 +2,7 @@ import type { Clock } from '../../common/env.js'
 import type { Services } from '../../kvproto/generated/services.js'
 import { requestBytesMaxOf } from '../kv/large-requests.js'
 import { methodAt } from '../methods.js'
+import { methodFor } from '../tenant-rules.js'
 import type { EncodedHandler, StreamCalls, UnaryCalls } from './call.js'
 import { methodsOf } from '../../kvproto/proto-codec.js'
 import type { Method } from '../../kvproto/proto-codec.js'
@@ -42,7 +43,7 @@ export class MethodTable {
     if (method.kind !== 'unary')
       return {
         serve: call => {
-          serveStream(method, handler as StreamHandler, call)
+          serveStream(methodFor(call.identity, method), handler as StreamHandler, call)
         },
       }
     const row = methodAt(method.path)
@@ -53,7 +54,7 @@ export class MethodTable {
     return {
       messageBytesMax: requestBytesMaxOf(row),
       serve: call => {
-        serveUnary(this.#clock, unary, handler as UnaryHandler, call)
+        serveUnary(this.#clock, methodFor(call.identity, unary), handler as UnaryHandler, call)
       },
     }
   }

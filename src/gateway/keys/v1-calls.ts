@@ -1,6 +1,7 @@
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
+import { refuseTenantInV1 } from '../tenant-rules.js'
 import type { V1Keys } from './v1-keys.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
@@ -166,6 +167,7 @@ export function v1PdCalls<Calls extends object>(calls: Calls, keysOf: () => Prom
     async (request, caller) => {
       const keys = await keysOf()
       if (keys === undefined) return await run(request, caller)
+      refuseTenantInV1(caller.call?.identity)
       const translated = withKeys(request, keys.boundary, copy => {
         setBounds(copy, false, keys.boundary, keys.endBoundary)
       })

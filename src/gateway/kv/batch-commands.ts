@@ -10,6 +10,7 @@ import { codecOf, firstFieldOf } from '../../kvproto/proto-codec.js'
 import { counting } from '../grpc/value-count.js'
 import { batchedCommands } from '../methods.js'
 import type { Command } from '../methods.js'
+import { methodDenial } from '../tenant-rules.js'
 import { requestBytesMaxOf } from './large-requests.js'
 import type { FastPath } from './fast-path.js'
 import { CommandHints } from './load-hints.js'
@@ -161,8 +162,9 @@ class BatchStream implements MessageReceiver {
     const { cmd } = request
     if (cmd === undefined) return undeclaredResponse(bytes)
     if (cmd === 'Empty') return { Empty: { testId: request.Empty?.testId } }
-    const { name, path, role } = batchedCommands[cmd]
-    const denial = this.#stream.identity?.denial(path, role)
+    const { name, path } = batchedCommands[cmd]
+    const { identity } = this.#stream
+    const denial = identity && methodDenial(identity, path)
     if (denial !== undefined) return { [cmd]: inRegionError(denial) }
     const command = this.#commands[name as keyof Commands] as (request: unknown, caller: Caller) => Promise<object>
     return { [cmd]: await command(request[cmd], caller) }

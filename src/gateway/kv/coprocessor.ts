@@ -2,7 +2,10 @@
 import { InFlightSet } from '../../common/flow/in-flight.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
-import { err } from '../../common/result.js'
+import { err, ok } from '../../common/result.js'
+import { keyspaceIn } from '../../common/tenant.js'
+import type { Tenant } from '../../common/tenant.js'
+import { shownError, shownKeyError } from '../../wire/tenant-views.js'
 import { rangesMax } from '../../coprocessor/api.js'
 import type {
   Coprocessor,
@@ -55,6 +58,7 @@ export function coprocessorCommands(
     (otherError): Response => ({ otherError }),
     async (request: coprocessor.Request, caller): Promise<Response> => {
       const task = requestIn(calls, request, caller)
+      const tenant = admittedTenant(caller, task.codec)
       let result = await runOnce(task, caller)
       for (
         let pauses = 0;
@@ -64,7 +68,7 @@ export function coprocessorCommands(
         await calls.pause(syncPauseMs)
         result = await runOnce(task, caller)
       }
-      return responseOut(request, task.codec, result, caller)
+      return responseOut(request, task.codec, tenant === undefined ? result : shownResult(tenant, result), caller)
     },
   )
 
@@ -78,6 +82,20 @@ export function coprocessorCommands(
       return { ...first, batchResponses: rest.map((response, at) => ({ ...response, taskId: tasks[at]!.taskId })) }
     },
   }
+}
+
+/** The codec keeps every range inside its keyspace, so a tenant needs only a grant for that. @throws Refused */
+function admittedTenant({ call }: Caller, { layout }: KeyCodec): Tenant | undefined {
+  const tenant = call?.identity?.tenant
+  const lack = tenant?.lacks(keyspaceIn('txn', layout.prefix), 'read-only')
+  if (lack === undefined) return tenant
+  throw new Refused({ kind: 'PermissionDenied', reason: call!.identity!.tenantDenial('Coprocessor', lack) })
+}
+
+function shownResult(tenant: Tenant, result: CoprocessorResult): CoprocessorResult {
+  if (!result.ok) return err(shownError(tenant, result.error))
+  const { value } = result
+  return value.kind === 'blocked' ? ok({ ...value, error: shownKeyError(tenant, value.error) }) : result
 }
 
 interface Cancellable {

@@ -163,7 +163,7 @@ export class FastPath {
   /** @throws `unusual`, Refused, CallError */
   #check(command: number, parsed: ParsedContext, firstKey: Uint8Array | undefined, { call }: Caller): void {
     const row = rows[command]!
-    // The general path reports a denial, so that it is logged once.
+    // The general path reports a denial, so that it is logged once. It also serves tenants, whom no role allows anything.
     if (parsed.context === undefined || call?.identity?.allows(row.role) === false) giveUp()
     checkCommand(this.#calls, row, parsed, firstKey)
     this.#calls.checkStore(parsed.storeId)

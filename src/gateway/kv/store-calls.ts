@@ -18,6 +18,7 @@ import type {
   RpcResult,
 } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
+import { serveTenant } from '../../wire/tenant-rules.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
@@ -205,7 +206,10 @@ export class StoreCalls {
     const handler = this.#options.handlers[name] as RpcHandler<N> | undefined
     if (handler === undefined) return Promise.resolve(err<ServerError>({ kind: 'Unimplemented', what: name }))
     return new Promise(resolve => {
-      handler(request, resolve, rpc)
+      if (rpc.identity?.standing !== 'tenant') return handler(request, resolve, rpc)
+      serveTenant(rpc.identity, name, request, resolve, (admitted, done) => {
+        handler(admitted, done, rpc)
+      })
     })
   }
 

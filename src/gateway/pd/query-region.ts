@@ -4,6 +4,7 @@ import type { RegionId } from '../../common/ids.js'
 import { regionContains } from '../../common/cluster/region.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
+import { refuseTenantInV1 } from '../tenant-rules.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import type * as pdpb from '../../kvproto/generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -96,7 +97,9 @@ export const queryRegionStream =
       for await (const request of stream) {
         if (pd.clusterId === 0n) await pd.getMembers()
         checkCluster(pd, request.header)
-        await stream.send(await query(pd, await viewOf(), request))
+        const view = await viewOf()
+        if (view !== undefined) refuseTenantInV1(stream.call.identity)
+        await stream.send(await query(pd, view, request))
       }
     } catch (error) {
       throw callErrorOf(error)

@@ -5,6 +5,8 @@ import type { OperatorPlan } from './operator-steps.js'
 import { borderRefusal } from './placement.js'
 import type { PlacementConfig } from './placement.js'
 import type { RegionRecord } from './region-record.js'
+import { keyspaceIn, spaceOf } from '../../common/tenant.js'
+import { keyBytes, keyText } from './key-text.js'
 
 /** Names in backticks are the configuration keys, as in TiKV's PD. Sizes are in bytes. */
 export interface MergeConfig {
@@ -31,7 +33,12 @@ export interface MergeBounds {
   readonly keys: number
   /** The placement rules; undefined if the same rules apply to all keys. */
   readonly rules: PlacementConfig['rules']
+  /** Whether a keyspace has a grant. Absent: none has. */
+  readonly isGranted?: (keyspace: number) => boolean
 }
+
+/** The length of the engine key at which a keyspace starts. */
+const keyspaceBorderLength = 9
 
 /** A region counts as small below 1/n of the split size. */
 const smallShare = 4
@@ -78,6 +85,22 @@ export function validateMerge(
   if (refusal !== undefined) return refusal
   if (!isMoving) return illText(source, rules) ?? illText(target, rules)
   return source.down.length > 0 ? `a replica of region ${source.regionId} does not respond` : illText(target, rules)
+}
+
+/** The transactional keys of a keyspace with a grant share no region with other keys (server/store/tenant-regions.ts). */
+export function tenantRefusal(
+  source: RegionRecord,
+  target: RegionRecord,
+  { isGranted }: MergeBounds,
+): string | undefined {
+  const border = touches(source, target) ? target.start : source.start
+  if (isGranted === undefined || border.length !== keyspaceBorderLength) return undefined
+  const above = keyspaceIn('txn', keyBytes(border))
+  if (above === undefined || border !== keyText(spaceOf('txn', above).start)) return undefined
+  const granted = [above - 1, above].find(isGranted)
+  return granted === undefined
+    ? undefined
+    : `keyspace ${granted} has a grant, and shares no region with another keyspace`
 }
 
 /** The target's peers on stores that have no replica of the source. */
@@ -138,6 +161,7 @@ export function targetFor(
   const able = neighbours.filter(target => {
     const reason =
       validateMerge(source, target, bounds.rules) ??
+      tenantRefusal(source, target, bounds) ??
       (target.term === 0 ? `region ${target.regionId} has not reported yet` : undefined) ??
       (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
     if (reason !== undefined) reasons.push(reason)

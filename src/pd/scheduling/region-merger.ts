@@ -5,7 +5,7 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
-import { isSmall, validateMerge, mergePlan, missingStores, targetFor } from '../core/merge-checker.js'
+import { isSmall, validateMerge, mergePlan, missingStores, targetFor, tenantRefusal } from '../core/merge-checker.js'
 import type { MergeBounds, MergeConfig, MergeOperator } from '../core/merge-checker.js'
 import { secondVoterRefusal } from '../core/nodes.js'
 import type { NodeOf } from '../core/nodes.js'
@@ -92,6 +92,7 @@ export class RegionMerger {
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {
     return (
       validateMerge(source, target, this.#port.bounds().rules, isMoving) ??
+      (target && tenantRefusal(source, target, this.#port.bounds())) ??
       this.#silence(source) ??
       (target && this.#silence(target)) ??
       (target && this.#nodeRefusal(source, target))

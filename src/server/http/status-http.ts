@@ -13,7 +13,8 @@ import { isCode } from '../data/files.js'
 import { HttpConnections, httpHolderOf } from './http-connections.js'
 import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
 import type { Trust } from './http-trust.js'
-import { isForAnyHost, pageHandlerOf, pageRoutes, roleFor, routesAt } from './routes.js'
+import { isForAnyHost, pageHandlerOf, pageRoutes, routesAt } from './routes.js'
+import { routeDenial } from './tenant-routes.js'
 import type { PagesWith } from './routes.js'
 import { toJson } from './json.js'
 import { metricsContentType } from '../metrics/metrics.js'
@@ -236,7 +237,7 @@ export class StatusServer {
     const { headers, method = 'GET' } = request
     const identity = identityOf(request.socket)
     const routed = method === 'HEAD' ? 'GET' : method
-    const denial = identity?.denial(`${routed} ${path}`, roleFor({ method: routed, path }))
+    const denial = identity && routeDenial(identity, { method: routed, path })
     if (denial !== undefined) return sendJson(response, 403, { code: 'PermissionDenied', error: denial })
     const isLocal = identity === undefined && isLoopback(this.#accepted.get(request.socket)?.address ?? this.address)
     // The operator chose this name and it resolved to loopback, so it is as good as localhost.

@@ -1,7 +1,10 @@
 import type { X509Certificate } from 'node:crypto'
+import { grantsOf, noGrants } from '../../common/cluster/grants.js'
+import type { RegistrySource } from '../../common/cluster/registry.js'
 import type { Env } from '../../common/env.js'
 import { Identity, roles } from '../../common/roles.js'
-import type { Role } from '../../common/roles.js'
+import type { Denial, Role } from '../../common/roles.js'
+import { withoutGrants } from '../../common/tenant.js'
 import { TlsAcceptor } from '../../transport/tls/acceptor.js'
 import { commonNameOf, expiryMsOf, reloadMs, TlsConfigError, TlsCredentials } from '../../transport/tls/credentials.js'
 import type { LoadedTls } from '../../transport/tls/credentials.js'
@@ -11,10 +14,11 @@ import type { TlsFindings } from '../security-conditions.js'
 import { AccessFile, listedRoleOf, tlsFilesChecksum, withdrawalOf } from './access-list.js'
 import { isLoopback } from './advertise.js'
 import { CountedLog } from './counted-log.js'
+import type { GrantPolicy } from './grant-checks.js'
 import { caExpiryMs, certificateWarnings, checkNodeCertificate } from './node-certificate.js'
 
 /** The TLS of one node: its certificate, the roles of its clients, and their logs and metrics. */
-export class NodeTls implements TlsFindings {
+export class NodeTls implements TlsFindings, GrantPolicy {
   readonly credentials: TlsCredentials
   readonly acceptor: TlsAcceptor
   readonly #settings: TlsSettings
@@ -22,6 +26,7 @@ export class NodeTls implements TlsFindings {
   readonly #log: Env['log']
   readonly #refusals: CountedLog
   readonly #denials: CountedLog
+  #grants = noGrants
   #reloadTimer: NodeJS.Timeout | undefined
   #expiry: { readonly of: LoadedTls; readonly node: number; readonly ca: number } | undefined
 
@@ -74,7 +79,7 @@ export class NodeTls implements TlsFindings {
     this.#log('info', 'security.access-reloaded', { withdrawn: Object.keys(access.list.withdrawn).length })
     this.credentials.closeRefusedServers()
     this.acceptor.disconnect(({ commonName: name }, certificate, remote) => {
-      const hasOtherRole = this.#roleOf(name, before) !== this.#roleOf(name)
+      const hasOtherRole = this.#standingOf(name, before) !== this.#standingOf(name)
       const reason =
         this.#withdrawal('client', certificate) ?? (hasOtherRole ? `the role of "${name}" has changed` : undefined)
       if (reason !== undefined) this.#refusals.add({ remote, reason })
@@ -103,13 +108,48 @@ export class NodeTls implements TlsFindings {
     for (const text of certificateWarnings(loaded, this.#settings)) this.#log('warn', 'config.warning', { text })
   }
 
-  #identify(name: string, remote: string): Identity | string {
-    const role = this.#roleOf(name)
-    if (role !== undefined)
-      return new Identity(name, role, denial => {
-        this.#denials.add({ remote, ...denial })
+  /**
+   * Follows the cluster's grants. A tenant that loses a right loses its connections, which ends its streams, watches and forwarded calls.
+   * @param source  a store's copy counts only once it is current, because it may have missed a withdrawal
+   */
+  followGrants(source: RegistrySource & { readonly isCurrent?: boolean }): void {
+    const update = (): void => {
+      const before = this.#grants
+      const grants = (this.#grants = source.isCurrent === false ? noGrants : grantsOf(source.registry))
+      if (grants === before) return
+      this.acceptor.disconnect(({ commonName: name, standing }, _certificate, remote) => {
+        const [had, has] = [before.tenant(name), grants.tenant(name)]
+        if (had === undefined && has === undefined) return false
+        const isKept = this.#standingOf(name) === standing && (standing !== 'tenant' || !had || has!.includes(had))
+        if (!isKept) this.#refusals.add({ remote, reason: `the grants of "${name}" have changed` })
+        return !isKept
       })
-    const keys = this.#isAllowed(name) ? 'security.admin-cn, read-write-cn or read-only-cn' : 'security.cert-allowed-cn'
+    }
+    source.onRegistryChange(update)
+    update()
+  }
+
+  grantRefusal(name: string): string | undefined {
+    if (!this.#isAllowed(name)) return `security.cert-allowed-cn does not list "${name}": add it there first`
+    const listed = this.#listedRole(name)
+    if (listed !== undefined)
+      return `"${name}" has the role ${listed} for all keyspaces, which a grant cannot limit: use another name`
+    return this.#hasRoleLists
+      ? undefined
+      : 'the role lists are empty, so every certificate is an admin: set security.admin-cn first'
+  }
+
+  #identify(name: string, remote: string): Identity | string {
+    const standing = this.#standingOf(name)
+    if (standing !== undefined) {
+      const onDenied = (denial: Denial): void => {
+        this.#denials.add({ remote, ...denial })
+      }
+      return new Identity(name, standing, onDenied, one => this.#grants.tenant(one) ?? withoutGrants(one))
+    }
+    const keys = this.#isAllowed(name)
+      ? 'security.admin-cn, read-write-cn or read-only-cn, or give it keyspaces with karst ctl grant'
+      : 'security.cert-allowed-cn'
     return `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`
   }
 
@@ -117,13 +157,23 @@ export class NodeTls implements TlsFindings {
     return this.#settings.allowedNames.length === 0 || this.#settings.allowedNames.includes(name)
   }
 
-  #roleOf(name: string, access = this.#access.list): Role | undefined {
-    const { names } = this.#settings
+  get #hasRoleLists(): boolean {
+    return roles.some(role => this.#settings.names[role].length > 0)
+  }
+
+  #listedRole(name: string, access = this.#access.list): Role | undefined {
     if (name !== '' && name === commonNameOf(this.credentials.current.chain[0])) return 'admin'
     if (!this.#isAllowed(name)) return undefined
-    const listed = roles.find(role => names[role].includes(name)) ?? listedRoleOf(access, name)
-    // Without role lists every allowed certificate may do everything, as in TiKV.
-    return listed ?? (roles.every(role => names[role].length === 0) ? 'admin' : undefined)
+    return roles.find(role => this.#settings.names[role].includes(name)) ?? listedRoleOf(access, name)
+  }
+
+  /** @returns undefined if the name is refused */
+  #standingOf(name: string, access = this.#access.list): Identity['standing'] | undefined {
+    const listed = this.#listedRole(name, access)
+    if (listed !== undefined || !this.#isAllowed(name)) return listed
+    if (this.#grants.tenant(name) !== undefined) return 'tenant'
+    // Without role lists every other allowed certificate may do everything, as in TiKV.
+    return this.#hasRoleLists ? undefined : 'admin'
   }
 
   get reloadFailure(): string | undefined {

@@ -159,7 +159,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
             isTidbHost: hostList(member.tidbHosts),
             ownTso: member.handlers.Tso,
             memberId: () => node.memberId,
-            pdFor: ({ role, commonName }) => this.#connect(member, `${role} ${commonName}`).pd,
+            pdFor: ({ standing, commonName }) => this.#connect(member, `${standing} ${commonName}`).pd,
             url: () => this.urlOf(port === 'standard' ? (clientAddresses[0] ?? '') : this.extraAddress),
             ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
           }).server,

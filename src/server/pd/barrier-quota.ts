@@ -14,15 +14,17 @@ const { barriersMax } = gcLimits
  * whichever protocol has set them. Any other barrier counts for the connection that created it, while this process runs.
  */
 export class BarrierQuota {
-  readonly #named: readonly Client[]
+  readonly #names: readonly string[]
+  readonly #tenantOf: (owner: string) => string | undefined
   readonly #creators = new Map<string, Client>()
   /** Requests that are in the Raft log, and how many of them each owner has. */
   readonly #proposals = new Quota(barriersMax)
   readonly #proposed = new Map<string, number>()
 
-  /** @param names  of the certificates below admin */
-  constructor(names: readonly string[]) {
-    this.#named = names.map(name => ({ remote: name, identity: new Identity(name, 'read-only', () => {}) }))
+  /** @param names  of the certificates with a role below admin @param tenantOf  the name of the tenant that owns a barrier */
+  constructor(names: readonly string[], tenantOf: (owner: string) => string | undefined = () => undefined) {
+    this.#names = names
+    this.#tenantOf = tenantOf
   }
 
   /** @param owners  of the barriers that stand */
@@ -64,7 +66,8 @@ export class BarrierQuota {
   }
 
   #namedIn(owner: string): Client | undefined {
-    return this.#named.find(({ remote: name }) => owner.replace(scope, '').startsWith(`${name}/`))
+    const name = this.#names.find(one => owner.replace(scope, '').startsWith(`${one}/`)) ?? this.#tenantOf(owner)
+    return name === undefined ? undefined : { remote: name, identity: new Identity(name, 'read-only', () => {}) }
   }
 
   #admits(owner: string, client: Client, standing: ReadonlySet<string>): boolean {

@@ -21,7 +21,10 @@ import { withoutScheme } from '../config/fields.js'
 import { EventService } from '../events/event-service.js'
 import { BarrierQuota } from './barrier-quota.js'
 import { GcRequests } from './gc-requests.js'
+import type { GrantPolicy } from '../network/grant-checks.js'
+import { grantHandlers } from './grant-service.js'
 import { RegistryService } from './registry-service.js'
+import { isDiscardable, tenantOfBarrier, withBarrierAge } from './tenant-gc.js'
 import { RequestTimings } from '../metrics/request-timings.js'
 import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
@@ -36,6 +39,8 @@ export interface PdPlace {
   readonly budgets?: ServerBudgets
   /** The names of the certificates below admin. */
   readonly limitedNames?: readonly string[]
+  /** Absent: the member has no TLS. */
+  readonly grantPolicy?: GrantPolicy | undefined
   /** Opens the client ports. Default: the network of `env`. */
   readonly clientNetwork?: Pick<Network, 'listen'>
   /** Lets the simulator add faults to the Raft links. */
@@ -198,7 +203,8 @@ export class PdAssembly {
     })
     const { handlers } = this.node!.server
     const owners = (): readonly string[] => this.node!.leadership?.gc.owners ?? []
-    const setBarrier = new BarrierQuota(this.#place.limitedNames ?? []).guard(owners, handlers.SetGcBarrier)
+    const quota = new BarrierQuota(this.#place.limitedNames ?? [], owner => tenantOfBarrier(this.node!, owner))
+    const setBarrier = withBarrierAge(this.node!, quota.guard(owners, handlers.SetGcBarrier))
     const SetGcBarrier: RpcHandler<'SetGcBarrier'> = (request, respond, context) => {
       setBarrier(
         { ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner },
@@ -212,6 +218,12 @@ export class PdAssembly {
       ...handlers,
       ...logBackup,
       ...registry.handlers,
+      ...grantHandlers({
+        node: this.node!,
+        registry,
+        policy: this.#place.grantPolicy,
+        open: address => openChannel({ env, address, hello: this.hello, secret }),
+      }),
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }
@@ -229,7 +241,8 @@ export class PdAssembly {
     const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): RpcChannel => openChannel({ env, address, hello })
     const addresses = this.node!.directory.describe(this.memberId).clientUrls
-    return new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses, channelFor: open }) })
+    const pd = createPdClient({ env, addresses, channelFor: open })
+    return new LockCleaner({ env, openChannel: open, pd }, isDiscardable(this.node!))
   }
 
   metrics(): Record<string, number> {

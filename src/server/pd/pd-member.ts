@@ -116,6 +116,7 @@ export class PdProcess implements PdPageSource {
       env,
       secret: options.secret,
       budgets: options.settings.budgets,
+      grantPolicy: tls,
       clientNetwork: this.#ports,
       hasEvents: true,
       onSuperseded: () => {
@@ -339,6 +340,7 @@ export class PdProcess implements PdPageSource {
       ...(founderIds.length > 0 && { founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
     })
+    this.#tls?.followGrants(this.#assembly.node!)
     this.#assembly.serve(this.#servePages(status, storage))
     const { name, clientAddresses } = this
     const { handlers } = this.#assembly

@@ -51,7 +51,9 @@ import { diskIdOf } from '../data/files.js'
 import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
 import { unimplemented } from '../network/rpc-endpoint.js'
+import { checkGrants } from '../network/grant-checks.js'
 import { withRoleLimits } from './role-limits.js'
+import { withTenantRegions } from './tenant-regions.js'
 import { BrGcPause } from './gc-pause.js'
 import { StoreAssembly } from './store-assembly.js'
 import { configureHandler, onlineFileIn } from './store-config.js'
@@ -396,7 +398,11 @@ export class StoreNode implements StorePageSource {
       tidbHosts,
       this.#storage?.encryption?.ring,
     ))
-    const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
+    this.#tls?.followGrants(assembly.registry)
+    const handlers =
+      this.#tls === undefined
+        ? assembly.handlers
+        : withRoleLimits(withTenantRegions(assembly.handlers, () => assembly.store))
     this.#server = await assembly
       .listen(settings.address, {
         budgets: settings.budgets,
@@ -479,6 +485,7 @@ export class StoreNode implements StorePageSource {
   ): HandlersOf<ServedBy<'storeProcess'>> {
     const isInMemory = this.#storage?.folder === undefined
     return {
+      CheckGrants: checkGrants(this.#tls),
       SurveyStore: surveyHandler(() => this.#surveyed()),
       Query: queryHandler(coprocessor),
       Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory }),

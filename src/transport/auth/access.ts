@@ -62,10 +62,11 @@ export function accessRefusal(
 ): RequestError | undefined {
   const { name, from } = row
   const denial =
-    identity?.denial(name, row.role) ??
+    // The dispatcher applies a tenant's rule instead, and refuses a request that has none.
+    (identity?.standing === 'tenant' ? undefined : identity?.denial(name, row.role)) ??
     (name === 'SetGcBarrier' ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs) : undefined)
   if (denial !== undefined) return { kind: 'PermissionDenied', reason: denial }
-  if (from === 'anybody') return undefined
+  if (from === 'anybody' || identity?.standing === 'tenant') return undefined
   const roles = senderRoles[from]
   if (!roles.includes(role)) {
     return {

@@ -8,6 +8,7 @@ import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js
 import { requestKindOf } from '../../wire/kinds.js'
 import { rowsByKind } from '../../wire/requests.js'
 import type { NamedRow } from '../../wire/requests.js'
+import { serveTenant } from '../../wire/tenant-rules.js'
 import { accessRefusal } from '../auth/access.js'
 import { busyBackoffMs, withoutValues } from '../memory/response-memory.js'
 import type { RpcHandler, RpcHandlerContext } from '../api.js'
@@ -229,8 +230,11 @@ export class RequestDispatcher {
     if (handler !== undefined) {
       // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
       const own = row.work === 'job' ? this.#cancelled.stoppable(id, context) : context
-      handler(request, this.#responder(row, id, frameBytes, reserveBytes), own)
-      return
+      const respond = this.#responder(row, id, frameBytes, reserveBytes)
+      if (context.identity?.standing !== 'tenant') return handler(request, respond, own)
+      return serveTenant(context.identity, name, request, respond, (admitted, done) => {
+        handler(admitted, done, own)
+      })
     }
     if (name === 'Ping') this.#respond(row, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
     else this.#respond(row, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)

@@ -10,7 +10,6 @@
 import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env.js'
 import { overQuota, Quota } from '../../common/flow/quota.js'
 import type { Share } from '../../common/flow/quota.js'
-import { isRole } from '../../common/roles.js'
 import { FrameDecoder, encodeHello } from '../../wire/codec.js'
 import { FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
@@ -36,7 +35,7 @@ export type Caller = Pick<Connection, 'remote' | 'identity' | 'isLocal'>
 export function callerOf(connection: Caller, { forwardedFor }: Hello): Caller {
   if (forwardedFor === undefined) return connection
   const [claimed = '', ...name] = forwardedFor.split(' ')
-  const identity = connection.identity?.actingFor(name.join(' '), isRole(claimed) ? claimed : 'read-only')
+  const identity = connection.identity?.actingFor(name.join(' '), claimed)
   return { remote: connection.remote, identity, isLocal: false }
 }
 
@@ -98,7 +97,7 @@ export class Tunnel implements ConnectionHandler {
     this.#hello = {
       ...hello,
       forwardTo: undefined,
-      forwardedFor: identity === undefined ? '' : `${identity.role} ${identity.commonName}`,
+      forwardedFor: identity === undefined ? '' : `${identity.standing} ${identity.commonName}`,
     }
     this.#slot = slot
     this.#memory = all.bytes.open(client)

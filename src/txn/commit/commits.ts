@@ -56,7 +56,7 @@ export class Commits {
       if (!result.ok) return respond(result)
       if (result.value.ok) return respond(committed)
       const [error] = result.value.error
-      if (error?.kind === 'CommitTsExpired') this.retries.onRefused(request.startTs, error.minCommitTs)
+      if (error?.kind === 'CommitTsExpired') this.retries.onRefused(request.startTs, error.minCommitTs, error.key)
       const { safePoint: safeTs } = this.#ports.store
       const isForgotten = error?.kind === 'TxnLockNotFound' && request.commitTs <= safeTs
       respond(isForgotten ? err({ kind: 'BelowSafePoint', safeTs }) : ok({ errors: result.value.error }))

@@ -2,12 +2,18 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/keys/key-error.js'
+import { keyspaceIn } from '../../common/tenant.js'
 
 interface Edge extends WaitForEntry {
   readonly storeId: StoreId
 }
 
-/** The wait-for graph, which detects whether a new wait would close a cycle. It is pure: the caller adds and removes the waits. */
+/**
+ * The wait-for graph, which detects whether a new wait would close a cycle. It is pure: the caller adds and removes the waits.
+ *
+ * A cycle lies within one keyspace. Transactions are known by their start timestamps, which a client chooses, so a tenant could otherwise
+ * add waits on its own keys that make another keyspace's transaction the victim of a deadlock.
+ */
 export class WaitGraph {
   /** The edges of the wait-for graph, by waiting transaction. One transaction may wait for several keys at once. */
   readonly #edges = new Map<Ts, Edge[]>()
@@ -23,7 +29,7 @@ export class WaitGraph {
    * @returns the path from `wait.waitForTxn` back to `wait.txn`, or undefined if there is no cycle and the wait was added
    */
   add(wait: WaitForEntry, storeId: StoreId): readonly WaitForEntry[] | undefined {
-    const circle = this.#wayTo(wait.waitForTxn, wait.txn)
+    const circle = this.#wayTo(wait.waitForTxn, wait.txn, keyspaceIn('txn', wait.key))
     if (circle !== undefined) return circle
     const edge: Edge = extend(wait, { storeId })
     const waits = this.#edges.get(wait.txn)
@@ -55,13 +61,13 @@ export class WaitGraph {
     }
   }
 
-  #wayTo(from: Ts, to: Ts): readonly WaitForEntry[] | undefined {
+  #wayTo(from: Ts, to: Ts, keyspace: number | undefined): readonly WaitForEntry[] | undefined {
     if (from === to) return []
     const cameBy = new Map<Ts, Edge | undefined>([[from, undefined]])
     const open = [from]
     for (let txn = open.pop(); txn !== undefined; txn = open.pop()) {
       for (const edge of this.#edges.get(txn) ?? []) {
-        if (cameBy.has(edge.waitForTxn)) continue
+        if (cameBy.has(edge.waitForTxn) || keyspaceIn('txn', edge.key) !== keyspace) continue
         cameBy.set(edge.waitForTxn, edge)
         if (edge.waitForTxn === to) return wayBack(cameBy, to)
         open.push(edge.waitForTxn)

@@ -66,7 +66,11 @@ export class ResolveRequests {
       true,
       // A caller without a timestamp pushes nothing.
       check =>
-        ok(this.#retries.suspendsPush(check.lockTs, check.callerStartTs) ? { ...check, callerStartTs: tsZero } : check),
+        ok(
+          this.#retries.suspendsPush(check.lockTs, check.callerStartTs, check.primary)
+            ? { ...check, callerStartTs: tsZero }
+            : check,
+        ),
     )
   }
 

@@ -959,6 +959,66 @@ export function readListSubscriptionsResponse(r: BodyReader, t: number): Respons
   }
 }
 
+export function writeGrantChange(w: FrameWriter, v: plain.GrantChange): number {
+  const t = w.table(layouts.grantChangeLayout)
+  w.string(t + 4, v.name)
+  w.setU32(t + 8, v.keyspace)
+  w.string(t + 12, v.access)
+  return t
+}
+
+export function readGrantChange(r: BodyReader, t: number): plain.GrantChange {
+  const vt = r.vtable(t)
+  return {
+    name: r.string(t, vt, 4),
+    keyspace: r.fieldU32(t, vt, 6),
+    access: r.string(t, vt, 8),
+  }
+}
+
+export function writeSetGrantsRequest(w: FrameWriter, v: Requests['SetGrants']): number {
+  const t = w.table(layouts.setGrantsRequestLayout)
+  {
+    const list = w.offsetVector(t + 4, v.changes.length)
+    for (let i = 0; i < v.changes.length; i++) w.link(list + i * 4, writeGrantChange(w, v.changes[i]!))
+  }
+  return t
+}
+
+export function readSetGrantsRequest(r: BodyReader, t: number): Requests['SetGrants'] {
+  const vt = r.vtable(t)
+  return {
+    changes: r.tables(t, vt, 4, readGrantChange),
+  }
+}
+
+export function writeSetGrantsResponse(w: FrameWriter, v: Responses['SetGrants']): number {
+  const t = w.table(layouts.setGrantsResponseLayout)
+  w.absent(t, 4)
+  w.u64s(t + 8, v.unconfirmed)
+  return t
+}
+
+export function readSetGrantsResponse(r: BodyReader, t: number): Responses['SetGrants'] {
+  const vt = r.vtable(t)
+  return {
+    unconfirmed: r.u64s(t, vt, 6) as never,
+  }
+}
+
+export function writeCheckGrantsRequest(w: FrameWriter, v: Requests['CheckGrants']): number {
+  const t = w.table(layouts.checkGrantsRequestLayout)
+  w.strings(t + 4, v.names)
+  return t
+}
+
+export function readCheckGrantsRequest(r: BodyReader, t: number): Requests['CheckGrants'] {
+  const vt = r.vtable(t)
+  return {
+    names: r.strings(t, vt, 4),
+  }
+}
+
 export function writeStageRowsRequest(w: FrameWriter, v: Requests['StageRows']): number {
   const t = w.table(layouts.stageRowsRequestLayout)
   w.link(t + 12, writeRequestContext(w, v.context))
@@ -6350,6 +6410,18 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.acquireTokensRequestLayout, responseLayout: layouts.acquireTokensResponseLayout,
     writeRequest: writeAcquireTokensRequest, readRequest: readAcquireTokensRequest,
     writeResponse: writeAcquireTokensResponse, readResponse: readAcquireTokensResponse,
+  },
+  SetGrants: {
+    name: 'SetGrants', kind: 280,
+    requestLayout: layouts.setGrantsRequestLayout, responseLayout: layouts.setGrantsResponseLayout,
+    writeRequest: writeSetGrantsRequest, readRequest: readSetGrantsRequest,
+    writeResponse: writeSetGrantsResponse, readResponse: readSetGrantsResponse,
+  },
+  CheckGrants: {
+    name: 'CheckGrants', kind: 281,
+    requestLayout: layouts.checkGrantsRequestLayout, responseLayout: layouts.emptyResponseLayout,
+    writeRequest: writeCheckGrantsRequest, readRequest: readCheckGrantsRequest,
+    writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
   },
 }
 

@@ -667,6 +667,37 @@ export const listSubscriptionsResponseLayout: Layout = {
   ],
 }
 
+export const grantChangeLayout: Layout = {
+  name: 'GrantChange', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'keyspace', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'access', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const setGrantsRequestLayout: Layout = {
+  name: 'SetGrantsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'changes', slot: 4, bytes: 4, kind: FieldKind.Tables, required: true, names: undefined, struct: undefined, table: () => grantChangeLayout },
+  ],
+}
+
+export const setGrantsResponseLayout: Layout = {
+  name: 'SetGrantsResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'unconfirmed', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const checkGrantsRequestLayout: Layout = {
+  name: 'CheckGrantsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'names', slot: 4, bytes: 4, kind: FieldKind.Strings, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const stageRowsRequestLayout: Layout = {
   name: 'StageRowsRequest', isResponse: false, tableBytes: 36, vtable: [18, 36, 12, 16, 20, 4, 24, 28, 32],
   fields: [

@@ -28,6 +28,8 @@ export interface SchemaKinds {
   GetEvents: 51
   ReportEvents: 52
   ListSubscriptions: 124
+  SetGrants: 280
+  CheckGrants: 281
   StageRows: 26
   IngestFiles: 27
   PrepareIngest: 28
@@ -147,6 +149,8 @@ export interface SchemaRequests {
   GetEvents: GetEventsRequest
   ReportEvents: ReportEventsRequest
   ListSubscriptions: ListSubscriptionsRequest
+  SetGrants: SetGrantsRequest
+  CheckGrants: CheckGrantsRequest
   StageRows: StageRowsRequest
   IngestFiles: IngestFilesRequest
   PrepareIngest: PrepareIngestRequest
@@ -266,6 +270,8 @@ export interface SchemaResponses {
   GetEvents: GetEventsResponse
   ReportEvents: Empty
   ListSubscriptions: ListSubscriptionsResponse
+  SetGrants: SetGrantsResponse
+  CheckGrants: Empty
   StageRows: Empty
   IngestFiles: Empty
   PrepareIngest: Empty
@@ -467,6 +473,20 @@ export interface ListSubscriptionsRequest {
 export interface ListSubscriptionsResponse {
   readonly count: number
   readonly subscriptions: readonly (Responses['ListSubscriptions']['subscriptions'][number])[]
+}
+export interface GrantChange {
+  readonly name: string
+  readonly keyspace: number
+  readonly access: string
+}
+export interface SetGrantsRequest {
+  readonly changes: readonly (GrantChange)[]
+}
+export interface SetGrantsResponse {
+  readonly unconfirmed: readonly number[]
+}
+export interface CheckGrantsRequest {
+  readonly names: readonly string[]
 }
 export interface StageRowsRequest {
   readonly context: RequestContext
