@@ -72,8 +72,13 @@ for (const release of releasesSince('30611a33')) {
     )
     await deploy(session(), undefined, [])
     for (const { address, files } of recorded.hosts) {
-      const lost = lostLines(without(files, hostPaths.serial), path => model.host(address).files.get(path))
-      t.same(lost, [], `${address} keeps its settings, secret and certificates`)
+      const lost = lostLines(without(files, hostPaths.serial, hostPaths.cert, hostPaths.key), path =>
+        model.host(address).files.get(path),
+      )
+      t.same(lost, [], `${address} keeps its settings, secret and CA`)
+      const own = model.host(address).files.get(hostPaths.cert)!
+      t.ok(isIssuedBy(own, files[hostPaths.ca]!))
+      t.equal(new X509Certificate(own).subject, `CN=node-${address}`, 'and gets a name of its own')
     }
     model.starts.length = 0
     await restart(session(), [])

@@ -68,7 +68,11 @@ export function checkSystem(found: Findings, { host, facts }: Surveyed, { archit
 }
 
 /** The secret tells this cluster's hosts from others. A host with another one may only be taken over if it has never run karst. */
-export function checkOwner(found: Findings, { host, facts }: Surveyed, { secret, pem }: Credentials): void {
+export function checkOwner(
+  found: Findings,
+  { host, facts }: Surveyed,
+  { secret, pem, earlierCas = [] }: Credentials,
+): void {
   const signs = [
     ...facts.dataFolders.map(name => `${hostPaths.data}/${name}`),
     ...[...facts.units].flatMap(([unit, state]) => (state === 'inactive' ? [] : unit)),
@@ -77,11 +81,12 @@ export function checkOwner(found: Findings, { host, facts }: Surveyed, { secret,
   ]
   if (signs.length === 0) return
   if (facts.hashes.get(hostPaths.secret) === sha256Of(secret)) {
-    if (pem('ca') === '' || [undefined, sha256Of(pem('ca'))].includes(facts.hashes.get(hostPaths.ca))) return
+    if (pem('ca') === '' || [undefined, sha256Of(pem('ca')), ...earlierCas].includes(facts.hashes.get(hostPaths.ca)))
+      return
     return found.refuse(
       host.address,
       `its ${hostPaths.ca} is not this folder's, and replacing it would lock out all clients: restore the folder tls from your copy. ` +
-        'If you are changing the CA, copy ca.pem to every host yourself',
+        'If that is lost, run `karst cluster recover` with a new folder',
     )
   }
   found.refuse(

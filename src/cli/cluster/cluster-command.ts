@@ -21,6 +21,7 @@ import {
 import { registerResetPassword } from './services/reset-password-command.js'
 import { change, dashboardOf, defaultFolder, hostArgument, subcommandsOf, worldOf } from './subcommand.js'
 import type { ChangeOptions, Options } from './subcommand.js'
+import { registerTrustCommands } from './trust-command.js'
 
 const statusMsMax = 30_000
 
@@ -33,6 +34,8 @@ Examples:
   karst cluster reload                              apply the edited settings that need no restart
   karst cluster stop                                stop the whole cluster, until you run karst cluster start
   karst cluster upgrade karst-new.deb               upgrade PD and then the nodes, one host at a time
+  karst cluster withdraw app                        refuse the certificates of the client app, and issue a new one
+  karst cluster recover 10.0.0.1                    rebuild a lost folder from the hosts
   karst ctl node --cluster karst-cluster            other commands take the addresses and the certificate from the folder
 
 A command that halts or is interrupted continues when you run it again. None deletes data.
@@ -114,6 +117,7 @@ export function register(program: Command): void {
       change(options, session => renewCertificates(session, options.days, options.skip), options.skip === undefined),
     )
   registerResetPassword({ add, changing, stopping })
+  registerTrustCommands(subcommands)
 }
 
 function init(addresses: readonly string[], { cluster: folder, json }: Options): void {

@@ -1,6 +1,9 @@
 /** The extensions of `karst cluster`, in the order in which their steps run. */
 import type { Extension } from './extension.js'
+import { copyExtension } from './host-copy.js'
 import { backupExtension } from './services/backup.js'
 import { daemonsExtension } from './services/daemons.js'
+import { trustExtension } from './trust-steps.js'
 
-export const extensions: readonly Extension[] = [daemonsExtension, backupExtension]
+/** Withdrawals come after the services, which install the certificates that replace the withdrawn ones. */
+export const extensions: readonly Extension[] = [daemonsExtension, backupExtension, trustExtension, copyExtension]

@@ -1,16 +1,14 @@
 /** The cluster's folder on the operator's machine: the topology, the state, the secret, the CA and the certificates. */
-import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { isIP } from 'node:net'
 import { dirname, join } from 'node:path'
 import { packageRoot } from '#package'
-import { shellWord } from '../../common/shell.js'
 import { isCode, readFileIfThere, writeFileDurably } from '../../server/data/files.js'
 import { readText } from '../../server/data/text-file.js'
-import { CertificateAuthority } from '../../server/network/certificate-authority.js'
 import { createClusterSecretFile, readSecretFile } from '../../server/network/cluster-secret.js'
 import { CommandError, usageError } from '../output.js'
-import { certificateOf, clientFiles } from './render.js'
+import { Certificates, need, writing } from './certificates.js'
+import type { IssueOptions } from './certificates.js'
+import { clientFiles } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
 import { readState, secretPath, statePath, tlsFolder } from './state.js'
 import type { State } from './state.js'
@@ -18,15 +16,6 @@ import { parseTopology, topologyTemplate } from './topology.js'
 import type { Topology } from './topology.js'
 
 export const topologyPath = (folder: string): string => join(folder, 'topology.toml')
-
-/** Turns a failed write into a message. */
-function writing(path: string, write: () => void): void {
-  try {
-    write()
-  } catch (error) {
-    throw new CommandError('WriteFailed', `cannot write ${path}: ${(error as Error).message}`)
-  }
-}
 
 export function writeFiles(root: string, files: readonly RenderedFile[]): void {
   for (const { path, text, isPrivate } of files) {
@@ -57,7 +46,7 @@ function isRunning(pid: number): boolean {
 
 export class ClusterFolder {
   readonly topology: Topology
-  readonly #authority: CertificateAuthority
+  readonly certificates: Certificates
 
   /** @throws CommandError */
   constructor(readonly path: string) {
@@ -65,7 +54,7 @@ export class ClusterFolder {
     if (!existsSync(file))
       throw usageError(`there is no ${file}: run \`karst cluster init ADDRESS...\`, or name the folder with --cluster`)
     this.topology = parseTopology(file, readText(file))
-    this.#authority = new CertificateAuthority(tlsFolder(path))
+    this.certificates = new Certificates(tlsFolder(path), this.topology)
   }
 
   /** Runs `work` unless another command is changing the cluster from this folder. */
@@ -97,70 +86,26 @@ export class ClusterFolder {
   get credentials(): Credentials {
     return {
       secret: `${readSecretFile(secretPath(this.path), 'the cluster secret')}\n`,
-      pem: name => readFileIfThere(join(this.#authority.folder, `${name}.pem`)) ?? '',
+      ...this.certificates.credentials,
     }
   }
 
   /**
-   * Creates the secret, the CA and the certificates that are missing, have expired or lack a host name. Once hosts may
-   * have the secret and the CA, they are never replaced.
-   * @param renew  issue every certificate anew
+   * Creates the secret, the CA and the certificates that are missing, expired or withdrawn, or lack a host name. Once hosts may
+   * have the secret and the CA, it never replaces them.
    */
-  issue({ renew = false, days = 365 } = {}): void {
-    const authority = this.#authority
-    const need = (path: string): void => {
-      if (!existsSync(path))
-        throw new CommandError('NotFound', `${shellWord(path)} is missing: put it back from your copy`)
-    }
+  issue(options?: IssueOptions): void {
     if (this.state === undefined) createClusterSecretFile(secretPath(this.path))
     need(secretPath(this.path))
-    if (!this.topology.tls) return
-    const ca = authority.filesOf('ca')
-    if (this.state?.tls !== true && !existsSync(ca.certPath)) authority.create()
-    need(ca.certPath)
-    for (const [name, commonName, hosts] of this.#wanted()) {
-      if (!renew && this.#isUsable(name, hosts)) continue
-      need(ca.keyPath)
-      const names = hosts.map(host => `${isIP(host) ? 'IP' : 'DNS'}:${host}`)
-      authority.issue(name, { commonName, days, hosts: names.join(',') || `DNS:${name}.invalid` })
-    }
+    if (this.topology.tls) this.certificates.issue(this.state?.tls === true, options)
   }
 
-  /** When the first certificate expires, including the CA's. */
   get expiresAtMs(): number | undefined {
-    if (!this.topology.tls) return undefined
-    const texts = ['ca', ...this.#wanted().map(([name]) => name)].map(this.credentials.pem).filter(Boolean)
-    return Math.min(...texts.map(text => Date.parse(new X509Certificate(text).validTo)))
+    return this.topology.tls ? this.certificates.expiresAtMs : undefined
   }
 
   writeClientFiles(): void {
     const alerts = readFileSync(join(packageRoot, 'ops/alerts.yml'), 'utf8')
     writeFiles(this.path, clientFiles(this.topology, this.credentials, alerts))
-  }
-
-  /** The file name, common name and host names of each certificate. All hosts have one common name, which makes it admin on each. */
-  #wanted(): (readonly [string, string, readonly string[]])[] {
-    const { hosts, clients, tidbHosts } = this.topology
-    return [
-      ...hosts.map(({ address }) => [certificateOf(address), 'node', [address]] as const),
-      ...Object.values(clients)
-        .flat()
-        .map(name => [name, name, name === 'tidb' ? tidbHosts : []] as const),
-    ]
-  }
-
-  #isUsable(name: string, hosts: readonly string[]): boolean {
-    const { caPath, certPath, keyPath } = this.#authority.filesOf(name)
-    try {
-      const certificate = new X509Certificate(readFileSync(certPath))
-      return (
-        Date.parse(certificate.validTo) > Date.now() &&
-        certificate.verify(new X509Certificate(readFileSync(caPath)).publicKey) &&
-        certificate.checkPrivateKey(createPrivateKey(readFileSync(keyPath))) &&
-        hosts.every(host => (isIP(host) ? certificate.checkIP(host) : certificate.checkHost(host)) !== undefined)
-      )
-    } catch {
-      return false
-    }
   }
 }

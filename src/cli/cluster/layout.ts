@@ -20,6 +20,7 @@ export const hostPaths = {
   ca: '/etc/karst/tls/ca.pem',
   cert: '/etc/karst/tls/node.pem',
   key: '/etc/karst/tls/node-key.pem',
+  access: '/etc/karst/tls/karst-access.json',
   /** `State.serial` at the last change of the host's files. */
   serial: '/etc/karst/cluster-serial',
   data: '/var/lib/karst',

@@ -70,6 +70,8 @@ export interface LiveCluster {
   settings(address: string, service: Service): Promise<Readonly<Record<string, unknown>>>
   /** Adds events to the history. PD ignores those that it has. */
   record(events: readonly ClusterEvent[]): Promise<void>
+  /** The page `/metrics`, which for a node includes its stores. */
+  metrics(address: string, service: Service): Promise<string>
   /** The SHA-256 fingerprint of the certificate that the service presents. */
   fingerprint(address: string, service: Service): Promise<string>
 }
@@ -171,6 +173,12 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
       throw new CommandError('NotReady', `${address}: /config returns ${response.statusCode}`)
     },
     record: events => ctl('events', `--record=${JSON.stringify(events)}`),
+    metrics: async (address, service) => {
+      const response = await get(address, service, '/metrics')
+      const body = await text(response).catch(() => undefined)
+      if (response.statusCode === 200 && body !== undefined) return body
+      throw new CommandError('NotReady', `/metrics returns ${response.statusCode}: ${body?.trim() ?? 'it was cut off'}`)
+    },
     fingerprint: async (address, service) => {
       const response = await get(address, service, '/live')
       const { fingerprint256 } = (response.socket as TLSSocket).getPeerCertificate()

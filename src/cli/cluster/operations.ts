@@ -18,6 +18,7 @@ import { carryOut, checkSkipped, liveView, messageOf, probe, refused, rollingInp
 import type { Session } from './session.js'
 import { mustState } from './state.js'
 import { serviceNames } from './steps.js'
+import { hasAccessList } from './trust.js'
 
 export interface HostStatus {
   readonly address: string
@@ -49,7 +50,7 @@ export async function deploy(
   const { topology, state } = folder
   checkSkipped(folder, skipped)
   if (state?.isFounded && tlsProblem(topology, state).length > 0) throw refused(tlsProblem(topology, state))
-  folder.issue()
+  folder.issue({ sharesName: !hasAccessList(release?.version ?? '') })
   const found = await survey(
     session,
     topology.hosts.filter(host => !skipped.includes(host.address)),

@@ -65,7 +65,15 @@ export const isActive = (facts: Facts, address: string, service: Service): boole
  */
 export function probeScript(address: string, disks: readonly string[], more: readonly string[] = []): string {
   const texts = [...services.map(service => configPathOf(address, service)), disksDropInOf(address)]
-  const hashed = [hostPaths.secret, hostPaths.ca, hostPaths.cert, hostPaths.key, founderDropInOf(address), ...texts]
+  const hashed = [
+    hostPaths.secret,
+    hostPaths.ca,
+    hostPaths.cert,
+    hostPaths.key,
+    hostPaths.access,
+    founderDropInOf(address),
+    ...texts,
+  ]
   return `${waitForOtherScripts}
 set +e
 exec 2>/dev/null

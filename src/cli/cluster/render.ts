@@ -1,4 +1,5 @@
 /** Derives the files of each host, of TiDB and of Prometheus from the topology. */
+import { roles } from '../../common/roles.js'
 import {
   backupDropInOf,
   configPathOf,
@@ -29,6 +30,12 @@ export interface RenderedFile {
 export interface Credentials {
   readonly secret: string
   readonly pem: (name: string) => string
+  /** The text of the access list. Absent in a folder of 0.5.0, until it withdraws something. */
+  readonly access?: string
+  /** Names for the role lists, besides the topology's clients. */
+  readonly listed?: Partial<Topology['clients']>
+  /** The SHA-256 of the folder's earlier CA files. */
+  readonly earlierCas?: readonly string[]
 }
 
 export const header = '# Written by `karst cluster` from topology.toml. Edit that file instead of this one.'
@@ -59,13 +66,13 @@ export const pdAddresses = (topology: Topology): string[] =>
     .map(address => withPort(address, ports.pd.client))
     .sort()
 
-function securitySettings({ tls, clients }: Topology): Settings {
+function securitySettings({ tls, clients }: Topology, { listed }: Credentials): Settings {
   if (!tls) return {}
   return {
     'security.ca-path': hostPaths.ca,
     'security.cert-path': hostPaths.cert,
     'security.key-path': hostPaths.key,
-    ...Object.fromEntries(Object.entries(clients).map(([role, names]) => [`security.${role}-cn`, names])),
+    ...Object.fromEntries(roles.map(role => [`security.${role}-cn`, [...clients[role], ...(listed?.[role] ?? [])]])),
   }
 }
 
@@ -151,10 +158,11 @@ function founderGuard(topology: Topology, state: State, { address }: Host): Rend
   return [{ path: founderDropInOf(address), text }]
 }
 
-export const certificateFiles = (address: string, { pem }: Credentials): RenderedFile[] => [
+export const certificateFiles = (address: string, { pem, access }: Credentials): RenderedFile[] => [
   { path: hostPaths.ca, text: pem('ca') },
   { path: hostPaths.cert, text: pem(certificateOf(address)) },
   { path: hostPaths.key, text: pem(`${certificateOf(address)}-key`), isPrivate: true },
+  ...(access === undefined ? [] : [{ path: hostPaths.access, text: access }]),
 ]
 
 /** All files of one host, with absolute paths. */
@@ -163,7 +171,7 @@ export function hostFiles(topology: Topology, state: State, host: Host, credenti
     path: configPathOf(host.address, service),
     text: toml({
       ...host.settings[service],
-      ...securitySettings(topology),
+      ...securitySettings(topology, credentials),
       ...(service === 'pd' ? pdSettings(topology, state, host) : nodeSettings(topology, host)),
     }),
     service,

@@ -13,7 +13,7 @@ export type Settings = Readonly<Record<string, unknown>>
 
 export const schemas = { pd: pdSchema, node: nodeSchema }
 /** Keys that follow from the topology, and so may not be set. */
-const derivedKey = new RegExp(
+export const derivedKey = new RegExp(
   '^(name|data-dir|join|initial-cluster|(advertise-)?(client|peer)-urls|status-addr|storage\\.data-dir|pd\\.endpoints|' +
     'server\\.((advertise-)?(status-|standard-grpc-)?addr|labels(\\..*)?)|' +
     'security\\.((ca|cacert|cert|key)-path|[\\w-]+-cn|cluster-secret-file|tidb-hosts))$',

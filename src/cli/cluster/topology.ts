@@ -3,7 +3,7 @@ import { loadConfig, mistakeText } from '../../server/config/load.js'
 import { readToml } from '../../server/config/toml.js'
 import type { TomlEntry } from '../../server/config/toml.js'
 import { CommandError, exitCodes } from '../output.js'
-import { addons, hostPaths, services, slugOf } from './layout.js'
+import { addonCertificates, addons, hostPaths, services, slugOf } from './layout.js'
 import type { Addon, Service } from './layout.js'
 import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
 import type { BackupSection, MonitorSection } from './services/sections.js'
@@ -33,6 +33,8 @@ export interface Topology {
   readonly ssh: { readonly user?: string; readonly port?: number; readonly config?: string }
   /** The names of the client certificates, by role. */
   readonly clients: Readonly<Record<'admin' | 'read-write' | 'read-only', readonly string[]>>
+  /** The addresses that a client's certificate names, for a program that also serves with it. */
+  readonly clientHosts: ReadonlyMap<string, readonly string[]>
   /** The hosts on which the operator runs TiDB or its tools by hand. */
   readonly tidbHosts: readonly string[]
   /** The tidb-server to install, relative to the cluster's folder. Undefined: the pinned one. */
@@ -134,6 +136,11 @@ export function parseTopology(file: string, source: string): Topology {
       ...(config !== undefined && { config }),
     },
     clients,
+    clientHosts: new Map(
+      Object.values(clients)
+        .flat()
+        .map(name => [name, reader.take(`certificates.hosts.${name}`, listOf(expected.address)) ?? []]),
+    ),
     tidbHosts: reader.take('tidb.hosts', listOf(expected.address)) ?? [],
     tidbProgram: reader.take('tidb.program', expected.file),
     monitor: readMonitor(reader),
@@ -141,6 +148,8 @@ export function parseTopology(file: string, source: string): Topology {
     hosts,
   }
   reader.reportUnknown()
+  for (const { name } of addonCertificates(topology).filter(one => topology.clientHosts.has(one.name)))
+    reader.report(`the certificate ${name} is that of a host's service: give the client another name`)
   for (const name of repeated(Object.values(clients).flat())) reader.report(`the certificate ${name} has two roles`)
   for (const address of repeated(hosts.map(host => host.address).filter(Boolean)))
     reader.report(`host ${address} is listed twice`)
@@ -189,6 +198,7 @@ tls = true                            # mutual TLS on every port; fixed by the f
 read-write = ["app"]
 # read-only = ["reports"]
 # admin = ["alice"]
+# hosts.app = ["10.0.0.30"]           # addresses for a certificate whose program also serves with it
 
 [tidb]                                # for the hosts with the service "tidb"
 # program = "/opt/tidb-server"        # a file on this machine; by default the pinned version is built

@@ -18,6 +18,8 @@ export interface IssueOptions {
   /** For how many days the certificate is valid. Default 365. -1 creates an expired one. */
   readonly days?: number
   readonly usages?: string
+  /** The CA that signs, as the path of its certificate within the folder, without `.pem`. Default `ca`. */
+  readonly signer?: string
 }
 
 const opensslMsMax = 60_000
@@ -63,12 +65,13 @@ export class CertificateAuthority {
       hosts = 'IP:127.0.0.1,DNS:localhost',
       days = 365,
       usages = 'serverAuth,clientAuth',
+      signer = 'ca',
     } = options
     this.#sign(name, commonName, `subjectAltName=${hosts}\nextendedKeyUsage=${usages}\nauthorityKeyIdentifier=keyid`, [
       '-CA',
-      'ca.pem',
+      `${signer}.pem`,
       '-CAkey',
-      'ca-key.pem',
+      `${signer}-key.pem`,
       '-days',
       String(days),
     ])

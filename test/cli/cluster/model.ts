@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
+import { certificatesIn } from '../../../src/cli/cluster/certificates.js'
 import { sha256Of } from '../../../src/cli/cluster/checks.js'
 import type { World } from '../../../src/cli/cluster/executor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../../src/cli/cluster/folder.js'
@@ -13,10 +14,12 @@ import type { LiveCluster, Problem } from '../../../src/cli/cluster/live-cluster
 import type { DebianPackage } from '../../../src/cli/cluster/scripts.js'
 import type { Session } from '../../../src/cli/cluster/session.js'
 import type { State } from '../../../src/cli/cluster/state.js'
+import { hasAccessList } from '../../../src/cli/cluster/trust.js'
 import { CommandError } from '../../../src/cli/output.js'
 import { readText } from '../../../src/server/data/text-file.js'
 import { readToml } from '../../../src/server/config/toml.js'
 import type { ClusterEvent } from '../../../src/wire/event-messages.js'
+import { tlsFilesChecksum } from '../../../src/server/network/access-list.js'
 import { X509Certificate } from 'node:crypto'
 
 export const release = (version: string): DebianPackage => ({
@@ -203,6 +206,7 @@ export class Model {
       ...[...host.crashing].map(service => `unit ${unitOf(address, service)} loaded activating auto-restart`),
       ...[...files].map(([path, text]) => `hash ${sha256Of(text)} ${path}`),
       ...[...files].flatMap(([path, text]) => (/\.(toml|conf)$/.test(path) ? `text ${path} ${btoa(text)}` : [])),
+      ...[...files].flatMap(([path, text]) => (script.includes('echo "file ') ? `file ${path} ${btoa(text)}` : [])),
       ...(script.match(/^disk .*/gm) ?? []).map(disk),
     ].join('\n')
   }
@@ -278,6 +282,12 @@ export class Model {
     record: async events => {
       if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')
       this.#effect(() => events.map(event => this.events.set(event.id, event)))
+    },
+    metrics: async (address, service) => {
+      const { files, running } = this.host(address)
+      if (!hasAccessList(running.get(service)?.version ?? '')) return 'karst_tls_reload_failing 0'
+      const certificates = certificatesIn(`${files.get(hostPaths.ca)}${files.get(hostPaths.cert)}`)
+      return `karst_tls_files_checksum ${tlsFilesChecksum(certificates, files.get(hostPaths.access) ?? '')}`
     },
     fingerprint: async address =>
       new X509Certificate(this.host(address).files.get('/etc/karst/tls/node.pem')!).fingerprint256,

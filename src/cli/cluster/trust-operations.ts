@@ -1,0 +1,196 @@
+/** `karst cluster withdraw` and `replace-ca`. Neither needs a healthy cluster, and both continue when they are run again. */
+import { checkClock, checkOwner, checkSerial, checkUnknownHosts, Findings } from './checks.js'
+import type { StepContext } from './executor.js'
+import { tlsProblem } from './plan-deploy.js'
+import { carryOut, checkSkipped, refused, rollingInput } from './session.js'
+import type { Session } from './session.js'
+import { mustState } from './state.js'
+import type { Surveyed } from './steps.js'
+import type { Host } from './topology.js'
+import { hasAccessList, hasReached, sharedName } from './trust.js'
+import { clusterTask, publish, reissue, skippedWarning, withdrawPending } from './trust-steps.js'
+
+/** One pass over the hosts: first karst's own files, and then those of TiDB, Prometheus and the exporters. */
+interface Round {
+  readonly text: string
+  /** Changes the folder. */
+  readonly prepare?: () => void
+  readonly run: (context: StepContext, hosts: readonly Host[]) => Promise<void>
+}
+
+function checkTls({ folder }: Session): void {
+  const state = folder.state ?? mustState(folder.path)
+  const problems = state.tls ? tlsProblem(folder.topology, state) : ['the cluster has no TLS']
+  if (problems.length > 0) throw refused(problems)
+}
+
+/** Shows all rounds as one plan. Each surveys the hosts anew, because its steps follow from what the previous one has done. */
+async function runRounds(
+  session: Session,
+  skipped: readonly string[],
+  rounds: readonly Round[],
+  check: (found: Findings, hosts: readonly Surveyed[]) => void,
+): Promise<boolean> {
+  const { folder } = session
+  checkSkipped(folder, skipped)
+  const later = rounds.slice(1).map(({ text }) => `cluster: ${text}`)
+  for (const [at, { text, prepare = () => {}, run }] of rounds.entries()) {
+    const { state, survey, credentials } = await rollingInput(session, skipped)
+    const [found, hosts] = [new Findings(), survey.hosts.map(({ host }) => host)]
+    checkSerial(found, state, survey)
+    checkUnknownHosts(found, state.hosts, survey)
+    for (const one of survey.hosts) {
+      checkOwner(found, one, credentials)
+      checkClock(found, one)
+    }
+    for (const { address } of state.hosts)
+      if (!folder.topology.hosts.some(host => host.address === address))
+        found.refuse(address, 'it is deployed, but not in the topology: run `karst cluster deploy`, or undo the edit')
+    check(found, survey.hosts)
+    const stages = [[clusterTask(text, context => run(context, hosts))]]
+    const approve: Session['approve'] = (lines, warnings) =>
+      at === 0 ? session.approve([...lines, ...later], warnings) : Promise.resolve(true)
+    const plan = { problems: found.problems, warnings: found.warnings, state, stages }
+    const course = { request: { command: 'renew-certificates' }, prepare, awaitsHealth: false } as const
+    if (!(await carryOut({ ...session, approve }, plan, survey, course))) return false
+  }
+  return true
+}
+
+/**
+ * Withdraws every certificate that these clients or hosts have. Those that are in the topology get new ones.
+ * @param targets  names of clients, and addresses of hosts
+ */
+export async function withdraw(
+  session: Session,
+  targets: readonly string[],
+  skipped: readonly string[],
+): Promise<boolean> {
+  checkTls(session)
+  const { folder } = session
+  const { certificates } = folder
+  const { wanted, leftOver, trust } = certificates
+  const gone = [...leftOver.map(one => one.commonName), ...Object.keys({ ...trust.withdrawn, ...trust.pending })]
+  const namesOf = (target: string): string[] => [
+    ...wanted.filter(({ address, name }) => (address ?? name) === target).map(one => one.commonName),
+    ...gone.filter(name => name === target && name !== sharedName),
+  ]
+  const unknown = targets.filter(target => namesOf(target).length === 0)
+  if (unknown.length > 0) {
+    const clients = wanted.flatMap(({ address, name }) => (address === undefined ? name : []))
+    throw refused([
+      `there is no certificate of ${unknown.join(', ')}: name a host's address, or one of ${clients.join(', ')}`,
+    ])
+  }
+  const names = [...new Set(targets.flatMap(namesOf))]
+  const needsNew = wanted.some(one => names.includes(one.commonName))
+  const isOfHost = wanted.some(one => one.address !== undefined && names.includes(one.commonName))
+  const prepare = (): void => {
+    certificates.beginWithdrawal(names)
+    folder.issue()
+  }
+  const refusing: Round = {
+    text: `withdraw the certificates of ${names.join(', ')}, and close their connections`,
+    run: (context, hosts) => withdrawPending(context, folder, hosts),
+  }
+  // TiDB and Prometheus need their new certificates before karst refuses the old ones.
+  const replacing: Round = {
+    text: 'install the new certificates',
+    prepare,
+    run: (context, hosts) => publish(context, folder, hosts),
+  }
+  return await runRounds(
+    session,
+    skipped,
+    isOfHost ? [replacing, refusing] : [{ ...refusing, prepare }],
+    (found, hosts) => {
+      const older = hosts.filter(({ facts }) => facts.version !== '' && !hasAccessList(facts.version))
+      for (const { host, facts } of older)
+        found.refuse(
+          host.address,
+          `karst ${facts.version} cannot withdraw a certificate: upgrade, or run \`karst cluster replace-ca\``,
+        )
+      if (older.length === 0 && names.includes(sharedName))
+        found.problems.push('the hosts still share one name: run `karst cluster deploy` first')
+      if (needsNew && trust.caPhase === null && !certificates.hasCaKey)
+        found.problems.push(
+          'the CA cannot sign a new certificate: put tls/ca-key.pem back, or run `karst cluster replace-ca`',
+        )
+      found.warnings.push(...skipped.map(skippedWarning))
+      // TiDB has no revocation, and checks only the name.
+      const atTidb = names.filter(
+        name => folder.topology.clients.admin.includes(name) || (/^(tidb|monitor)@/.test(name) && needsNew),
+      )
+      if (atTidb.length > 0 && folder.topology.hosts.some(host => host.addons.includes('tidb')))
+        found.warnings.push(
+          `TiDB's status port accepts the old certificates of ${atTidb.join(', ')} until \`karst cluster replace-ca\` has finished`,
+        )
+    },
+  )
+}
+
+/** Makes the hosts trust a new CA beside the old one, and issues the clients' certificates with it. The old CA's key is not needed. */
+export async function beginNewCa(session: Session, skipped: readonly string[]): Promise<boolean> {
+  checkTls(session)
+  const { folder } = session
+  const { certificates } = folder
+  if (hasReached(certificates.trust, 'switching'))
+    throw refused(['the hosts are already moving to a new CA: run `karst cluster replace-ca --finish`'])
+  const round: Round = {
+    text: "trust a new CA beside the old one, and issue the clients' certificates with it",
+    prepare: () => {
+      certificates.beginNewCa()
+      folder.issue()
+    },
+    run: async (context, hosts) => {
+      await publish(context, folder, hosts)
+      certificates.update({ caPhase: 'waiting' })
+      await reissue(context, folder, hosts)
+    },
+  }
+  return await runRounds(session, skipped, [round], found => {
+    for (const address of skipped)
+      found.warn(address, 'it is skipped, and refuses the new certificates until `karst cluster deploy` reaches it')
+  })
+}
+
+/** Gives the hosts certificates of the new CA, and then drops the old one. */
+export async function finishNewCa(session: Session, skipped: readonly string[]): Promise<boolean> {
+  checkTls(session)
+  const { folder } = session
+  const { certificates } = folder
+  const { trust } = certificates
+  if (!hasReached(trust, 'waiting'))
+    throw refused(['no new CA waits to take over: `karst cluster replace-ca` begins a change'])
+  const run: Round['run'] = (context, hosts) => reissue(context, folder, hosts)
+  const rounds: Round[] = [
+    { text: 'confirm that every host trusts the new CA', run },
+    {
+      text: "replace the hosts' certificates with those of the new CA",
+      prepare: () => {
+        certificates.update({ caPhase: 'switching' })
+        folder.issue()
+      },
+      run,
+    },
+    {
+      text: 'stop trusting the old CA, and close the connections of its certificates',
+      prepare: () => certificates.dropOldCa(),
+      run,
+    },
+  ]
+  const left = rounds.slice(hasReached(trust, 'dropping') ? 2 : hasReached(trust, 'switching') ? 1 : 0)
+  const isDone = await runRounds(session, skipped, left, (found, hosts) => {
+    found.warnings.push(
+      'a client is locked out unless it has the new ca.pem, and has connected with its new certificate',
+    )
+    if (hosts.some(({ facts }) => facts.version !== '' && !hasAccessList(facts.version)))
+      found.warnings.push(
+        'releases before 0.6.0 keep connections of the old CA open: run `karst cluster restart` afterwards',
+      )
+    for (const address of skipped)
+      found.warn(address, 'it is skipped, and is locked out until `karst cluster deploy` reaches it')
+  })
+  if (isDone) certificates.endNewCa()
+  return isDone
+}
