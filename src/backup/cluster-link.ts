@@ -101,7 +101,7 @@ export class ClusterLink {
   constructor(parts: LinkParts) {
     const { env, pd, timeoutMs } = (this.#parts = parts)
     const [aborts, background] = [new AbortWatch(), new Background()]
-    const { pool, router } = openRouter({ ...parts, aborts })
+    const { pool, router } = openRouter({ ...parts, aborts, isMaintenance: true })
     this.pd = pd
     this.router = router
     this.timeoutMs = timeoutMs

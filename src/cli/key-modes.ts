@@ -1,6 +1,7 @@
 /** `--mode` and `--keyspace`: which of the cluster's keys a command means. See docs/design/key-views.md. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { findKeyspace } from '../client/keyspace-names.js'
 import { v1Keyspace } from '../client/v1-keyspace.js'
 import { concatBytes, emptyBytes, toHex } from '../common/encoding/bytes.js'
 import { KeyCodec, prefixEnd } from '../common/keys/key-codec.js'
@@ -11,6 +12,7 @@ import type { PdClient } from '../pd/api.js'
 import { keyspaceMax, rawMode, wireKey, wirePrefixBytes } from '../rawkv/codec.js'
 import { integerOption } from './arguments.js'
 import { showKey } from './bytes-text.js'
+import { withConnection } from './connection.js'
 import { usageError } from './output.js'
 
 export const dataModes = ['raw', 'txn', 'v1-raw', 'v1-txn'] as const
@@ -26,6 +28,10 @@ export interface KeyOptions {
 
 const txnMode = 0x78
 
+/** PD accepts no name that looks like a number. */
+const keyspaceOption = (text: string): number | string =>
+  /^[-\w]+$/.test(text) && !/^-?\d+$/.test(text) ? text : integerOption(0, keyspaceMax)(text)
+
 /** @param modes  the first is the default */
 export const withKeyOptions = (
   command: Command,
@@ -38,17 +44,16 @@ export const withKeyOptions = (
         .choices(modes)
         .default(modes[0]),
     )
-    .option(
-      '--keyspace <id>',
-      'keyspace of the keys; keyspaces are isolated from each other',
-      integerOption(0, keyspaceMax),
-      0,
-    )
+    .option('--keyspace <name|id>', 'keyspace of the keys; keyspaces are isolated from each other', keyspaceOption, 0)
     .option('--hex', hexHelp)
-    .hook('preAction', (_command, action) => {
-      const { mode, keyspace } = action.optsWithGlobals<KeyOptions>()
+    .hook('preAction', async (own, action) => {
+      const { mode, keyspace, pd, timeout } = action.optsWithGlobals<KeyOptions & { pd: string[]; timeout: number }>()
       if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn')
         throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
+      const name: unknown = own.getOptionValue('keyspace')
+      if (typeof name !== 'string') return
+      const { id } = await withConnection({ pd, timeoutMs: timeout }, connection => findKeyspace(connection.pd, name))
+      own.setOptionValueWithSource('keyspace', id, 'cli')
     })
 
 /** A cluster that was created with `storage.enable-ttl` keeps its V1 keys among the raw keys of `v1Keyspace`. */

@@ -105,7 +105,9 @@ export class KarstClient {
     const { keyspace = 0, timeoutMs = defaultTimeoutMs, readFrom } = options
     const labels = toLabels(options.labels ?? {})
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
-      throw new InvalidArgumentError(`keyspace must be a whole number from 0 to ${keyspaceMax}`)
+      throw new InvalidArgumentError(
+        `keyspace must be a whole number from 0 to ${keyspaceMax}; only connect() takes a name`,
+      )
     }
     const wholeMs = (this.#timeoutMs = toTimeoutMs(timeoutMs))
     // Commits and rollbacks use the connections for a while after `close`. The program's own calls must not.

@@ -8,7 +8,7 @@ import type { Region } from '../common/cluster/region.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { GcBarrierRequest, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
+import type { GcBarrierRequest, KeyspaceChange, KeyspaceQuery, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
 import type {
   ClusterHealth,
   GcStatus,
@@ -27,6 +27,7 @@ import type {
   StoreStats,
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
+import { InvalidArgumentError } from './errors.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
 
@@ -57,6 +58,15 @@ interface TsoWaiter {
 
 export function createPdClient(options: PdClientOptions): PdClient {
   return new RemotePdClient(options)
+}
+
+/** PD waits for the stores before it responds to a change of a keyspace. A repeated `create` would find its own keyspace, and fail. */
+const keyspaceChangeMs = 5_000
+
+/** The wire would wrap a larger number around, to that of another keyspace. */
+function toUint32(value: number, what: string): number {
+  if (value >>> 0 !== value) throw new InvalidArgumentError(`${what} must be a keyspace's number, not ${value}`)
+  return value
 }
 
 /**
@@ -298,6 +308,15 @@ class RemotePdClient implements PdClient {
 
   async regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']> {
     return await this.#call('RegionHeartbeat', { beats, led })
+  }
+
+  async listKeyspaces({ name, startId = 0 }: KeyspaceQuery = {}): Promise<Responses['ListKeyspaces']> {
+    return await this.#call('ListKeyspaces', { name, startId: toUint32(startId, 'startId'), limit: 0 })
+  }
+
+  async changeKeyspace({ action, name, id }: KeyspaceChange): Promise<Responses['ChangeKeyspace']> {
+    const request = { action, name, id: id === undefined ? id : toUint32(id, 'id'), config: {}, deletedSettings: [] }
+    return await this.#call('ChangeKeyspace', request, keyspaceChangeMs)
   }
 
   async askSplit(region: Region, count: number): Promise<Responses['AskSplit']['ids']> {

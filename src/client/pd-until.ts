@@ -1,5 +1,5 @@
 import { PdUnavailableError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
+import type { KeyspaceChange, KeyspaceQuery, PdClient } from '../pd/api.js'
 import { optionNames } from './warnings.js'
 import type { OptionNames, Warnings } from './warnings.js'
 
@@ -12,6 +12,8 @@ type Request<Method extends 'setGcBarrier' | 'getEvents' | 'changeScheduling' | 
 
 /** The methods whose argument is an options object. The others take plain values, or records that PD has returned. */
 const requestNames: ReadonlyMap<string | symbol, OptionNames> = new Map([
+  ['listKeyspaces', optionNames<KeyspaceQuery>('pd.listKeyspaces', { name: true, startId: true })],
+  ['changeKeyspace', optionNames<KeyspaceChange>('pd.changeKeyspace', { action: true, name: true, id: true })],
   [
     'setGcBarrier',
     optionNames<Request<'setGcBarrier'>>('pd.setGcBarrier', { owner: true, ts: true, ttlMs: true, reason: true }),

@@ -94,6 +94,7 @@ export interface CallParts {
   readonly retries: RetryPauses
   readonly counts: Counts
   readonly tracing?: Tracing | undefined
+  readonly isMaintenance?: boolean | undefined
 }
 
 /** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
@@ -280,7 +281,8 @@ export class RegionCall<N extends RpcName> {
     let limitMs = timeoutMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)
-    const extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
+    const usual = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
+    const extras = this.#parts.isMaintenance === true ? { ...(usual ?? noExtras), isMaintenance: true } : usual
     const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true

@@ -29,11 +29,13 @@ export interface RouterParts {
   /** The client's location, most general label first. */
   readonly labels?: Labels | undefined
   readonly tracing?: Tracing | undefined
+  /** Marks every request with `RequestExtras.isMaintenance`. */
+  readonly isMaintenance?: boolean | undefined
 }
 
 /** Assembles the routing components. Closing the pool closes all of them. */
 export function openRouter(parts: RouterParts): { readonly pool: StorePool; readonly router: Router } {
-  const { env, pd, openChannel, openTunnel, aborts, tracing, labels = {} } = parts
+  const { env, pd, openChannel, openTunnel, aborts, tracing, isMaintenance, labels = {} } = parts
   const cache = new RegionCache()
   const counts = new Counts()
   const finder: RouteFinder = new RouteFinder(pd, cache, place => localStores.route(place), counts)
@@ -54,7 +56,18 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
   const localStores = new LocalStores(pool)
   return {
     pool,
-    router: new Router({ env, cache, finder, pool, localStores, aborts, counts, tracing, retries: new RetryPauses() }),
+    router: new Router({
+      env,
+      cache,
+      finder,
+      pool,
+      localStores,
+      aborts,
+      counts,
+      tracing,
+      isMaintenance,
+      retries: new RetryPauses(),
+    }),
   }
 }
 

@@ -206,7 +206,9 @@ const table = {
   'keyspacepb.Keyspace': {
     LoadKeyspace: { server: 'pd', role: 'read-only', priority: 'exempt', writes: false, response: 'small',
       keys: { name: 'keyspace', namespace: 'noKey' } },
-    GetAllKeyspaces: { server: 'pd', role: 'read-only', priority: 'exempt', writes: false, response: 'small',
+    WatchKeyspaces: { server: 'pd', role: 'read-only', priority: 'exempt', writes: false, response: 'stream', keys: {} },
+    UpdateKeyspaceState: { server: 'pd', role: 'admin', priority: 'exempt', writes: true, response: 'small', keys: { id: 'keyspace' } },
+    GetAllKeyspaces: { server: 'pd', role: 'read-only', priority: 'exempt', writes: false, response: 'large',
       keys: { startId: 'keyspace', startKeyspaceIdentity: 'keyspace', namespace: 'noKey' } },
   },
   'etcdserverpb.KV': {

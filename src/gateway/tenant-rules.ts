@@ -196,6 +196,7 @@ export const tenantRules: Rules = {
           : { header: refusedHeader(found.header?.clusterId ?? 0n, 'ENTRY_NOT_FOUND', noKeyspace) },
     },
     GetAllKeyspaces: 'refused',
+    WatchKeyspaces: 'refused',
   },
   'etcdserverpb.KV': {
     Range: {

@@ -73,6 +73,33 @@ export interface GcBarrierRequest {
   readonly reason: string
 }
 
+/** A named keyspace. */
+export interface KeyspaceInfo {
+  readonly id: number
+  readonly name: string
+  /** `enabled`, `disabled`, `archived` or `tombstone`. Stores serve only an enabled keyspace. */
+  readonly state: string
+  /** Unix times in seconds. */
+  readonly createdAt: number
+  readonly stateChangedAt: number
+  readonly config: Readonly<Record<string, string>>
+}
+
+export interface KeyspaceQuery {
+  /** Only the keyspace of this name. */
+  readonly name?: string | undefined
+  /** The lowest number. Default 0. */
+  readonly startId?: number | undefined
+}
+
+export interface KeyspaceChange {
+  /** `create`, or the state to enter. */
+  readonly action: string
+  readonly name: string
+  /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
+  readonly id?: number | undefined
+}
+
 /** What a client knows about its network path to the PD leader. */
 export interface PdPath {
   /** The round-trip time to the leader; undefined until it has been measured. */
@@ -182,6 +209,14 @@ export interface PdClient {
   resetGcAge(): Promise<GcStatus>
   /** Makes the leader move its timestamps above `afterTs`, by at most 24 hours. A new leader may not know of that. */
   advanceTso(afterTs: Ts): Promise<void>
+  /** Up to 1,000 named keyspaces, in the order of their numbers. `nextId` is the `startId` of the next page. */
+  listKeyspaces(
+    query?: KeyspaceQuery,
+  ): Promise<{ readonly keyspaces: readonly KeyspaceInfo[]; readonly nextId?: number | undefined }>
+  /** Creates a keyspace or changes its state. The stores in `unconfirmedStoreIds` may not enforce that yet. */
+  changeKeyspace(
+    change: KeyspaceChange,
+  ): Promise<{ readonly keyspace: KeyspaceInfo; readonly unconfirmedStoreIds: readonly number[] }>
   /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
   configure(changes: string): Promise<Responses['Configure']>
   /** @returns all placement rule groups, in PD's JSON format */

@@ -18,7 +18,7 @@ type OfLeader<N extends RpcName> = (leadership: Leadership, ...rest: Parameters<
 /** Timestamps cannot move back, so a backup from a cluster with a wrong clock must not move them far. */
 const advanceMsMax = 24 * 3_600_000
 /** The etcd prefixes that backups skip, because TiDB rebuilds them at startup: its servers, owners, schema version and GC safe point. */
-const runtimePrefixes = /^\/(tidb|topology)\//
+const runtimePrefixes = /^\/(keyspaces\/tidb|tidb|topology)\//
 /** A page ends with the key that takes it past this size. A restore writes a page's keys one by one, within one request's timeout. */
 const page = { bytes: 4 << 20, keys: 512 } as const
 
@@ -36,7 +36,7 @@ export const pdExport =
         const kept: KeyValue[] = []
         let bytes = 0
         for (const kv of kvs) {
-          if (kv.lease !== 0n || runtimePrefixes.test(textKey(kv.key.subarray(0, 10)))) continue
+          if (kv.lease !== 0n || runtimePrefixes.test(textKey(kv.key.subarray(0, 16)))) continue
           bytes += kv.key.length + kv.value.length
           if (kept.push(kv) === page.keys || bytes >= page.bytes) break
         }

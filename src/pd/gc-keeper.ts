@@ -13,6 +13,7 @@ import type { PdCommand } from './core/commands.js'
 import { foreignCollector } from './core/gc-state.js'
 import type { GcConfig } from './core/gc-state.js'
 import { SafePointDelay } from './core/safe-point-delay.js'
+import { oldestTidbTs } from './core/tidb-sessions.js'
 
 export interface GcPorts {
   readonly config: GcConfig
@@ -122,7 +123,8 @@ export class GcKeeper {
     } = this.#ports
     const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs, state()]
     if (gcLifeTimeMs === 0 || expiredMs <= 0 || !this.#isOn || gc.isForeign(nowMs)) return undefined
-    const byAge = composeTs(expiredMs, 0)
+    const [expired, tidbTs] = [composeTs(expiredMs, 0), oldestTidbTs(state().etcd.history)]
+    const byAge = tidbTs !== undefined && tidbTs < expired ? tidbTs : expired
     const [lowest] = gc.barriers(nowMs)
     const target = lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge
     return target > gc.safePoint ? target : undefined
@@ -279,6 +281,9 @@ export class GcKeeper {
     if (gcLifeTimeMs === 0) return 'gc.life-time is 0: nothing is collected'
     const [[lowest], expiredMs] = [barriers, this.#expiredMs]
     if (lowest !== undefined && physicalOf(lowest.ts) < expiredMs) return `${lowest.owner}: ${lowest.reason}`
+    const tidbTs = oldestTidbTs(this.#ports.state().etcd.history)
+    if (tidbTs !== undefined && physicalOf(tidbTs) < expiredMs)
+      return `a TiDB server: its oldest transaction began at ${tidbTs}`
     const jumpMs = tsoMs() - this.#lifeTimeMs - expiredMs
     if (this.obstacle !== '' || jumpMs <= Math.max(gcLifeTimeMs, jumpMsMin)) return this.obstacle
     return (

@@ -5,6 +5,7 @@ import { clientFields, KarstClient } from '../client/client.js'
 import type { EngineRange } from '../client/destroy-range.js'
 import { AbortedError, InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
 import type { OpenTunnel } from '../client/detour.js'
+import { findKeyspace } from '../client/keyspace-names.js'
 import { createPdClient } from '../client/pd-client.js'
 import { optionNames } from '../client/warnings.js'
 import type { WarningSink } from '../client/warnings.js'
@@ -144,8 +145,8 @@ export interface ConnectOptions {
   readonly pd: string | readonly string[]
   /** The timeout of `connect`, and of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
-  /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
-  readonly keyspace?: number
+  /** The keyspace to use, by name or number. Keyspaces share a cluster, and their keys are separate. Default 0. */
+  readonly keyspace?: number | string
   /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
   readonly allowV1Keys?: boolean
   /** The default replica for reads of transactions and snapshots. Default `leader`. */
@@ -210,7 +211,7 @@ function toPdAddresses(pd: unknown): string[] {
 /**
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
  * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
- * malformed, the TLS files cannot be used, or the keyspace holds the keys of API V1 clients.
+ * malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or holds the keys of API V1 clients.
  * @param pd  the same as the option `pd`
  */
 export function connect(pd: ConnectOptions['pd'], options?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient>
@@ -224,18 +225,21 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
   const { keyspace, allowV1Keys, readFrom, labels, signal, timeoutMs = defaultTimeoutMs } = options
   checkSignal(signal)
   if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
-  const connection = openConnection({
-    name: 'client',
-    log: warnOfForgotten,
-    isTraced: true,
-    pdAddresses,
-    timeoutMs,
-    tls: clientTls(options.tls),
-    ...(keyspace !== undefined && { keyspace }),
-    ...(allowV1Keys !== undefined && { allowV1Keys }),
-    ...(readFrom !== undefined && { readFrom }),
-    ...(labels !== undefined && { labels }),
-  })
+  const tls = clientTls(options.tls)
+  const open = (id: number | undefined): Connection =>
+    openConnection({
+      name: 'client',
+      log: warnOfForgotten,
+      isTraced: true,
+      pdAddresses,
+      timeoutMs,
+      tls,
+      ...(id !== undefined && { keyspace: id }),
+      ...(allowV1Keys !== undefined && { allowV1Keys }),
+      ...(readFrom !== undefined && { readFrom }),
+      ...(labels !== undefined && { labels }),
+    })
+  let connection = open(typeof keyspace === 'string' ? undefined : keyspace)
   let onAbort = (): void => undefined
   const aborted = new Promise<never>((_, reject) => {
     onAbort = () => {
@@ -244,6 +248,12 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
   })
   signal?.addEventListener('abort', onAbort)
   try {
+    if (typeof keyspace === 'string') {
+      const { id, state } = await Promise.race([findKeyspace(connection.pd, keyspace), aborted])
+      if (state !== 'enabled') throw new InvalidArgumentError(`keyspace "${keyspace}" is ${state}`)
+      connection.close()
+      connection = open(id)
+    }
     await Promise.race([connection.client.warmUp(), aborted])
     return connection.client
   } catch (error) {

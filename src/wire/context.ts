@@ -37,6 +37,8 @@ export interface RequestExtras {
   readonly explain: boolean
   /** An earlier request of this transaction or scan has been served, so an overloaded store runs this one before new work. */
   readonly continues: boolean
+  /** From an admin's tool, such as a backup: the store serves it in a keyspace that is not enabled. */
+  readonly isMaintenance?: boolean | undefined
 }
 
 export interface Explainable {
@@ -51,4 +53,5 @@ export const noExtras: RequestExtras = {
   readMode: 'leader',
   explain: false,
   continues: false,
+  isMaintenance: false,
 }

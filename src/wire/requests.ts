@@ -270,6 +270,12 @@ const table = {
     writes: false, response: small, keys: {} },
   SyncRegistry: { kind: 262, server: ['store'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: {} },
+  ListKeyspaces: { kind: 263, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
+    writes: false, response: page, keys: {} },
+  ChangeKeyspace: { kind: 264, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
+    writes: true, response: small, keys: { id: 'keyspace' } },
+  SurveyKeyspaces: { kind: 265, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
+    writes: false, response: small, keys: { ids: 'keyspace' } },
 
   // Events, settings and liveness
   GetEvents: { kind: 51, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',

@@ -192,6 +192,14 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
       }
     },
   },
+  // A name that it has no grant for looks like one that does not exist.
+  ListKeyspaces: {
+    admit: request => (request.name === undefined ? 'it may only look a keyspace up by its name' : request),
+    show: ({ keyspaces }, tenant) => ({
+      keyspaces: keyspaces.filter(({ id }) => tenant.keyspaces.has(id)),
+      nextId: undefined,
+    }),
+  },
   GetMembers: { admit: any },
   IsBootstrapped: { admit: any },
   GetStores: { admit: any },
@@ -209,6 +217,7 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
   ScatterRegions: 'refused',
   // These describe the whole cluster.
   SurveyLocks: 'refused',
+  SurveyKeyspaces: 'refused',
   StoreVitals: 'refused',
   ListSubscriptions: 'refused',
   GetHealth: 'refused',

@@ -45,6 +45,9 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   const { raw } = connection.client
   for (let i = 0; i < 200; i++) await raw.put(`key/${i}`, `value ${i}`)
   await split(running, 'key/5')
+  for (const name of ['shop', 'paused']) await connection.pd.changeKeyspace({ action: 'create', name })
+  await connection.pd.changeKeyspace({ action: 'disabled', name: 'paused' })
+  const named = await connection.pd.listKeyspaces()
   const before = { ids: await idsOf(running), ts: await connection.pd.tso(1), clusterId: connection.pd.clusterId }
 
   const asPd = openTrusted('test', defaultClusterSecretFile(folder), undefined)
@@ -109,6 +112,9 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   for (let i = 0; i < 200; i++) t.equal(Buffer.from((await raw.get(`key/${i}`)) ?? []).toString(), `value ${i}`)
   t.ok((await connection.pd.tso(1)) > before.ts)
   t.equal(await waitFor('the etcd key', readyMsMax, () => etcd.get('key').catch(() => undefined)), 'kept')
+  t.same(await connection.pd.listKeyspaces(), named, 'the stores have kept the names and states of keyspaces')
+  t.equal((await connection.pd.changeKeyspace({ action: 'create', name: 'later' })).keyspace.id, 3)
+  t.match((await karst(['kv', 'get', 'key', '--keyspace', 'paused', '--pd', pd.address])).err, /is disabled/)
   await split(running, 'key/7')
   const fresh = (await idsOf(running)).filter(id => !before.ids.includes(id))
   t.ok(fresh.length >= 4 && Math.min(...fresh) > Math.max(...before.ids), `new ids: ${fresh.join()}`)

@@ -9,6 +9,8 @@ import type { AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import protobuf from 'protobufjs/light.js'
 import t from 'tap'
+import { defaultKeyspace } from '../../src/common/cluster/keyspaces.js'
+import { Registry } from '../../src/common/cluster/registry.js'
 import type { KarstClient } from '../../src/client/client.js'
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
@@ -52,7 +54,6 @@ const harmless: Readonly<Record<string, string>> = {
     'SplitRegionsRequest.retryLimit SplitAndScatterRegionsRequest.retryLimit ScatterRegionRequest.retryLimit',
   'a region that PD does not know is reported as REGION_NOT_FOUND':
     'ScatterRegionRequest.region ScatterRegionRequest.leader',
-  'there is at most one result': 'GetAllKeyspacesRequest.limit',
   'members always come from the leader': 'MemberListRequest.linearizable',
   "a delay for TiKV's own tests": 'EmptyRequest.delayTime',
 }
@@ -133,6 +134,8 @@ const pdAnswers: Readonly<Record<string, (...args: Uint8Array[]) => unknown>> = 
   scanRegions: start => [{ region: regionAt(Buffer.concat([start!, Buffer.of(0)])) }],
   scatterRegions: () => [],
   getOperators: () => [],
+  listKeyspaces: () => ({ keyspaces: Array.from({ length: 20 }, (_, id) => ({ ...defaultKeyspace, id })) }),
+  changeKeyspace: () => ({ keyspace: defaultKeyspace }),
 }
 const barriers = ['backup', 'global:backup'].map(owner => ({ owner, ts: 9n, leftMs: 1_000 }))
 const client = {
@@ -224,6 +227,7 @@ const pd = await listen(
     client,
     channel: () => ({}) as RpcChannel,
     etcd,
+    registry: { registry: new Registry(), onRegistryChange: () => () => undefined },
     name: 'pd',
     memberId: () => 1,
     url: () => '',

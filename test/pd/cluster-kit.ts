@@ -244,6 +244,7 @@ export class Cluster implements SimWorld {
     const api = new PdApi({
       env,
       node: assembly.node!,
+      handlers: assembly.handlers,
       startedAtWallMs: 0,
       attribute: sender => assembly.events?.attribute(sender),
       setLogLevel: level => {

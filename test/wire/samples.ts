@@ -21,6 +21,7 @@ import type {
   StoreMeta,
 } from '../../src/wire/messages.js'
 
+const keyspace = { id: 7, name: 'shop', state: 'enabled', createdAt: 1, stateChangedAt: 2, config: { a: 'b' } }
 const position = { generation: 3, epoch: 9, token: 2 ** 52, idBound: 4_000, tsoBoundMs: 1_790_000_000_123 }
 
 export const top = Number.MAX_SAFE_INTEGER
@@ -38,6 +39,7 @@ export const context: RequestContext = {
     readMode: 'stale',
     explain: true,
     continues: true,
+    isMaintenance: true,
   },
 }
 const noContext: RequestContext = {
@@ -354,6 +356,9 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   AcquireTokens: [{ client: '7@10.0.0.1:4000', demands: [{ group: 'batch', wanted: 550.5, consumed: 0.475 }] }],
   SetLeaderPriority: [{ memberId: 7, priority: -5 }],
   GetRegistry: [{}],
+  ListKeyspaces: [{ name: 'shop', startId: 7, limit: 10 }],
+  ChangeKeyspace: [{ action: 'create', name: 'shop', id: 7, config: { a: 'b' }, deletedSettings: ['c'] }],
+  SurveyKeyspaces: [{ ids: [1, 7], subject: 'sizes' }],
   RestoreRegistry: [{ registry: Uint8Array.of(1, 2), isCheck: true }],
   SetGrants: [{ changes: [{ name: 'shop', keyspace: 7, access: 'read-only' }] }],
   CheckGrants: [{ names: ['shop', 'blog'] }],
@@ -599,6 +604,9 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SetGrants: [{ unconfirmed: [1, top] }],
   CheckGrants: [{}],
   SyncRegistry: [{}],
+  ListKeyspaces: [{ keyspaces: [keyspace], nextId: 8 }],
+  ChangeKeyspace: [{ keyspace, unconfirmedStoreIds: [3] }],
+  SurveyKeyspaces: [{ sizes: [0, 2 ** 40], usedIds: [7], feeds: ['cdc'] }],
   SyncHeat: [{ column: undefined }, { column: Uint8Array.of(1, 2) }],
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
   CheckRegion: [

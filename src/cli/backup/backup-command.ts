@@ -331,7 +331,9 @@ const restore: Action = async (storage, options, name) => {
       onLogProgress: (progress, step) => onProgress(progress, `log files ${step}`),
     }),
   )
-  const unlogged = options.metadata ? 'raw keys, placement rules and etcd keys' : 'raw keys'
+  const unlogged = options.metadata
+    ? 'raw keys, keyspace names, grants, placement rules and etcd keys'
+    : 'raw keys and keyspace names'
   const baseNote = `${unlogged} are not in the log: they are those of the base backup, from ${restored.baseTime}`
   if (options.json) return printJson({ ...restored, warnings: [baseNote, ...restored.warnings] })
   printBackup(restored)

@@ -7,6 +7,7 @@ import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addCompact } from './ctl-compact.js'
 import { addConfig } from './ctl-config.js'
+import { addKeyspaces } from './ctl-keyspace.js'
 import { addDeclareRewind } from './ctl-declare-rewind.js'
 import { addEncryption } from './ctl-encryption.js'
 import { addEvents } from './ctl-events.js'
@@ -78,6 +79,7 @@ Examples:
   karst ctl slow --since 10m                        list the slowest requests with a time breakdown
   karst ctl gc                                      show the GC safe point and what holds it back
   karst ctl grant add shop-app shop                 limit the certificate shop-app to the keyspace shop; also 'list' and 'remove'
+  karst ctl keyspace                                list the named keyspaces; 'create', 'disable' and 'remove' change them
   karst ctl resolved                                show each store's resolved timestamp
   karst ctl feed                                    list the subscriptions of change feeds
   karst ctl compact --store 3                       compact a store's files to reclaim the space of deleted data
@@ -100,6 +102,7 @@ export function register(program: Command): void {
   addSlow(ctl)
   addGc(ctl)
   addGrants(ctl)
+  addKeyspaces(ctl)
   addPlacement(ctl)
   addScheduling(ctl)
   addResolved(ctl)

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { Command } from 'commander'
+import { keyspacesOf } from '../../common/cluster/keyspaces.js'
 import { shellWord } from '../../common/shell.js'
 import type { Rebuild } from '../../pd/core/rebuild.js'
 import type { PdSettings } from '../../server/config/pd-schema.js'
@@ -151,6 +152,7 @@ function print(
   isDone = false,
 ): void {
   const { parts, doubts, regionCount } = rebuild
+  const keyspaces = parts.registry === undefined ? 0 : keyspacesOf(parts.registry).all.length - 1
   if (!isDone && doubts.length > 0) process.exitCode = exitCodes.failed
   if (json) {
     return printJson({
@@ -160,6 +162,7 @@ function print(
       clusterId: parts.clusterId.toString(),
       idsAbove: parts.idBound,
       regions: regionCount,
+      keyspaces,
       timestampsFrom: new Date(parts.tsoBoundMs).toISOString(),
       stores: parts.stores,
       doubts,
@@ -174,6 +177,7 @@ function print(
   const stores = parts.stores.map(({ storeId, address }) => `${storeId} (${address === '' ? 'no response' : address})`)
   printLine(`stores      ${stores.join(', ')}`)
   printLine(`regions     ${regionCount}`)
+  if (keyspaces > 0) printLine(`keyspaces   ${keyspaces} named`)
   printLine(`ids         above ${parts.idBound}`)
   printLine(`timestamps  from ${new Date(parts.tsoBoundMs).toISOString()}`)
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)

@@ -1,5 +1,8 @@
 /** Named keyspaces: the registry's table `keyspaces`, which holds a JSON record under each keyspace's number. */
+import { compareBytes, prefixEnd } from '../encoding/bytes.js'
 import { isObject, parseJson } from '../encoding/json.js'
+import { encodeBytes } from '../encoding/memcomparable.js'
+import type { EngineRange } from '../keys/key-codec.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 /** PD's four states, in the order of their numbers in its protocol, and `removed`: the data is gone, and the name is free again. */
@@ -27,9 +30,49 @@ export const defaultKeyspace: Keyspace = {
   config: {},
 }
 
+/** The highest number that can have a name. The two above it hold the keys of API V1 and the cluster's own records. */
+export const keyspaceIdMax = 0xff_fffd
+
+export const noKeyspaceText = (name: string): string =>
+  `keyspace does not exist: ${JSON.stringify(name.substring(0, 80))}`
+
+const [rawMode, txnMode] = [0x72, 0x78]
+
+function rangeOf(mode: number, id: number): EngineRange {
+  const prefix = Uint8Array.of(mode, id >>> 16, id >>> 8, id)
+  const next = id < 0xff_ffff ? Uint8Array.of(mode, (id + 1) >>> 16, (id + 1) >>> 8, id + 1) : prefixEnd(prefix)
+  return { start: encodeBytes(prefix), end: encodeBytes(next) }
+}
+
+/** The engine keys of a keyspace. */
+export const keyspaceRanges = (id: number): readonly [raw: EngineRange, txn: EngineRange] => [
+  rangeOf(rawMode, id),
+  rangeOf(txnMode, id),
+]
+
+/**
+ * The keyspaces that a range of engine keys touches. An empty end is unbounded.
+ * @returns `only` if the range lies within one, `includes` if it may touch several, and neither if it touches none
+ */
+export function keyspacesOverlapping(
+  start: Uint8Array,
+  end: Uint8Array,
+): { readonly only?: number; readonly includes?: (id: number) => boolean } {
+  const only = keyspaceIdOf(start)
+  if (end.length > 0) {
+    const isSameMode = start[0] === end[0]
+    if (only === undefined && isSameMode && start[0] !== rawMode && start[0] !== txnMode) return {}
+    if (only !== undefined && isSameMode && keyspaceIdOf(end) === only) return { only }
+    if (only !== undefined && compareBytes(end, rangeOf(start[0]!, only).end) <= 0) return { only }
+  }
+  const touches = (range: EngineRange): boolean =>
+    compareBytes(start, range.end) < 0 && (end.length === 0 || compareBytes(range.start, end) < 0)
+  return { includes: id => keyspaceRanges(id).some(touches) }
+}
+
 /** The keyspace of a raw or transactional key. It also takes an engine key, whose first eight bytes are those of its wire key. */
 export const keyspaceIdOf = (key: Uint8Array): number | undefined =>
-  key.length >= 4 && (key[0] === 0x72 || key[0] === 0x78) ? (key[1]! << 16) | (key[2]! << 8) | key[3]! : undefined
+  key.length >= 4 && (key[0] === rawMode || key[0] === txnMode) ? (key[1]! << 16) | (key[2]! << 8) | key[3]! : undefined
 
 export const keyspaceChange = ({ id, name, state, createdAt, stateChangedAt, config }: Keyspace): RegistryChange => ({
   table: 'keyspaces',

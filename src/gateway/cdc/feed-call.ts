@@ -277,6 +277,7 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
    */
   #followEmpty(followed: Followed, start: Uint8Array): void {
     followed.isEmpty = true
+    followed.subscription?.close()
     const end = concatBytes(start, Uint8Array.of(0))
     followed.subscription = this.#session!.subscribe(
       { ...followed.position, start, end, wantsOldValues: false, isProgressOnly: true },

@@ -24,6 +24,8 @@ export const ttlSecondsOf = ({ unmovedMs, leftMs }: GcBarrier): bigint =>
 export const safePointCalls = (pd: PdClient): Pick<UnaryCalls<PDService>, SafePoints> => ({
   GetGCSafePoint: pdCall(pd, async (_request, header) => ({ header, safePoint: (await pd.getGcStatus()).safePoint })),
   UpdateGCSafePoint: pdCall(pd, async ({ safePoint }, header) => {
+    // A TiDB with a keyspace reads the safe point this way. It is no collector, so PD's own must not yield to it.
+    if (safePoint === 0n) return { header, newSafePoint: (await pd.getGcStatus()).safePoint }
     // Register as a polling client, because client-go first polls 10 s after its start, and can collect before that.
     await pd.getGcStatus(true)
     return { header, newSafePoint: (await pd.raiseSafePoint(toTs(safePoint))).safePoint }

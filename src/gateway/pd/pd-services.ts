@@ -1,15 +1,15 @@
 import type { KarstClient } from '../../client/client.js'
+import type { RegistrySource } from '../../common/cluster/registry.js'
 import type { Env } from '../../common/env.js'
 import type { EtcdMember, PdClient } from '../../pd/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
-import { KeyspaceState } from '../../kvproto/generated/keyspacepb.js'
 import type { KeyspaceService } from '../../kvproto/generated/keyspacepb.js'
 import { ServiceMode } from '../../kvproto/generated/pdpb.js'
 import type * as pdpb from '../../kvproto/generated/pdpb.js'
 import type { PDService } from '../../kvproto/generated/pdpb.js'
 import { v1PdCalls } from '../keys/v1-calls.js'
 import type { V1Keys } from '../keys/v1-keys.js'
-import { v1KeysOf, useV2Advice, viewOf } from '../keys/key-view.js'
+import { v1KeysOf, viewOf } from '../keys/key-view.js'
 import type { Port } from '../keys/key-view.js'
 import { EtcdAccess } from '../etcd/etcd-access.js'
 import { addEtcdServices } from '../etcd/etcd-services.js'
@@ -22,6 +22,7 @@ import { MetadataStore } from './metadata-store.js'
 import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
 import { externalTsCalls } from './pd-external-ts.js'
+import { keyspaceCalls, keyspaceStreams } from './pd-keyspaces.js'
 import { safePointCalls } from './pd-safe-points.js'
 import { scatterCalls, scatterRegions } from './pd-scatter.js'
 import { splitRegions } from './pd-split.js'
@@ -37,6 +38,8 @@ export interface PdGrpcOptions {
   readonly client: KarstClient
   /** This member's replica of the etcd store. */
   readonly etcd: EtcdMember
+  /** This member's replica of the registry. */
+  readonly registry: RegistrySource
   /** This member's handler of timestamp requests. Default: all of them go through `client`. */
   readonly ownTso?: RpcHandler<'Tso'> | undefined
   readonly pdFor?: TsoSources['pdFor']
@@ -53,8 +56,6 @@ export interface PdGrpcOptions {
   /** The members' URLs for the port, by name. Default: their client URLs. */
   readonly memberUrls?: () => Promise<ReadonlyMap<string, string>>
 }
-
-const defaultKeyspace = { id: 0, name: 'DEFAULT', state: KeyspaceState.ENABLED }
 
 /** The gRPC services that PD offers to TiKV's clients. Every member serves all calls, and asks the leader where needed. */
 export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServer } {
@@ -92,28 +93,9 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
       ...globalConfigStreams(access),
     },
   )
-  const noNamespaces = (): { readonly header: Header } => ({
-    header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2'),
-  })
-  server.add<KeyspaceService>(
-    'keyspacepb.Keyspace',
-    {
-      LoadKeyspace: pdCall(pd, async ({ name, namespace }, header) => {
-        if (namespace.length > 0) return noNamespaces()
-        const hasKeyspaces = (await api.keys()) === undefined
-        if (hasKeyspaces && name === defaultKeyspace.name) return { header, keyspace: defaultKeyspace }
-        const reason = hasKeyspaces
-          ? `keyspace does not exist: "${name}"; there is ${defaultKeyspace.name}`
-          : `this port serves API version 1, which has no keyspaces: ${useV2Advice}`
-        return { header: refusedHeader(pd.clusterId, 'ENTRY_NOT_FOUND', reason) }
-      }),
-      GetAllKeyspaces: pdCall(pd, async ({ startId, namespace, startKeyspaceIdentity }, header) => {
-        if (namespace.length > 0 || startKeyspaceIdentity.length > 0) return noNamespaces()
-        return { header, keyspaces: startId === 0 && (await api.keys()) === undefined ? [defaultKeyspace] : [] }
-      }),
-    },
-    {},
-  )
+  const hasKeyspaces = async (): Promise<boolean> => (await api.keys()) === undefined
+  const keyspaces = { pd, registry: options.registry, etcd: access, hasKeyspaces }
+  server.add<KeyspaceService>('keyspacepb.Keyspace', keyspaceCalls(keyspaces), keyspaceStreams(keyspaces))
   addEtcdServices(server, access, { ...etcdOptions, members: async () => (await membersNow(options)).all })
   return { server }
 }

@@ -179,11 +179,16 @@ export const definitions: object = { "nested": {
   "DuplicateDetectResponse": {"fields":{"regionError":{"type":"errorpb.Error","id":1},"keyError":{"type":"Error","id":2},"pairs":{"rule":"repeated","type":"KvPair","id":3}}}
  } },
  "keyspacepb": { "nested": {
-  "Keyspace": {"methods":{"LoadKeyspace":{"requestType":"LoadKeyspaceRequest","responseType":"LoadKeyspaceResponse"},"GetAllKeyspaces":{"requestType":"GetAllKeyspacesRequest","responseType":"GetAllKeyspacesResponse"}}},
+  "Keyspace": {"methods":{"LoadKeyspace":{"requestType":"LoadKeyspaceRequest","responseType":"LoadKeyspaceResponse"},"WatchKeyspaces":{"requestType":"WatchKeyspacesRequest","responseType":"WatchKeyspacesResponse","responseStream":true},"UpdateKeyspaceState":{"requestType":"UpdateKeyspaceStateRequest","responseType":"UpdateKeyspaceStateResponse"},"GetAllKeyspaces":{"requestType":"GetAllKeyspacesRequest","responseType":"GetAllKeyspacesResponse"}}},
   "KeyspaceState": {"values":{"ENABLED":0,"DISABLED":1,"ARCHIVED":2,"TOMBSTONE":3}},
-  "KeyspaceMeta": {"oneofs":{"_id":{"oneof":["id"]}},"fields":{"id":{"type":"uint32","id":1,"options":{"proto3_optional":true}},"name":{"type":"string","id":2},"state":{"type":"KeyspaceState","id":3},"createdAt":{"type":"int64","id":4},"stateChangedAt":{"type":"int64","id":5}}},
+  "KeyspaceMeta": {"oneofs":{"_id":{"oneof":["id"]}},"fields":{"id":{"type":"uint32","id":1,"options":{"proto3_optional":true}},"name":{"type":"string","id":2},"state":{"type":"KeyspaceState","id":3},"createdAt":{"type":"int64","id":4},"stateChangedAt":{"type":"int64","id":5},"config":{"rule":"repeated","type":"KeyspaceSetting","id":7}}},
+  "KeyspaceSetting": {"fields":{"key":{"type":"string","id":1},"value":{"type":"string","id":2}}},
   "LoadKeyspaceRequest": {"fields":{"header":{"type":"pdpb.RequestHeader","id":1},"name":{"type":"string","id":2},"namespace":{"type":"bytes","id":3}}},
   "LoadKeyspaceResponse": {"fields":{"header":{"type":"pdpb.ResponseHeader","id":1},"keyspace":{"type":"KeyspaceMeta","id":2}}},
+  "WatchKeyspacesRequest": {"fields":{"header":{"type":"pdpb.RequestHeader","id":1}}},
+  "WatchKeyspacesResponse": {"fields":{"header":{"type":"pdpb.ResponseHeader","id":1},"keyspaces":{"rule":"repeated","type":"KeyspaceMeta","id":2}}},
+  "UpdateKeyspaceStateRequest": {"fields":{"header":{"type":"pdpb.RequestHeader","id":1},"id":{"type":"uint32","id":2},"state":{"type":"KeyspaceState","id":3}}},
+  "UpdateKeyspaceStateResponse": {"fields":{"header":{"type":"pdpb.ResponseHeader","id":1},"keyspace":{"type":"KeyspaceMeta","id":2}}},
   "GetAllKeyspacesRequest": {"fields":{"header":{"type":"pdpb.RequestHeader","id":1},"startId":{"type":"uint32","id":2},"limit":{"type":"uint32","id":3},"namespace":{"type":"bytes","id":4},"startKeyspaceIdentity":{"type":"bytes","id":5}}},
   "GetAllKeyspacesResponse": {"fields":{"header":{"type":"pdpb.ResponseHeader","id":1},"keyspaces":{"rule":"repeated","type":"KeyspaceMeta","id":2}}}
  } },

@@ -3,6 +3,8 @@ import type * as pdpb from './pdpb.js'
 
 export interface KeyspaceService {
   LoadKeyspace: { readonly request: LoadKeyspaceRequest; readonly response: LoadKeyspaceResponse; readonly kind: 'unary' }
+  WatchKeyspaces: { readonly request: WatchKeyspacesRequest; readonly response: WatchKeyspacesResponse; readonly kind: 'serverStream' }
+  UpdateKeyspaceState: { readonly request: UpdateKeyspaceStateRequest; readonly response: UpdateKeyspaceStateResponse; readonly kind: 'unary' }
   GetAllKeyspaces: { readonly request: GetAllKeyspacesRequest; readonly response: GetAllKeyspacesResponse; readonly kind: 'unary' }
 }
 
@@ -15,6 +17,12 @@ export interface KeyspaceMeta {
   readonly state: number
   readonly createdAt: bigint
   readonly stateChangedAt: bigint
+  readonly config: readonly KeyspaceSetting[]
+}
+
+export interface KeyspaceSetting {
+  readonly key: string
+  readonly value: string
 }
 
 export interface LoadKeyspaceRequest {
@@ -24,6 +32,26 @@ export interface LoadKeyspaceRequest {
 }
 
 export interface LoadKeyspaceResponse {
+  readonly header: pdpb.ResponseHeader | undefined
+  readonly keyspace: KeyspaceMeta | undefined
+}
+
+export interface WatchKeyspacesRequest {
+  readonly header: pdpb.RequestHeader | undefined
+}
+
+export interface WatchKeyspacesResponse {
+  readonly header: pdpb.ResponseHeader | undefined
+  readonly keyspaces: readonly KeyspaceMeta[]
+}
+
+export interface UpdateKeyspaceStateRequest {
+  readonly header: pdpb.RequestHeader | undefined
+  readonly id: number
+  readonly state: number
+}
+
+export interface UpdateKeyspaceStateResponse {
   readonly header: pdpb.ResponseHeader | undefined
   readonly keyspace: KeyspaceMeta | undefined
 }

@@ -2,7 +2,7 @@
 import type { Role } from '../../common/roles.js'
 
 /** A method and a path. `{name}` matches one segment. */
-export type RouteName = `${'GET' | 'POST' | 'PATCH' | 'DELETE'} ${string}`
+export type RouteName = `${'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'} ${string}`
 
 /** Who may use a route without TLS (http-trust.ts). */
 export type Access =

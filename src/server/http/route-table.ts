@@ -60,7 +60,7 @@ export const pageRows = {
     doc: 'The counters of this member, which the leader requests.' },
 } as const satisfies Readonly<Record<RouteName, RouteRow>>
 
-/** PD's API, by topic. The paths are relative to /pd/api/v1/. */
+/** PD's API, by topic. The paths are relative to /pd/api/v1/, and those that start with `v2/` to /pd/api/. */
 // biome-ignore format: as above
 export const pdRows = {
   'Cluster and members': {
@@ -329,6 +329,20 @@ export const pdRows = {
       response: 'whole', keys: [], follows: 'v8.5', doc: 'Removes one rule.' },
     'GET region/id/{id}/labels': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false,
       response: 'whole', keys: [], follows: 'v8.5', doc: 'The labels of the rules that contain a region.' },
+  },
+  Keyspaces: {
+    'POST v2/keyspaces': { server: 'pdLeader', role: 'admin', access: 'loopback', writes: true, response: 'whole', keys: [],
+      follows: 'v8.5', doc: 'Creates a keyspace: `{"name", "config"}`.' },
+    'GET v2/keyspaces': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false, response: 'whole', keys: [],
+      follows: 'v8.5', doc: 'All keyspaces, or `?limit=` of them from `?page_token=` on.' },
+    'GET v2/keyspaces/{name}': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false, response: 'whole', keys: [],
+      follows: 'v8.5', doc: 'One keyspace.' },
+    'GET v2/keyspaces/id/{id}': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false, response: 'whole', keys: [],
+      follows: 'v8.5', doc: 'One keyspace, by its number.' },
+    'PATCH v2/keyspaces/{name}/config': { server: 'pdLeader', role: 'admin', access: 'loopback', writes: true, response: 'whole',
+      keys: [], follows: 'v8.5', doc: 'Merges `{"config"}` into its config. `null` deletes a setting.' },
+    'PUT v2/keyspaces/{name}/state': { server: 'pdLeader', role: 'admin', access: 'loopback', writes: true, response: 'whole',
+      keys: [], follows: 'v8.5', doc: 'Sets `{"state"}`: `enabled`, `disabled`, `archived` or `tombstone`. No state deletes data.' },
   },
   Admin: {
     'POST admin/log': { server: 'pdMember', role: 'admin', access: 'loopback', writes: true, response: 'whole', keys: [], follows: 'v8.5',

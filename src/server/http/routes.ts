@@ -5,6 +5,9 @@ import { pageRows, pdRows } from './route-table.js'
 
 export const pdPrefix = '/pd/api/v1/'
 
+/** The rows of PD's API version 2 have paths that start with `v2/`. */
+const apiPrefix = /^\/pd\/api\/(?:v1\/|(?=v2\/))/
+
 export type PageName = keyof typeof pageRows
 /** The names of the pages whose rows have these values. */
 export type PagesWith<Columns> = {
@@ -49,14 +52,14 @@ const matching = <Route extends Named<string>>(routes: readonly Route[], sent: r
 
 /** The segments of a path below PD's prefix. A trailing slash is ignored. */
 export const pdSegmentsOf = (path: string): readonly string[] =>
-  (path.startsWith(pdPrefix) ? path.substring(pdPrefix.length).replace(/\/$/, '') : '').split('/')
+  (apiPrefix.test(path) ? path.replace(apiPrefix, '').replace(/\/$/, '') : '').split('/')
 
 /** The routes of PD's API at a path, of any method. */
 export const pdRoutesAt = (path: string): readonly PdRoute[] => matching(pdRoutes, pdSegmentsOf(path))
 
 /** All routes at a path, of any method. */
 export const routesAt = (path: string): readonly (PageRoute | PdRoute)[] =>
-  path.startsWith(pdPrefix) ? pdRoutesAt(path) : matching(pageRoutes, path.split('/'))
+  apiPrefix.test(path) ? pdRoutesAt(path) : matching(pageRoutes, path.split('/'))
 
 export const pageNameOf = ({ method, path }: Request): PageName | undefined =>
   matching(pageRoutes, path.split('/')).find(route => route.method === method)?.name
@@ -78,7 +81,7 @@ export function roleFor({ method, path }: Request): Role {
   const row = routesAt(path).find(route => route.method === method)
   if (row !== undefined) return row.role
   if (method !== 'GET') return 'admin'
-  const hasNeighbour = path.startsWith(pdPrefix)
+  const hasNeighbour = apiPrefix.test(path)
     ? pdRoutes.some(route => route.method === 'GET' && route.segments[0] === pdSegmentsOf(path)[0])
     : pageRoutes.some(({ segments }) => segments.length > 2 && segments[1] === path.split('/')[1])
   return hasNeighbour ? 'read-only' : 'admin'

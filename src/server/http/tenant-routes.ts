@@ -41,6 +41,7 @@ export const tenantRoutes: Readonly<Record<RuledName, boolean>> = {
   'GET config/rule/{group}/{id}': false, 'GET config/rule_groups': false, 'GET config/rule_group/{group}': false,
   'GET config/placement-rule': false, 'GET config/placement-rule/{group}': false, 'GET config/region-label/rules': false,
   'GET config/region-label/rules/ids': false, 'GET config/region-label/rule/{id}': false, 'GET region/id/{id}/labels': false,
+  'GET v2/keyspaces': false, 'GET v2/keyspaces/{name}': false, 'GET v2/keyspaces/id/{id}': false,
 }
 
 /** @returns why a client may not use a route, by its role or as a tenant; that is logged */

@@ -156,6 +156,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
             name,
             port,
             etcd: node.etcd,
+            registry: node,
             isTidbHost: hostList(member.tidbHosts),
             ownTso: member.handlers.Tso,
             memberId: () => node.memberId,

@@ -23,6 +23,7 @@ import { BarrierQuota } from './barrier-quota.js'
 import { GcRequests } from './gc-requests.js'
 import type { GrantPolicy } from '../network/grant-checks.js'
 import { grantHandlers } from './grant-service.js'
+import { KeyspaceService } from './keyspace-service.js'
 import { RegistryService } from './registry-service.js'
 import { isDiscardable, tenantOfBarrier, withBarrierAge } from './tenant-gc.js'
 import { RequestTimings } from '../metrics/request-timings.js'
@@ -224,6 +225,7 @@ export class PdAssembly {
         policy: this.#place.grantPolicy,
         open: address => openChannel({ env, address, hello: this.hello, secret }),
       }),
+      ...new KeyspaceService(this.node!, registry).handlers,
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }

@@ -6,7 +6,7 @@ import type { PdMember } from '../../pd/config.js'
 import { raisedValues } from '../../pd/member-settings.js'
 import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
-import type { HandlersOf, RpcHandler } from '../../transport/api.js'
+import type { HandlersOf, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
@@ -162,6 +162,9 @@ export class PdProcess implements PdPageSource {
   }
   get #node(): PdNode | undefined {
     return this.#assembly.node
+  }
+  get handlers(): RpcHandlers {
+    return this.#assembly.handlers
   }
   get node(): PdNode {
     return this.#node!

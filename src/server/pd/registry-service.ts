@@ -17,7 +17,7 @@ import type { Leadership, Proposed } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import { attemptOf } from '../../transport/api.js'
 import type { HandlersOf, RpcChannel } from '../../transport/api.js'
-import type { RpcResult } from '../../wire/messages.js'
+import type { Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
 
 type Planned = Result<readonly RegistryChange[], ServerError>
 /** Decides on the changes. No other change is made between its call and their commit. It must not throw. */
@@ -40,7 +40,7 @@ export class RegistryService {
   readonly #channels = new Map<string, RpcChannel>()
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
-  #delivering = 0
+  #calling = 0
 
   constructor(node: MemberNode, open: (address: string) => RpcChannel) {
     this.#node = node
@@ -50,7 +50,7 @@ export class RegistryService {
   /** Commits what the plan returns, and delivers it. A plan without changes only finds out which stores are up to date. */
   async change(plan: RegistryPlan): Promise<Result<Delivery, ServerError>> {
     const committed = await this.#inTurn(plan)
-    return committed.ok ? ok(await this.#deliver(committed.value)) : committed
+    return committed.ok ? ok(await this.#deliver()) : committed
   }
 
   async #inTurn(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
@@ -92,24 +92,33 @@ export class RegistryService {
     return result.ok && result.value === 1 ? leading : err(busy('another change of keyspaces or grants came first'))
   }
 
-  async #deliver({ liveness }: Leadership): Promise<Delivery> {
-    const { env, state } = this.#node
-    const { revision } = state.registry
-    if (revision === 0) return { unconfirmed: [] }
-    const stores = [...state.stores.values()].filter(store => store.state !== 'tombstone')
-    this.#delivering++
-    const confirmed = await Promise.all(
-      stores.map(async ({ storeId, address }) => {
-        const status = liveness.of(storeId, env.clock.monotonicMs())
-        if (address === '' || status === 'disconnected' || status === 'down') return false
+  async #deliver(): Promise<Delivery> {
+    const { registry, stores } = this.#node.state
+    if (registry.revision === 0) return { unconfirmed: [] }
+    const responses = await this.callStores('SyncRegistry', { revision: registry.revision })
+    const lacking = [...stores.values()].filter(
+      ({ storeId, state }) => state !== 'tombstone' && !responses.has(storeId),
+    )
+    return { unconfirmed: lacking.map(({ storeId }) => storeId) }
+  }
+
+  /** Sends a request to every store that may be running, once. @returns the responses that are no errors */
+  async callStores<N extends RpcName>(name: N, request: Requests[N]): Promise<ReadonlyMap<StoreId, Responses[N]>> {
+    const { env, state, leadership } = this.#node
+    const responses = new Map<StoreId, Responses[N]>()
+    this.#calling++
+    await Promise.all(
+      [...state.stores.values()].map(async ({ storeId, address, state: storeState }) => {
+        const status = leadership?.liveness.of(storeId, env.clock.monotonicMs())
+        if (storeState === 'tombstone' || address === '' || status === 'disconnected' || status === 'down') return
         const channel = this.#channels.get(address) ?? this.#open(address)
         this.#channels.set(address, channel)
-        const called = await channel.call('SyncRegistry', { revision }, attemptOf(confirmMs))
-        return called.answered && called.result.ok
+        const called = await channel.call(name, request, attemptOf(confirmMs))
+        if (called.answered && called.result.ok) responses.set(storeId, called.result.value)
       }),
     )
-    if (--this.#delivering === 0) this.close()
-    return { unconfirmed: stores.filter((_store, at) => !confirmed[at]).map(({ storeId }) => storeId) }
+    if (--this.#calling === 0) this.close()
+    return responses
   }
 
   async #restore(bytes: Uint8Array, isCheck: boolean): Promise<RpcResult<'RestoreRegistry'>> {
@@ -135,7 +144,7 @@ export class RegistryService {
       })
       if (!committed.ok) return committed
       if (!step.isLast) continue
-      if (!isCheck) await this.#deliver(committed.value)
+      if (!isCheck) await this.#deliver()
       return ok({ warnings: step.warnings })
     }
   }

@@ -57,6 +57,8 @@ import type { IdentityKeeper, StoreIdentity } from './identity.js'
 import { savePdFacts } from './pd-facts.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from './region-checks.js'
+import { KeyspaceGate } from './keyspace-gate.js'
+import { surveyKeyspaces } from './keyspace-survey.js'
 import { RegistryCopy } from './registry-copy.js'
 import { RequestAdmission } from '../network/request-admission.js'
 import { RpcEndpoint } from '../network/rpc-endpoint.js'
@@ -125,6 +127,7 @@ export class StoreAssembly {
   readonly latencies: LatencyRecorder
   readonly admission: RequestAdmission
   readonly registry: RegistryCopy
+  readonly gate: KeyspaceGate
   readonly #endpoint: RpcEndpoint
   readonly #incarnations = new Incarnations()
   readonly #paths = new PeerPaths()
@@ -159,6 +162,7 @@ export class StoreAssembly {
     this.#place = place
     this.identity = place.keeper.load()
     this.registry = new RegistryCopy(place.raftLog)
+    this.gate = new KeyspaceGate(this.registry)
     this.#v1 = new V1Transactions(place.engine, () => {
       this.adapter?.repeatHeartbeat()
     })
@@ -309,7 +313,7 @@ export class StoreAssembly {
     store.checks.onBadRecord(suspect => {
       badRecords.examine(suspect)
     })
-    this.#endpoint.open({
+    const handlers = {
       ...storeHandlers(store, serviceEnv, this.txns, clock),
       ...this.#v1.watching(this.txns.handlers),
       ...this.#openLogBackup(serviceEnv, store, this.txns, pd),
@@ -324,8 +328,15 @@ export class StoreAssembly {
       SyncRegistry: this.registry.syncHandler(done => {
         this.adapter!.refresh(done)
       }),
+      SurveyKeyspaces: surveyKeyspaces({
+        env: serviceEnv,
+        engine: this.#place.engine,
+        store,
+        changes: this.txns.changes,
+      }),
       CompactRange: compactRange(this.#place.engine),
-    } satisfies HandlersOf<ServedBy<'store'>>)
+    } satisfies HandlersOf<ServedBy<'store'>>
+    this.#endpoint.open(this.gate.handlers(handlers))
     onServing?.()
     // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)

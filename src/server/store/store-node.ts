@@ -52,6 +52,7 @@ import { startupErrorOf } from '../data/folder-errors.js'
 import type { StoreStorage } from '../data/storage.js'
 import { unimplemented } from '../network/rpc-endpoint.js'
 import { checkGrants } from '../network/grant-checks.js'
+import { gatedChanges } from './keyspace-feeds.js'
 import { withRoleLimits } from './role-limits.js'
 import { withTenantRegions } from './tenant-regions.js'
 import { BrGcPause } from './gc-pause.js'
@@ -376,7 +377,7 @@ export class StoreNode implements StorePageSource {
       reads: () => assembly.txns,
     })
     this.#closers.add(() => coprocessor.close())
-    const scans = assembly.admission.scans(coprocessor, () => coprocessor.isBacklogged)
+    const scans = assembly.gate.coprocessor(assembly.admission.scans(coprocessor, () => coprocessor.isBacklogged))
     assembly.latencies.load = () => ({
       process: processLoad(),
       coprocessor: coprocessorLoad(coprocessor.metrics()),
@@ -435,7 +436,10 @@ export class StoreNode implements StorePageSource {
         folder,
         exports,
         external,
-        feed: { changes: () => assembly.changes, consumers },
+        feed: {
+          changes: () => assembly.changes && gatedChanges(this.env, assembly.registry, assembly.changes),
+          consumers,
+        },
         staging: () => this.store?.ingests,
         txnPages: assembly.txnPages,
         logBackup: () => assembly.logBackup,

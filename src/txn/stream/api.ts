@@ -69,7 +69,7 @@ export type StreamError =
   /** Changes after the subscription's position cannot be delivered, now or later. The consumer must stop. */
   | {
       readonly kind: 'gap'
-      readonly cause: 'safePoint' | 'ingest' | 'lateCommit' | 'upgrade' | 'recovery' | 'rewind'
+      readonly cause: 'safePoint' | 'ingest' | 'lateCommit' | 'upgrade' | 'recovery' | 'rewind' | 'keyspace'
       readonly reason: string
     }
 

@@ -486,6 +486,8 @@ export function writeRequestExtras(w: FrameWriter, v: RequestExtras): number {
   w.setU8(t + 25, layouts.readModeNumbers[v.readMode])
   w.setU8(t + 26, v.explain ? 1 : 0)
   w.setU8(t + 27, v.continues ? 1 : 0)
+  if (v.isMaintenance === undefined) w.absent(t, 18)
+  else w.setU8(t + 28, v.isMaintenance ? 1 : 0)
   return t
 }
 
@@ -499,6 +501,7 @@ export function readRequestExtras(r: BodyReader, t: number): RequestExtras {
     readMode: layouts.readModeNames[r.fieldU8(t, vt, 12)]!,
     explain: r.fieldU8(t, vt, 14) !== 0,
     continues: r.fieldU8(t, vt, 16) !== 0,
+    isMaintenance: r.fieldU8(t, vt, 18) !== 0,
   }
 }
 
@@ -1128,6 +1131,146 @@ export function readRequestSnapshotRequest(r: BodyReader, t: number): Requests['
     peerId: r.fieldU64(t, vt, 6) as never,
     lastIndex: r.fieldU64(t, vt, 8) as never,
     isPaused: r.fieldU8(t, vt, 10) !== 0,
+  }
+}
+
+export function writeKeyspaceInfo(w: FrameWriter, v: plain.KeyspaceInfo): number {
+  const t = w.table(layouts.keyspaceInfoLayout)
+  w.setU32(t + 20, v.id)
+  w.string(t + 24, v.name)
+  w.string(t + 28, v.state)
+  w.setU64(t + 4, v.createdAt)
+  w.setU64(t + 12, v.stateChangedAt)
+  {
+    const names = Object.keys(v.config)
+    const list = w.offsetVector(t + 32, names.length)
+    for (let i = 0; i < names.length; i++) w.link(list + i * 4, writeLabel(w, { name: names[i]!, value: v.config[names[i]!]! }))
+  }
+  return t
+}
+
+export function readKeyspaceInfo(r: BodyReader, t: number): plain.KeyspaceInfo {
+  const vt = r.vtable(t)
+  return {
+    id: r.fieldU32(t, vt, 4),
+    name: r.string(t, vt, 6),
+    state: r.string(t, vt, 8),
+    createdAt: r.fieldU64(t, vt, 10) as never,
+    stateChangedAt: r.fieldU64(t, vt, 12) as never,
+    config: r.record(t, vt, 14, readLabel),
+  }
+}
+
+export function writeListKeyspacesRequest(w: FrameWriter, v: Requests['ListKeyspaces']): number {
+  const t = w.table(layouts.listKeyspacesRequestLayout)
+  if (v.name === undefined) w.absent(t, 4)
+  else w.string(t + 4, v.name)
+  w.setU32(t + 8, v.startId)
+  w.setU32(t + 12, v.limit)
+  return t
+}
+
+export function readListKeyspacesRequest(r: BodyReader, t: number): Requests['ListKeyspaces'] {
+  const vt = r.vtable(t)
+  return {
+    name: r.stringOrNone(t, vt, 4),
+    startId: r.fieldU32(t, vt, 6),
+    limit: r.fieldU32(t, vt, 8),
+  }
+}
+
+export function writeListKeyspacesResponse(w: FrameWriter, v: Responses['ListKeyspaces']): number {
+  const t = w.table(layouts.listKeyspacesResponseLayout)
+  w.absent(t, 4)
+  {
+    const list = w.offsetVector(t + 8, v.keyspaces.length)
+    for (let i = 0; i < v.keyspaces.length; i++) w.link(list + i * 4, writeKeyspaceInfo(w, v.keyspaces[i]!))
+  }
+  if (v.nextId === undefined) w.absent(t, 8)
+  else w.setU32(t + 12, v.nextId)
+  return t
+}
+
+export function readListKeyspacesResponse(r: BodyReader, t: number): Responses['ListKeyspaces'] {
+  const vt = r.vtable(t)
+  return {
+    keyspaces: r.tables(t, vt, 6, readKeyspaceInfo),
+    nextId: r.fieldU32OrNone(t, vt, 8),
+  }
+}
+
+export function writeChangeKeyspaceRequest(w: FrameWriter, v: Requests['ChangeKeyspace']): number {
+  const t = w.table(layouts.changeKeyspaceRequestLayout)
+  w.string(t + 4, v.action)
+  w.string(t + 8, v.name)
+  if (v.id === undefined) w.absent(t, 8)
+  else w.setU32(t + 12, v.id)
+  {
+    const names = Object.keys(v.config)
+    const list = w.offsetVector(t + 16, names.length)
+    for (let i = 0; i < names.length; i++) w.link(list + i * 4, writeLabel(w, { name: names[i]!, value: v.config[names[i]!]! }))
+  }
+  w.strings(t + 20, v.deletedSettings)
+  return t
+}
+
+export function readChangeKeyspaceRequest(r: BodyReader, t: number): Requests['ChangeKeyspace'] {
+  const vt = r.vtable(t)
+  return {
+    action: r.string(t, vt, 4),
+    name: r.string(t, vt, 6),
+    id: r.fieldU32OrNone(t, vt, 8),
+    config: r.record(t, vt, 10, readLabel),
+    deletedSettings: r.strings(t, vt, 12),
+  }
+}
+
+export function writeChangeKeyspaceResponse(w: FrameWriter, v: Responses['ChangeKeyspace']): number {
+  const t = w.table(layouts.changeKeyspaceResponseLayout)
+  w.absent(t, 4)
+  w.link(t + 8, writeKeyspaceInfo(w, v.keyspace))
+  w.u64s(t + 12, v.unconfirmedStoreIds)
+  return t
+}
+
+export function readChangeKeyspaceResponse(r: BodyReader, t: number): Responses['ChangeKeyspace'] {
+  const vt = r.vtable(t)
+  return {
+    keyspace: readKeyspaceInfo(r, r.target(t, vt, 6)),
+    unconfirmedStoreIds: r.u64s(t, vt, 8) as never,
+  }
+}
+
+export function writeSurveyKeyspacesRequest(w: FrameWriter, v: Requests['SurveyKeyspaces']): number {
+  const t = w.table(layouts.surveyKeyspacesRequestLayout)
+  w.u64s(t + 4, v.ids)
+  w.string(t + 8, v.subject)
+  return t
+}
+
+export function readSurveyKeyspacesRequest(r: BodyReader, t: number): Requests['SurveyKeyspaces'] {
+  const vt = r.vtable(t)
+  return {
+    ids: r.u64s(t, vt, 4) as never,
+    subject: r.string(t, vt, 6),
+  }
+}
+
+export function writeSurveyKeyspacesResponse(w: FrameWriter, v: Responses['SurveyKeyspaces']): number {
+  const t = w.table(layouts.surveyKeyspacesResponseLayout)
+  w.absent(t, 4)
+  w.u64s(t + 8, v.sizes)
+  w.u64s(t + 12, v.usedIds)
+  w.strings(t + 16, v.feeds)
+  return t
+}
+
+export function readSurveyKeyspacesResponse(r: BodyReader, t: number): Responses['SurveyKeyspaces'] {
+  const vt = r.vtable(t)
+  return {
+    sizes: r.u64s(t, vt, 6) as never,
+    usedIds: r.u64s(t, vt, 8) as never,
+    feeds: r.strings(t, vt, 10),
   }
 }
 
@@ -6404,6 +6547,24 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.syncRegistryRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeSyncRegistryRequest, readRequest: readSyncRegistryRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  ListKeyspaces: {
+    name: 'ListKeyspaces', kind: 263,
+    requestLayout: layouts.listKeyspacesRequestLayout, responseLayout: layouts.listKeyspacesResponseLayout,
+    writeRequest: writeListKeyspacesRequest, readRequest: readListKeyspacesRequest,
+    writeResponse: writeListKeyspacesResponse, readResponse: readListKeyspacesResponse,
+  },
+  ChangeKeyspace: {
+    name: 'ChangeKeyspace', kind: 264,
+    requestLayout: layouts.changeKeyspaceRequestLayout, responseLayout: layouts.changeKeyspaceResponseLayout,
+    writeRequest: writeChangeKeyspaceRequest, readRequest: readChangeKeyspaceRequest,
+    writeResponse: writeChangeKeyspaceResponse, readResponse: readChangeKeyspaceResponse,
+  },
+  SurveyKeyspaces: {
+    name: 'SurveyKeyspaces', kind: 265,
+    requestLayout: layouts.surveyKeyspacesRequestLayout, responseLayout: layouts.surveyKeyspacesResponseLayout,
+    writeRequest: writeSurveyKeyspacesRequest, readRequest: readSurveyKeyspacesRequest,
+    writeResponse: writeSurveyKeyspacesResponse, readResponse: readSurveyKeyspacesResponse,
   },
   AcquireTokens: {
     name: 'AcquireTokens', kind: 270,

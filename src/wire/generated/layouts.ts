@@ -455,7 +455,7 @@ export const requestContextLayout: Layout = {
 }
 
 export const requestExtrasLayout: Layout = {
-  name: 'RequestExtras', isResponse: false, tableBytes: 28, vtable: [18, 28, 4, 12, 20, 24, 25, 26, 27],
+  name: 'RequestExtras', isResponse: false, tableBytes: 32, vtable: [20, 32, 4, 12, 20, 24, 25, 26, 27, 28],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'term', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -464,6 +464,7 @@ export const requestExtrasLayout: Layout = {
     { path: 'readMode', slot: 12, bytes: 1, kind: FieldKind.Name, required: false, names: readModeNames, struct: undefined, table: undefined },
     { path: 'explain', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'continues', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isMaintenance', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -754,6 +755,74 @@ export const requestSnapshotRequestLayout: Layout = {
     { path: 'peerId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'lastIndex', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isPaused', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const keyspaceInfoLayout: Layout = {
+  name: 'KeyspaceInfo', isResponse: false, tableBytes: 36, vtable: [16, 36, 20, 24, 28, 4, 12, 32],
+  fields: [
+    { path: 'id', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'state', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'createdAt', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'stateChangedAt', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'config', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => labelLayout },
+  ],
+}
+
+export const listKeyspacesRequestLayout: Layout = {
+  name: 'ListKeyspacesRequest', isResponse: false, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'name', slot: 4, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'startId', slot: 6, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'limit', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const listKeyspacesResponseLayout: Layout = {
+  name: 'ListKeyspacesResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'keyspaces', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => keyspaceInfoLayout },
+    { path: 'nextId', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const changeKeyspaceRequestLayout: Layout = {
+  name: 'ChangeKeyspaceRequest', isResponse: false, tableBytes: 24, vtable: [14, 24, 4, 8, 12, 16, 20],
+  fields: [
+    { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'id', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'config', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => labelLayout },
+    { path: 'deletedSettings', slot: 12, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const changeKeyspaceResponseLayout: Layout = {
+  name: 'ChangeKeyspaceResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'keyspace', slot: 6, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => keyspaceInfoLayout },
+    { path: 'unconfirmedStoreIds', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const surveyKeyspacesRequestLayout: Layout = {
+  name: 'SurveyKeyspacesRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  fields: [
+    { path: 'ids', slot: 4, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'subject', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const surveyKeyspacesResponseLayout: Layout = {
+  name: 'SurveyKeyspacesResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'sizes', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'usedIds', slot: 8, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'feeds', slot: 10, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -35,6 +35,9 @@ export interface SchemaKinds {
   PrepareIngest: 28
   ReadStagedFile: 29
   RequestSnapshot: 30
+  ListKeyspaces: 263
+  ChangeKeyspace: 264
+  SurveyKeyspaces: 265
   RawGet: 16
   RawPut: 17
   RawDelete: 18
@@ -156,6 +159,9 @@ export interface SchemaRequests {
   PrepareIngest: PrepareIngestRequest
   ReadStagedFile: ReadStagedFileRequest
   RequestSnapshot: RequestSnapshotRequest
+  ListKeyspaces: ListKeyspacesRequest
+  ChangeKeyspace: ChangeKeyspaceRequest
+  SurveyKeyspaces: SurveyKeyspacesRequest
   RawGet: RawGetRequest
   RawPut: RawPutRequest
   RawDelete: RawDeleteRequest
@@ -277,6 +283,9 @@ export interface SchemaResponses {
   PrepareIngest: Empty
   ReadStagedFile: ReadStagedFileResponse
   RequestSnapshot: Empty
+  ListKeyspaces: ListKeyspacesResponse
+  ChangeKeyspace: ChangeKeyspaceResponse
+  SurveyKeyspaces: SurveyKeyspacesResponse
   RawGet: RawGetResponse
   RawPut: RawPutResponse
   RawDelete: Empty
@@ -521,6 +530,43 @@ export interface RequestSnapshotRequest {
   readonly peerId: number
   readonly lastIndex: number
   readonly isPaused: boolean
+}
+export interface KeyspaceInfo {
+  readonly id: number
+  readonly name: string
+  readonly state: string
+  readonly createdAt: number
+  readonly stateChangedAt: number
+  readonly config: Readonly<Record<string, string>>
+}
+export interface ListKeyspacesRequest {
+  readonly name?: string | undefined
+  readonly startId: number
+  readonly limit: number
+}
+export interface ListKeyspacesResponse {
+  readonly keyspaces: readonly (KeyspaceInfo)[]
+  readonly nextId?: number | undefined
+}
+export interface ChangeKeyspaceRequest {
+  readonly action: string
+  readonly name: string
+  readonly id?: number | undefined
+  readonly config: Readonly<Record<string, string>>
+  readonly deletedSettings: readonly string[]
+}
+export interface ChangeKeyspaceResponse {
+  readonly keyspace: KeyspaceInfo
+  readonly unconfirmedStoreIds: readonly number[]
+}
+export interface SurveyKeyspacesRequest {
+  readonly ids: readonly number[]
+  readonly subject: string
+}
+export interface SurveyKeyspacesResponse {
+  readonly sizes: readonly number[]
+  readonly usedIds: readonly number[]
+  readonly feeds: readonly string[]
 }
 export interface RawGetRequest {
   readonly context: RequestContext

@@ -25,6 +25,8 @@ import type { KeyRange } from './keys.js'
 export interface ApiHost {
   readonly env: Env
   readonly node: PdNode
+  /** The handlers of the requests that the member's assembly serves, and not `node`. */
+  readonly handlers?: RpcHandlers
   readonly startedAtWallMs: number
   /** URLs of the members' gRPC listeners for TiKV's clients, by name. Clients can forge them: they are shown and never dialled. */
   readonly grpcUrls?: (() => Promise<ReadonlyMap<string, string>>) | undefined
@@ -181,7 +183,7 @@ export class Call {
   /** Calls the binary protocol's handler, so that both protocols apply the same checks. */
   async attempt<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
     const { clock } = this.host.env
-    const handler = (this.node.server.handlers as RpcHandlers)[name] as RpcHandler<N>
+    const handler = ((this.node.server.handlers as RpcHandlers)[name] ?? this.host.handlers?.[name]) as RpcHandler<N>
     const context = {
       remote: 'http',
       role: 'client',

@@ -6,6 +6,7 @@ import * as config from './config.js'
 import { explainRegion } from './first-release.js'
 import { mibOf } from './go-json.js'
 import * as hotspots from './hotspots.js'
+import * as keyspaces from './keyspaces.js'
 import * as members from './members.js'
 import * as nodes from './nodes.js'
 import * as operators from './operators.js'
@@ -139,6 +140,13 @@ export const handlers: Readonly<Record<PdRouteName, Handler>> = {
   'GET config/region-label/rule/{id}': labels.one,
   'DELETE config/region-label/rule/{id}': labels.remove,
   'GET region/id/{id}/labels': labels.ofRegion,
+
+  'POST v2/keyspaces': keyspaces.create,
+  'GET v2/keyspaces': keyspaces.list,
+  'GET v2/keyspaces/{name}': keyspaces.one,
+  'GET v2/keyspaces/id/{id}': keyspaces.byId,
+  'PATCH v2/keyspaces/{name}/config': keyspaces.configure,
+  'PUT v2/keyspaces/{name}/state': keyspaces.setState,
 
   'POST admin/log': config.setLogLevel,
   'POST admin/reset-ts': resetTs,

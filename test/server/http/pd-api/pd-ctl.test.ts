@@ -529,6 +529,16 @@ session('nodes, each of which is one store here', 4, async (ctl, cluster, t) => 
   t.notOk((await regionAt(cluster, 'a')).voters.includes(store))
 })
 
+session('keyspaces', 1, async ctl => {
+  const shop = { id: 1, name: 'shop', state: 'ENABLED' }
+  await ctl('keyspace create', 'POST ../v2/keyspaces {"name":"shop"}', shop)
+  await ctl('keyspace list', 'GET ../v2/keyspaces', { keyspaces: [{ name: 'DEFAULT' }, shop], next_page_token: /^$/ })
+  await ctl('keyspace show name', 'GET ../v2/keyspaces/shop', shop)
+  await ctl('keyspace show id', 'GET ../v2/keyspaces/id/1', shop)
+  await ctl('keyspace update-config', 'PATCH ../v2/keyspaces/shop/config {"config":{"a":"b"}}', { config: { a: 'b' } })
+  await ctl('keyspace update-state', 'PUT ../v2/keyspaces/shop/state {"state":"disabled"}', { state: 'DISABLED' })
+})
+
 session('timestamps', 3, async (ctl, cluster, t) => {
   const ahead = (await cluster.pd.tso(1)) + (1_000n << 18n)
   await ctl('(BR)', `POST admin/reset-ts {"tso":"${ahead}"}`)

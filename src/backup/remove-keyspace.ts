@@ -1,0 +1,79 @@
+/**
+ * Removes a keyspace: marks it as a tombstone, destroys its keys, checks that they are gone, and frees its name.
+ *
+ * A command does this, and PD never does it by itself. A PD that was rebuilt or restored may hold an old mark, and no such state may
+ * delete data without an operator. An interrupted removal leaves a tombstone, which stores refuse, and is finished by running it again.
+ * It is here because it needs the same access to the stores as a restore that is abandoned.
+ */
+import { destroyRange } from '../client/destroy-range.js'
+import { InvalidArgumentError } from '../client/errors.js'
+import { keyspaceRanges } from '../common/cluster/keyspaces.js'
+import type { KeyspaceInfo } from '../pd/api.js'
+import type { Requests, Responses } from '../wire/messages.js'
+import type { ClusterLink } from './cluster-link.js'
+import { firstKeyIn } from './contents.js'
+
+/** A write that a store had accepted before the keyspace was disabled can be applied after the first round. */
+const roundsMax = 3
+
+/** @returns the stores' responses, and the ids of those that gave none */
+export async function surveyKeyspaces(
+  link: ClusterLink,
+  request: Requests['SurveyKeyspaces'],
+  skipped: readonly number[] = [],
+): Promise<{ readonly responses: readonly Responses['SurveyKeyspaces'][]; readonly silent: readonly number[] }> {
+  const stores = (await link.pd.getStores()).filter(({ state }) => state !== 'tombstone')
+  const results = await Promise.all(
+    stores.map(async ({ storeId, address }) =>
+      skipped.includes(storeId) ? undefined : await link.callStore(address, 'SurveyKeyspaces', request),
+    ),
+  )
+  return {
+    responses: results.flatMap(result => (result?.ok === true ? [result.value] : [])),
+    silent: stores.filter((_store, at) => results[at]?.ok !== true).map(({ storeId }) => storeId),
+  }
+}
+
+/** Feeds of the keyspace alone have ended. Those of a wider range get no event for the destroyed rows. */
+async function checkFeeds(link: ClusterLink, { id, name }: KeyspaceInfo): Promise<void> {
+  const { responses } = await surveyKeyspaces(link, { ids: [id], subject: 'feeds' })
+  const feeds = [...new Set(responses.flatMap(response => response.feeds))]
+  if (feeds.length === 0) return
+  throw new InvalidArgumentError(
+    `the change feed of ${feeds.join(', ')} covers keyspace "${name}", and would not learn that its rows are deleted. Stop the feed, or ` +
+      'pass --ignore-feeds',
+  )
+}
+
+export interface RemovalOptions {
+  readonly ignoresFeeds: boolean
+  /** The time limit for one round of deletion. */
+  readonly timeoutMs: number
+}
+
+/** Rejects with KarstError, PdUnavailableError or PdRefusedError. */
+export async function removeKeyspace(
+  link: ClusterLink,
+  keyspace: KeyspaceInfo,
+  options: RemovalOptions,
+): Promise<void> {
+  const [{ pd, router }, { id, name }] = [link, keyspace]
+  const [raw, txn] = keyspaceRanges(id)
+  if (!options.ignoresFeeds && keyspace.state !== 'enabled') await checkFeeds(link, keyspace)
+  for (let round = 1; ; round++) {
+    await pd.changeKeyspace({ action: 'beginRemoval', name, id })
+    // The transactional keys come first, because a log backup may refuse their destruction.
+    for (const range of [txn, raw]) await destroyRange(router, pd, range, options.timeoutMs)
+    if (((await firstKeyIn(link, 'txn', txn)) ?? (await firstKeyIn(link, 'raw', raw))) === undefined) break
+    if (round === roundsMax)
+      throw new InvalidArgumentError(`rows keep arriving in keyspace "${name}": stop the import that writes them`)
+  }
+  await pd.changeKeyspace({ action: 'finishRemoval', name, id })
+  // Stores reclaim the space by themselves too, only later. So one that refuses is no failure.
+  const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
+  await Promise.all(
+    stores.flatMap(({ address }) =>
+      [txn, raw].map(range => link.callStore(address, 'CompactRange', { ...range, isPoll: false })),
+    ),
+  )
+}

@@ -1,0 +1,135 @@
+import type { Command } from 'commander'
+import type { ClusterLink } from '../../backup/cluster-link.js'
+import { findKeyspace, keyspacePages } from '../../client/keyspace-names.js'
+import { keyspaceIdMax } from '../../common/cluster/keyspaces.js'
+import { bytesText } from '../../common/metrics/number-text.js'
+import type { KeyspaceInfo } from '../../pd/api.js'
+import { integerOption } from '../arguments.js'
+import { askLine } from '../confirm.js'
+import { CommandError, exitCodes, printJson, printLine, printNote, printTable, usageError } from '../output.js'
+import { hasTimeout, startTimeLimit, timeLeftMs } from '../time-limit.js'
+import { onCluster } from './ctl-cluster.js'
+import type { CtlOptions } from './ctl-cluster.js'
+
+const help = `
+Examples:
+  karst ctl keyspace create shop
+  karst ctl keyspace create legacy --id 7     name a number that applications already use
+  karst ctl keyspace disable shop             stores refuse it; its data stays
+  karst ctl keyspace remove shop              delete a disabled keyspace with all its data
+
+Clients select a keyspace with connect({ keyspace: 'shop' }) or karst kv --keyspace shop.`
+
+/** The time limit for deleting a keyspace's keys, without --timeout. */
+const removalMs = 10 * 60_000
+
+interface RemoveOptions {
+  readonly confirm?: string
+  readonly ignoreFeeds?: true
+}
+
+/** Loads the backup module only when it is needed, because no other `ctl` command uses it. */
+async function onLink<T>(
+  command: Command,
+  run: (link: ClusterLink, tools: typeof import('../../backup/remove-keyspace.js'), options: CtlOptions) => Promise<T>,
+): Promise<T> {
+  const options = command.optsWithGlobals<CtlOptions>()
+  const [{ withLink }, tools] = [await import('../backup/link.js'), await import('../../backup/remove-keyspace.js')]
+  return await withLink(options, link => run(link, tools, options))
+}
+
+async function list(_options: unknown, command: Command): Promise<void> {
+  await onLink(command, async (link, { surveyKeyspaces }, { json }) => {
+    const rows: (KeyspaceInfo & { readonly approximateBytes: number })[] = []
+    let silent: readonly number[] = []
+    for await (const page of keyspacePages(link.pd)) {
+      const survey = await surveyKeyspaces(link, { ids: page.map(({ id }) => id), subject: 'sizes' }, silent)
+      silent = survey.silent
+      const sizeAt = (at: number): number => survey.responses.reduce((sum, { sizes }) => sum + (sizes[at] ?? 0), 0)
+      rows.push(...page.map((keyspace, at) => ({ ...keyspace, approximateBytes: sizeAt(at) })))
+    }
+    if (json) return printJson({ keyspaces: rows, silentStores: silent })
+    printTable(
+      ['name', 'id', 'state', 'size'],
+      rows.map(({ name, id, state, approximateBytes }) => [name, id, state, bytesText(approximateBytes)]),
+    )
+    if (silent.length > 0) printNote(`warning: the sizes lack the regions that store ${silent.join(', ')} leads`)
+  })
+}
+
+async function change(command: Command, action: string, name: string, id?: number): Promise<void> {
+  await onCluster(command, async ({ pd }, { json }) => {
+    const { keyspace, unconfirmedStoreIds: unconfirmed } = await pd.changeKeyspace({ action, name, id })
+    if (json) return printJson({ ok: true, keyspace, unconfirmedStores: unconfirmed })
+    printLine(`${action === 'create' ? 'created' : action} keyspace ${name}, number ${keyspace.id}`)
+    if (unconfirmed.length > 0)
+      printNote(
+        `warning: store ${unconfirmed.join(', ')} has not confirmed this, and applies it when it next reaches PD`,
+      )
+  })
+}
+
+async function confirm({ name, id }: KeyspaceInfo, given: string | undefined): Promise<void> {
+  if (given === undefined && !process.stdin.isTTY)
+    throw usageError(`this deletes all data of keyspace ${name}. Nothing was changed. To go on, add --confirm ${name}`)
+  const question = `This permanently deletes all data of keyspace ${name} (number ${id}). Type its name to go on: `
+  if ((given ?? (await askLine(question))) !== name)
+    throw new CommandError('Cancelled', `that is not the name ${name}. Nothing was changed`, exitCodes.failed)
+}
+
+async function remove(name: string, given: RemoveOptions, command: Command): Promise<void> {
+  await onLink(command, async (link, { removeKeyspace }, { json, timeout }) => {
+    const keyspace = await findKeyspace(link.pd, name)
+    if (keyspace.id === 0) throw new CommandError('Refused', `keyspace ${name} cannot be removed`)
+    if (keyspace.state === 'enabled')
+      throw new CommandError(
+        'Refused',
+        `keyspace ${name} is enabled. Disable it first: karst ctl keyspace disable ${name}`,
+      )
+    await confirm(keyspace, given.confirm)
+    if (hasTimeout(command)) startTimeLimit(timeout)
+    const timeoutMs = Math.min(removalMs, timeLeftMs())
+    try {
+      await removeKeyspace(link, keyspace, { ignoresFeeds: given.ignoreFeeds === true, timeoutMs })
+    } catch (error) {
+      const state = (await findKeyspace(link.pd, name).catch(() => undefined))?.state
+      if (error instanceof Error)
+        error.message +=
+          state === undefined || state === 'tombstone'
+            ? '\nThe removal may be unfinished: run this command again'
+            : '\nNothing was deleted'
+      throw error
+    }
+    if (json) printJson({ ok: true, keyspace: { ...keyspace, state: 'removed' } })
+    else printLine(`removed keyspace ${name}. The stores are freeing its space. The next backup must be a full one`)
+  })
+}
+
+/** Adds `ctl keyspace`. */
+export function addKeyspaces(ctl: Command): void {
+  const keyspace = ctl
+    .command('keyspace')
+    .description('list, create, disable and remove named keyspaces')
+    .addHelpText('after', help)
+    .action(list)
+  keyspace.command('list').description('list the named keyspaces with their approximate sizes').action(list)
+  keyspace
+    .command('create <name>')
+    .description('create a keyspace, with a number that has no data')
+    .option('--id <number>', 'take this number, with any data that it has', integerOption(1, keyspaceIdMax))
+    .action((name: string, { id }: { readonly id?: number }, command: Command) => change(command, 'create', name, id))
+  keyspace
+    .command('disable <name>')
+    .description('make the stores refuse a keyspace; its data stays')
+    .action((name: string, _options: unknown, command: Command) => change(command, 'disabled', name))
+  keyspace
+    .command('enable <name>')
+    .description('serve a disabled keyspace again')
+    .action((name: string, _options: unknown, command: Command) => change(command, 'enabled', name))
+  keyspace
+    .command('remove <name>')
+    .description('permanently delete a disabled keyspace and its data')
+    .option('--confirm <name>', 'its name once more, instead of the question on the terminal')
+    .option('--ignore-feeds', 'remove it although a change feed covers it')
+    .action(remove)
+}

@@ -1,0 +1,194 @@
+import t from 'tap'
+import { ClusterLink } from '../../src/backup/cluster-link.js'
+import { firstKeyIn } from '../../src/backup/contents.js'
+import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
+import type { KarstClient } from '../../src/client/client.js'
+import { findKeyspace, keyspacePages } from '../../src/client/keyspace-names.js'
+import { keyspaceChange, keyspaceRanges, keyspacesOverlapping } from '../../src/common/cluster/keyspaces.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { ok } from '../../src/common/result.js'
+import { putKey } from '../../src/pd/api.js'
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
+import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
+import { spoken } from '../../src/wire/features.js'
+import { play, refusalOf } from './cluster-kit.js'
+import type { Cluster } from './cluster-kit.js'
+
+const small = { members: 1, stores: 1 }
+
+const clientOf = (c: Cluster, keyspace: number): KarstClient =>
+  connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace })
+const create = async (c: Cluster, name: string, id?: number): Promise<number> =>
+  (await c.pd.changeKeyspace({ action: 'create', name, id })).keyspace.id
+const set = (c: Cluster, action: string, name = 'shop'): Promise<unknown> => c.pd.changeKeyspace({ action, name })
+
+function linkOf({ env, pd }: Cluster): ClusterLink {
+  const hello = () => ({ ...spoken, clusterId: 0n, role: 'client', nodeId: 0 }) as const
+  return new ClusterLink({ env, pd, timeoutMs: 10_000, openChannel: address => openChannel({ env, address, hello }) })
+}
+const remove = async (c: Cluster, link = linkOf(c)): Promise<void> => {
+  await removeKeyspace(link, await findKeyspace(c.pd, 'shop'), { ignoresFeeds: false, timeoutMs: 10_000 })
+}
+
+async function fill(client: KarstClient): Promise<void> {
+  await client.raw.put('key', 'raw')
+  await client.transact(txn => txn.put('key', 'txn'))
+}
+const contents = async (client: KarstClient): Promise<string[]> =>
+  [await client.raw.get('key'), await client.snapshot().get('key')].map(value => fromUtf8(value ?? utf8('none')))
+
+t.test('the keyspaces that a range touches', async t => {
+  const [, txn] = keyspaceRanges(0x1ff)
+  const key = (text: string): Uint8Array => encodeBytes(Buffer.from(text, 'latin1'))
+  t.same(keyspacesOverlapping(txn.start, txn.end), { only: 0x1ff })
+  t.same(keyspacesOverlapping(key('x\0\x01\xffa'), key('x\0\x01\xffb')), { only: 0x1ff })
+  t.same(keyspacesOverlapping(key('t\x80'), key('t\x81')), {})
+  const touched = (start: string, end: string): number[] =>
+    [1, 2, 3].filter(id => keyspacesOverlapping(key(start), end === '' ? new Uint8Array() : key(end)).includes!(id))
+  t.same(touched('x\0\0\x01z', 'x\0\0\x02a'), [1, 2])
+  t.same(touched('t', 'x\0\0\x03'), [1, 2])
+  t.same(touched('x\0\0\x02', ''), [2, 3])
+  t.same(touched('r\0\0\x03', 'x\0\0\x01a'), [1, 3])
+})
+
+t.test('a new name gets no number that has rows, deleted versions or locks, unless it asks for one', t =>
+  play(t, small, async c => {
+    await clientOf(c, 1).raw.put('key', 'value')
+    await clientOf(c, 2).transact(txn => txn.put('key', 'value'))
+    await clientOf(c, 2).transact(txn => txn.delete('key'))
+    await clientOf(c, 3).transact(txn => txn.put('key', 'value'))
+    t.same(await Promise.all([create(c, 'one'), create(c, 'two')]).then(ids => ids.sort()), [4, 5])
+    t.equal(await create(c, 'legacy', 1), 1)
+    for (const [name, id, reason] of [
+      ['one', undefined, /already exists/],
+      ['DEFAULT', undefined, /already exists/],
+      ['other', 1, /belongs to keyspace "legacy"/],
+      ['other', 0xfffffe, /from 1 to 16777213/],
+      ['other', 2 ** 32 + 9, /must be a keyspace's number/],
+      ['a b', undefined, /letters, digits/],
+      ['x'.repeat(65), undefined, /1 to 64/],
+      ['12', undefined, /mistaken for/],
+    ] as const)
+      t.match(await refusalOf(create(c, name, id)), reason)
+    t.match(await refusalOf(set(c, 'disabled', 'DEFAULT')), /cannot be changed/)
+    c.kill('store-1')
+    t.match(await refusalOf(create(c, 'blind')), /cannot check that keyspace 6 has no data/)
+  }),
+)
+
+t.test('stores refuse a disabled keyspace, also after a restart, and serve its neighbours', t =>
+  play(t, small, async c => {
+    const [shop, other] = [clientOf(c, await create(c, 'shop')), clientOf(c, 2)]
+    for (const client of [shop, other]) await fill(client)
+    const watching = refusalOf(shop.watch({ prefix: '' })[Symbol.asyncIterator]().next())
+    await c.sleep(500)
+    await set(c, 'disabled')
+    const calls = [
+      () => shop.raw.get('key'),
+      () => shop.raw.put('key', ''),
+      () => shop.raw.batchGet(['key']),
+      () => shop.raw.scan({}).toArray(),
+      () => shop.raw.deleteRange({ prefix: '' }),
+      () => shop.snapshot().get('key'),
+      () => shop.snapshot().scan({}).toArray(),
+      () => shop.snapshot().reverseScan({}).toArray(),
+      () => shop.transact(txn => txn.put('key', '')),
+      () => shop.transact(txn => txn.getForUpdate('key'), { pessimistic: true }),
+      () => shop.destroyKeys({ prefix: '' }),
+      () => other.destroyRange({ start: new Uint8Array(), end: new Uint8Array() }),
+    ]
+    const reason = /keyspace "shop" \(1\) is disabled/
+    for (const call of calls) t.match(await refusalOf(call()), reason, String(call))
+    t.match(await watching, reason)
+    c.kill('store-1')
+    await c.startStore('store-1')
+    t.match(await refusalOf(calls[0]!()), reason)
+    t.same(await contents(other), ['raw', 'txn'])
+    for (const state of ['archived', 'disabled', 'enabled']) await set(c, state)
+    t.same(await contents(shop), ['raw', 'txn'])
+  }),
+)
+
+t.test('GC resolves the locks of a disabled keyspace, whose owner cannot keep them alive', t =>
+  play(t, small, async c => {
+    const shop = clientOf(c, await create(c, 'shop'))
+    const txn = shop.begin({ pessimistic: true })
+    await txn.getForUpdate('key')
+    await c.sleep(2_000)
+    const target = await c.pd.tso(1)
+    t.ok((await c.pd.raiseSafePoint(target)).safePoint < target, 'a live transaction of any keyspace holds GC')
+    await set(c, 'disabled')
+    await c.until('GC', async () => (await c.pd.raiseSafePoint(target)).safePoint === target, 60_000)
+    shop.close()
+  }),
+)
+
+t.test("with a TiDB in a keyspace, GC keeps what TiDB's running statements read", t =>
+  play(t, { ...small, pd: { gcLifeTimeMs: 5_000 } }, async c => {
+    const node = c.members.get('pd-1')!
+    await c.until('the etcd store', () => node.etcd.isEnabled)
+    const startTs = await c.pd.tso(1)
+    const lease = 7n
+    await node.etcd.propose({ kind: 'grant', id: lease, ttlSeconds: 600 })
+    await putKey(node.etcd, { key: utf8('/tidb/server/minstartts/a'), value: utf8(String(startTs)), lease })
+    await c.sleep(20_000)
+    t.ok(node.leadership!.gc.target! > startTs, 'a TiDB without a keyspace collects by itself')
+    await putKey(node.etcd, { key: utf8('/keyspaces/tidb/1/tidb/server/info/a'), value: utf8('{}'), lease })
+    t.equal(node.leadership!.gc.target, startTs)
+    t.match((await c.pd.getGcStatus()).heldBy, /a TiDB server/)
+  }),
+)
+
+t.test('a removal needs a disabled keyspace and every store, survives an interruption, and retires the number', t =>
+  play(t, { members: 1, stores: 3 }, async c => {
+    const [before, shop, after] = [clientOf(c, 0), clientOf(c, await create(c, 'shop')), clientOf(c, 2)]
+    for (const client of [before, shop, after]) await fill(client)
+    const link = linkOf(c)
+    const [raw, txn] = keyspaceRanges(1)
+    const hasRows = async (): Promise<boolean[]> =>
+      [await firstKeyIn(link, 'raw', raw), await firstKeyIn(link, 'txn', txn)].map(key => key !== undefined)
+    t.match(await refusalOf(remove(c)), /is enabled: disable it first/)
+    c.kill('store-3')
+    await set(c, 'disabled')
+    t.match(await refusalOf(remove(c)), /store \d+ has not confirmed/)
+    t.same([await hasRows(), (await findKeyspace(c.pd, 'shop')).state], [[true, true], 'disabled'])
+    await c.startStore('store-3')
+    await c.sleep(2_000)
+
+    await set(c, 'beginRemoval')
+    c.kill('pd-1')
+    await c.startMember('pd-1')
+    await c.sleep(30_000)
+    t.same(await hasRows(), [true, true], 'PD deletes nothing by itself')
+    t.match(await refusalOf(set(c, 'enabled')), /from tombstone to enabled/)
+    await remove(c)
+    t.same(await hasRows(), [false, false])
+    for (const client of [before, after]) t.same(await contents(client), ['raw', 'txn'])
+
+    t.match(await refusalOf(shop.raw.put('key', 'late')), /was removed/)
+    t.match(await refusalOf(create(c, 'next', 1)), /is not used again/)
+    t.equal(await create(c, 'shop'), 3)
+    await c.pd.changeKeyspace({ action: 'finishRemoval', name: 'shop', id: 1 })
+    t.match(await refusalOf(c.pd.changeKeyspace({ action: 'beginRemoval', name: 'shop', id: 1 })), /from removed/)
+    t.equal(
+      (await findKeyspace(c.pd, 'shop')).state,
+      'enabled',
+      'a late step of the old removal misses the new keyspace',
+    )
+  }),
+)
+
+t.test('10,000 keyspaces are listed in pages', t =>
+  play(t, small, async c => {
+    await create(c, 'first')
+    const entries = Array.from({ length: 10_000 }, (_, at) =>
+      keyspaceChange({ id: at + 2, name: `k${at}`, state: 'enabled', createdAt: 1, stateChangedAt: 1, config: {} }),
+    )
+    await c.pdAssemblies.get('pd-1')!.registry!.change(() => ok(entries))
+    t.equal(await create(c, 'last'), 10_002)
+    const ids: number[] = []
+    for await (const page of keyspacePages(c.pd)) ids.push(...page.map(({ id }) => id))
+    t.ok(ids.length === 10_003 && ids.every((id, at) => id === at))
+  }),
+)
