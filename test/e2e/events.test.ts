@@ -4,7 +4,7 @@ import { packageRoot } from '#package'
 import t from 'tap'
 import { repeat } from '../../bench/dashboard/browser.js'
 import { storeEventOf } from '../../src/server/events/log-events.js'
-import { karstUntil } from '../cli/kit.js'
+import { karst, karstUntil } from '../cli/kit.js'
 import { NodeCluster } from './node-kit.js'
 
 t.test('a store reports the error that stopped it when it starts again', async t => {
@@ -18,6 +18,28 @@ t.test('a store reports the error that stopped it when it starts again', async t
   await cluster.serve(flags).line
   const crash = /store-crashed +store \d+ did not stop cleanly: a bug: Error: failpoint \S+\n.*store-restarted/
   t.match((await karstUntil(['ctl', 'events', '--kind', 'store', ...pd], ({ out }) => crash.test(out))).out, crash)
+})
+
+t.test('karst cluster can add an event with its author, and may repeat that', async t => {
+  const cluster = await NodeCluster.start(t, [])
+  const events = ['ctl', 'events', '--pd', cluster.pdAddress]
+  const event = {
+    id: 7,
+    atMs: Date.now(),
+    level: 'info',
+    kind: 'config-pd',
+    storeId: 0,
+    node: 'db',
+    text: 'x = 1',
+    by: 'alice@laptop',
+  }
+  for (let round = 0; round < 2; round++)
+    t.match(await karst([...events, `--record=${JSON.stringify([event])}`]), { code: 0 })
+  t.match(await karst([...events, '--record=[{"id":8}]']), { code: 2, err: /a JSON list of events/ })
+  t.match(
+    (await karst([...events, '--kind', 'config'])).out,
+    /^time .*\n.* config-pd +db +x = 1, by alice@laptop\n(!.*\n)?$/,
+  )
 })
 
 t.test("a store's damage and repairs are events, without the reason, which may quote a key", async t => {

@@ -1,5 +1,13 @@
 /** Plans the commands that go from host to host: `restart` and `renew-certificates`, and what the other planners share with them. */
-import { checkClock, checkOwner, checkSerial, checkUnknownHosts, Findings } from './checks.js'
+import {
+  checkClock,
+  checkLostData,
+  checkOwner,
+  checkSerial,
+  checkUnknownHosts,
+  configuredValue,
+  Findings,
+} from './checks.js'
 import { configPathOf, instanceOf, services as allServices } from './layout.js'
 import type { Service } from './layout.js'
 import { isActive, stateOf } from './probe.js'
@@ -70,7 +78,7 @@ export function startStages(
   return [members.filter(step => !isJoining(step)), ...members.filter(isJoining).map(step => [step]), starts('node')]
 }
 
-/** Only `deploy` can tell whether a service may start without its data. A PD member could found a second cluster. */
+/** Refuses to start a service that has lost its data. A PD member that does not join the others could found a second cluster. */
 export function checkStarts(
   found: Findings,
   { state, survey }: RollingInput,
@@ -82,14 +90,14 @@ export function checkStarts(
       'PD does not serve, and these hosts will wait for most of its members: `karst cluster start` starts all',
     )
   for (const one of survey.hosts) {
-    const { address, services } = one.host
-    const hasData = {
-      pd: one.facts.hasPdData,
-      node: [...one.facts.disks.values()].some(disk => disk.content === 'node'),
-    }
-    for (const service of services)
-      if (!hasData[service] && isWanted(address, service) && !runningOf(one).includes(service))
-        found.refuse(address, `${serviceNames[service]} has no data: mount its disk, or run \`karst cluster deploy\``)
+    const { host, facts } = one
+    const services = host.services.filter(
+      service => isWanted(host.address, service) && !runningOf(one).includes(service),
+    )
+    checkLostData(found, { host: { ...host, services }, facts }, survey)
+    const joins = configuredValue(facts.texts.get(configPathOf(host.address, 'pd')), 'join') !== undefined
+    if (services.includes('pd') && state.isFounded && !facts.hasPdData && !joins)
+      found.refuse(host.address, 'PD has no data: mount its disk, or run `karst cluster deploy`')
   }
 }
 

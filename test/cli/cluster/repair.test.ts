@@ -1,4 +1,5 @@
 /** The commands against modelled hosts that are in trouble, stopped or crashing. */
+import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import t from 'tap'
 import { configPathOf, services } from '../../../src/cli/cluster/layout.js'
@@ -257,6 +258,14 @@ t.test('a cluster that is down or crashing is upgraded, and nothing starts on th
   await t.rejects(upgrade(model.session, next), /10\.0\.0\.1: it exited/)
   await upgrade(model.session, old)
   await assertSettled(model, old.version)
+})
+
+t.test('a first deployment that has halted on its release is finished by an upgrade', async () => {
+  const model = blank()
+  model.isBroken = (_, version) => version === old.version
+  await assert.rejects(redeploy(model), /it exited/)
+  await upgrade(model.session, next)
+  await assertSettled(model, next.version)
 })
 
 t.test('reload applies what it can without a restart, and names the rest', async t => {
