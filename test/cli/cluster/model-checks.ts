@@ -44,4 +44,4 @@ export const set = (model: Model, service: Service, ...lines: string[]): void =>
 
 export const runningCount = (model: Model): number =>
   [...model.hosts.values()].reduce((sum, host) => sum + host.running.size, 0)
-export const texts = (model: Model): string[] => [...model.events.values()].map(event => event.text)
+export const texts = (model: Model): string[] => [...model.history.values()].map(event => event.text)

@@ -62,7 +62,7 @@ export class Model {
   state: State | undefined
   /** Problems that `ctl status` reports besides stopped services. */
   problems: Problem[] = []
-  readonly events = new Map<number, ClusterEvent>()
+  readonly history = new Map<number, ClusterEvent>()
   /** What the check of a host's start reports for its script; '' if the services would start. */
   startFailure: (address: string, script: string) => string = () => ''
   /** The command dies after this many more effects, as if it were killed. */
@@ -281,7 +281,7 @@ export class Model {
       ),
     record: async events => {
       if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')
-      this.#effect(() => events.map(event => this.events.set(event.id, event)))
+      this.#effect(() => events.map(event => this.history.set(event.id, event)))
     },
     metrics: async (address, service) => {
       const { files, running } = this.host(address)

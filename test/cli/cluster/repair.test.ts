@@ -115,7 +115,7 @@ t.test('too many replicas are refused, and can be taken back where an older rele
   const remaining: string[] = []
   await deploy({ ...model.session, onDone: problems => remaining.push(...problems) }, old, [])
   t.same([shortStarts(model), remaining], [['pd2', 'pd3', 'pd1'], ['region-missing-replicas 4']])
-  t.match([...model.events.values()][0], {
+  t.match([...model.history.values()][0], {
     kind: 'config-pd',
     node: '10.0.0.2',
     by: 'alice@laptop',
