@@ -261,7 +261,7 @@ const rows = {
     log: ['store.overloaded', 'store.overload-ended'],
     alert: 'KarstOverloaded',
     remedy: 'refuses background work and new transactions first, and moves no leaders for it',
-    advice: 'lower the load, or add stores or CPU; `karst top` shows the busiest stores and regions',
+    advice: 'lower the load, or add stores or CPU; `karst ctl slow` lists the slowest requests',
     allowsRestarts: true,
     afterMs: 3_000,
     holdMs: 5_000,
