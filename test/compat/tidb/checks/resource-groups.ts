@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
-import { killAndRestart, pdLeader } from '../faults.js'
+import { pdLeader } from '../faults.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
-const limit = 500
+/** Low enough that a small, busy machine can exceed it several times. */
+const limit = 200
 const settleMs = 5_000
 const measureMs = 20_000
 
@@ -64,7 +65,7 @@ class Load {
   }
 }
 
-/** About 65 request units, for 20 KB on three replicas. */
+/** About 65 request units, for 60 KB on one replica. */
 const update = (row: number): string => `update notes set n = n + 1 where id = ${row}`
 
 export const check: Check = {
@@ -72,15 +73,16 @@ export const check: Check = {
   isDefault: true,
   run: () =>
     Testbed.run(async testbed => {
-      const cluster = await testbed.startCluster({ members: 3 })
+      const cluster = await testbed.startCluster({ members: 3, stores: 1 })
       const servers = [await testbed.startTidb(), await testbed.startTidb()]
       const admin = await connectSql(servers[0]!)
       await admin.query(`create resource group batch ru_per_sec = ${limit};
         create table notes (id int primary key, n int, body longblob)`)
-      for (let row = 0; row < 6; row++) await admin.query(`insert into notes values (${row}, 0, repeat('x', 20000))`)
+      for (let row = 0; row < 6; row++) await admin.query(`insert into notes values (${row}, 0, repeat('x', 60000))`)
       await admin.query(`insert into notes values (100, 0, repeat('x', 2 << 20))`)
       const read = 'select length(body) from notes where id = 100'
-      for (const statement of [read, `${read} or id = 101`, 'select sum(length(body)) from notes where id > 99']) {
+      const scan = 'select sum(length(body)) from notes where id > 99'
+      for (const statement of [read, `${read} or id = 101`, scan]) {
         // 64 KiB are one unit.
         const units = await unitsOf(admin, statement)
         console.log(`# ${units.toFixed(1)} RU: ${statement}`)
@@ -96,9 +98,9 @@ export const check: Check = {
 
       const leader = await waitFor('the PD leader', patienceMs, () => pdLeader(cluster))
       // Statements wait for timestamps during the election, so the rate may be lower.
-      const election = Promise.all([killAndRestart(cluster, leader), sleep(measureMs)])
+      const election = Promise.all([cluster.kill(leader), sleep(measureMs)])
       assert.ok((await load.rate('through a kill of the PD leader', election)) <= 1.2 * limit)
-      load.statement = (server, row) => (server === 0 ? update(row) : read)
+      load.statement = (server, row) => (server === 0 ? update(row) : scan)
       await load.mustMeetLimit('writes and reads under the next leader')
       load.statement = (server, row) => (server === 1 ? update(row) : undefined)
       await load.mustMeetLimit('one server is idle')
