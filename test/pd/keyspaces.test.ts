@@ -1,17 +1,23 @@
 import t from 'tap'
 import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { firstKeyIn } from '../../src/backup/contents.js'
+import { RegistryRestore } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
-import { findKeyspace, keyspacePages } from '../../src/client/keyspace-names.js'
-import { keyspaceChange, keyspaceRanges, keyspacesOverlapping } from '../../src/common/cluster/keyspaces.js'
+import { findKeyspace } from '../../src/client/keyspace-names.js'
+import {
+  defaultKeyspace,
+  keyspaceChange,
+  keyspaceRanges,
+  keyspacesOverlapping,
+} from '../../src/common/cluster/keyspaces.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { ok } from '../../src/common/result.js'
 import { putKey } from '../../src/pd/api.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { spoken } from '../../src/wire/features.js'
+import { SimLog } from '../logbackup/kit.js'
 import { play, refusalOf } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 
@@ -179,16 +185,33 @@ t.test('a removal needs a disabled keyspace and every store, survives an interru
   }),
 )
 
-t.test('10,000 keyspaces are listed in pages', t =>
+t.test('a removal waits for a continuous backup, which can restore the rows up to it', t => {
+  const log = new SimLog()
+  return play(t, { ...small, pd: { maxReplicas: 1 }, logBackup: log.host }, async c => {
+    await log.start(c)
+    const shop = clientOf(c, await create(c, 'shop'))
+    log.bucket.downUntilMs = Infinity
+    await fill(shop)
+    const before = await c.pd.tso(1)
+    await set(c, 'disabled')
+    t.match(await refusalOf(remove(c)), /until the continuous backup has caught up/)
+    log.bucket.downUntilMs = 0
+    await log.catchUp(c)
+    await remove(c)
+    await log.catchUp(c)
+    t.same([await log.rows(before), await log.rows()], [{ key: 'txn' }, {}])
+  })
+})
+
+t.test('rows of a keyspace that was removed during their backup are restored as a tombstone', t =>
   play(t, small, async c => {
-    await create(c, 'first')
-    const entries = Array.from({ length: 10_000 }, (_, at) =>
-      keyspaceChange({ id: at + 2, name: `k${at}`, state: 'enabled', createdAt: 1, stateChangedAt: 1, config: {} }),
+    await create(c, 'other', 9)
+    const entries = [1, 2].map(id => keyspaceChange({ ...defaultKeyspace, id, name: 'shop', state: 'removed' }))
+    const restore = new RegistryRestore(linkOf(c), entries, [utf8('x\0\0\x01'), utf8('r\0\0\x09')])
+    t.match(await restore.restoreNames(), [/"removed-1" is tombstone/, /9 has no name in the backup, and is "other"/])
+    t.same(
+      (await c.pd.listKeyspaces()).keyspaces.map(({ name }) => name),
+      ['DEFAULT', 'removed-1', 'other'],
     )
-    await c.pdAssemblies.get('pd-1')!.registry!.change(() => ok(entries))
-    t.equal(await create(c, 'last'), 10_002)
-    const ids: number[] = []
-    for await (const page of keyspacePages(c.pd)) ids.push(...page.map(({ id }) => id))
-    t.ok(ids.length === 10_003 && ids.every((id, at) => id === at))
   }),
 )

@@ -8,7 +8,7 @@ import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import { play } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
 
-const entry = (key: string, value?: string): RegistryChange => ({ table: 'certificates', key, value })
+const entry = (key: string, value?: string): RegistryChange => ({ table: 'keyspaces', key, value })
 const change = (c: Cluster, ...changes: RegistryChange[]) =>
   c.pdAssemblies.get(c.leader)!.registry!.change(() => ok(changes))
 const copyOf = (c: Cluster, store: string): Registry => c.storeAssemblies.get(store)!.registry.registry
@@ -52,8 +52,8 @@ t.test('the first change enables the feature, and every node has a change when i
     t.same(await change(c, entry('b', '2')), ok({ unconfirmed: [c.storeIds.get('store-3')] }))
     c.kill(c.leader)
     await c.startStore('store-3')
-    t.equal(copyOf(c, 'store-3').table('certificates').size, 140, 'what it confirmed was durable')
-    await c.until('the missed change', () => copyOf(c, 'store-3').table('certificates').has('b'))
+    t.equal(copyOf(c, 'store-3').table('keyspaces').size, 140, 'what it confirmed was durable')
+    await c.until('the missed change', () => copyOf(c, 'store-3').table('keyspaces').has('b'))
     t.same(copyOf(c, 'store-3').entries(), state().registry.entries())
   }),
 )

@@ -5,7 +5,8 @@ import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
-import { keyspaceRanges } from '../../src/common/cluster/keyspaces.js'
+import { defaultKeyspace, keyspaceChange, keyspaceRanges } from '../../src/common/cluster/keyspaces.js'
+import { Registry } from '../../src/common/cluster/registry.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { KeyspaceState } from '../../src/kvproto/generated/keyspacepb.js'
 import type { KeyspaceService, WatchKeyspacesResponse } from '../../src/kvproto/generated/keyspacepb.js'
@@ -21,6 +22,7 @@ import { GrpcClient } from '../gateway/grpc-client.js'
 import { GrpcCluster } from '../gateway/grpc-cluster.js'
 import { framed, RawGrpc, until } from '../gateway/raw-grpc.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { startTenantCluster } from './security/tenant-kit.js'
 
 useSteadyClock()
 const root = t.testdir()
@@ -209,4 +211,46 @@ await t.test('a backup has the names, and the rows of a disabled keyspace', asyn
   t.same(await target.client().pd.listKeyspaces(), await pd.listKeyspaces())
   t.equal(await checksumOf(target), await checksumOf(cluster))
   await t.rejects(target.client({ keyspace: ids.paused }).raw.get('key'), /is disabled/)
+})
+
+await t.test('10,000 keyspaces', async t => {
+  const many = await startCluster({ stores: 1 })
+  t.teardown(() => many.close())
+  const entries = Array.from({ length: 10_000 }, (_, at) =>
+    keyspaceChange({ ...defaultKeyspace, id: at + 1, name: `k${at}` }),
+  )
+  const registry = Registry.of(1, entries).encode()
+  await onCluster(many, link => link.callPd('RestoreRegistry', { registry, isCheck: false }))
+  const address = ['--pd', many.pdAddresses[0]!]
+  t.match((await karst(['ctl', 'keyspace', 'create', 'last', ...address])).out, /number 10001/)
+  await karst(['kv', 'put', 'key', 'value', '--keyspace', 'last', ...address])
+  const lines = (await karst(['ctl', 'keyspace', 'list', ...address])).out.trimEnd().split('\n')
+  t.equal(lines.length, 10_003)
+  t.match(lines.at(-1), /^last +10001 +enabled +[1-9]/)
+  const listed = await fetch(`http://${many.pdAddresses[0]!}/pd/api/v2/keyspaces`)
+  t.match(await listed.json(), { keyspaces: { length: 10_002 } })
+})
+
+await t.test('a tenant connects by name, cannot probe other names, and loses its grant with the keyspace', async t => {
+  const { cluster: secure, admin, tls } = await startTenantCluster(t)
+  await admin.pd.setGrants([{ name: 'early', keyspace: 1, access: 'read-only' }])
+  const change = (action: string, name = 'own') => admin.pd.changeKeyspace({ action, name })
+  const { id } = (await change('create')).keyspace
+  t.equal(id, 2, 'a number with a grant is not free')
+  await change('create', 'other')
+  await admin.pd.setGrants([{ name: 'tenant', keyspace: id, access: 'read-write' }])
+  const client = await connect({ pd: secure.pdAddresses, keyspace: 'own', tls })
+  t.teardown(() => client.close())
+  await client.raw.put('key', 'value')
+  await t.rejects(connect({ pd: secure.pdAddresses, keyspace: 'other', tls }), /keyspace does not exist/)
+  await t.rejects(client.pd.listKeyspaces(), /permission denied/)
+  for (const action of ['disabled', 'beginRemoval', 'finishRemoval']) await change(action)
+  t.same(
+    [
+      ...Registry.decode(await admin.pd.getRegistry())
+        .table('grants')
+        .keys(),
+    ],
+    ['1 early'],
+  )
 })

@@ -21,7 +21,7 @@ Examples:
 Clients select a keyspace with connect({ keyspace: 'shop' }) or karst kv --keyspace shop.`
 
 /** The time limit for deleting a keyspace's keys, without --timeout. */
-const removalMs = 10 * 60_000
+const removalMs = 2 * 60_000
 
 interface RemoveOptions {
   readonly confirm?: string
