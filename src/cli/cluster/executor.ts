@@ -5,7 +5,6 @@ import { CommandError } from '../output.js'
 import { hostPaths, instanceOf } from './layout.js'
 import type { Service } from './layout.js'
 import { nodeOn } from './live-cluster.js'
-import type { LiveCluster } from './live-cluster.js'
 import { certificateFiles, certificateOf } from './render.js'
 import type { Credentials, RenderedFile } from './render.js'
 import { isDead, outstanding, stopObstacles } from './restart-safety.js'
@@ -22,25 +21,13 @@ import {
   uploadCommand,
 } from './scripts.js'
 import { withEdit, withWritten } from './setting-events.js'
-import type { Remote } from './ssh.js'
 import type { State } from './state.js'
 import { actionText, serviceNames } from './steps.js'
 import type { Plan, Step, Stop } from './steps.js'
 import type { Host } from './topology.js'
+import type { World } from './world.js'
 
-/** Everything outside the cluster's folder that the commands touch. */
-export interface World {
-  readonly remote: Remote
-  readonly cluster: LiveCluster
-  /** Whether this command still excludes those of other operators (host-locks.ts). */
-  readonly holdsLocks: () => boolean
-  /** Who runs the command, for the event history. */
-  readonly author: string
-  readonly nowMs: () => number
-  readonly sleep: (ms: number) => Promise<void>
-  /** Reports progress. */
-  readonly say: (text: string) => void
-}
+export type { StepContext, World } from './world.js'
 
 export interface ExecutorOptions {
   /** The limit for each wait. */
@@ -48,21 +35,6 @@ export interface ExecutorOptions {
   readonly force: boolean
   readonly credentials: Credentials
   readonly save: (state: State) => void
-}
-
-/** What a `Task` may use. */
-export interface StepContext {
-  readonly world: World
-  readonly force: boolean
-  readonly state: () => State
-  /** Saves a change of the state. */
-  readonly update: (change: Partial<State>) => void
-  /** Runs a script as root while this command holds its locks, and reports the output. */
-  readonly script: (host: Host, script: string) => Promise<void>
-  /** Replaces files on a host that has karst's package, and raises the serial. */
-  readonly configure: (host: Host, files: readonly RenderedFile[]) => Promise<void>
-  /** Repeats `attempt` until it neither returns a list of obstacles nor throws a CommandError, for at most --timeout. */
-  readonly until: (what: string, attempt: () => Promise<unknown>) => Promise<void>
 }
 
 const pollMs = 1_000

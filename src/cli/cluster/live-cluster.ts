@@ -6,13 +6,13 @@ import { text } from 'node:stream/consumers'
 import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
 import { isObject, parseJson } from '../../common/encoding/json.js'
+import { pdQuorumText } from '../../pd/core/member-hosts.js'
 import { commandTls, tlsEnvironment } from '../../server/network/command-tls.js'
 import { httpGet } from '../../server/network/http-get.js'
 import type { ClusterEvent } from '../../wire/event-messages.js'
 import { CommandError, exitCodes } from '../output.js'
 import { ports, withoutPort, withPort } from './layout.js'
 import type { Service } from './layout.js'
-import { allowsRestart } from './restart-safety.js'
 import { adminFiles } from './state.js'
 
 export interface Problem {
@@ -93,6 +93,14 @@ export const healthOf = ({ problems, members }: StatusJson): Health => ({
   details: problems,
   members,
 })
+
+/**
+ * Whether an obstacle of `karst ctl node maintenance` still allows a restart. If PD cannot move the leaders, the node hands them over
+ * when it stops. Maintenance also assumes that the host's PD member stops.
+ */
+export const allowsRestart = (obstacle: string, stopsPd: boolean): boolean =>
+  /^(all scheduling is paused: resume it|it still leads \d+ regions)$/.test(obstacle) ||
+  (!stopsPd && obstacle.startsWith(pdQuorumText))
 
 export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number): LiveCluster {
   const ctl = <T>(...args: string[]): Promise<T> =>

@@ -130,7 +130,12 @@ export async function reload(session: Session, skipped: readonly string[]): Prom
   const { folder } = session
   const { topology } = folder
   const input = await rollingInput(session, othersThan(session, [], skipped))
-  if (tlsProblem(topology, input.state).length > 0) throw refused(tlsProblem(topology, input.state))
+  const added = topology.hosts.filter(({ address }) => !input.state.hosts.some(host => host.address === address))
+  const problems = [
+    ...tlsProblem(topology, input.state),
+    ...added.map(({ address }) => `${address}: it has not been deployed: run \`karst cluster deploy\``),
+  ]
+  if (problems.length > 0) throw refused(problems)
   folder.issue()
   const plan = planReload({ ...input, topology, credentials: folder.credentials, release: undefined }, input)
   return await carryOut(session, plan, input.survey, {

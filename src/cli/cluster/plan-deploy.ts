@@ -216,7 +216,7 @@ export function planDeployment(input: DeployInput): Plan {
   checkUnknownHosts(found, [...topology.hosts, ...(before?.hosts ?? [])], survey)
   if (input.state === undefined && survey.hosts.some(({ facts }) => facts.hasPdData))
     found.problems.push(
-      "the hosts have a cluster, but this folder has no state.json: restore your copy of that cluster's folder, or run `karst cluster recover`",
+      'the hosts have a cluster, but this folder has no state.json: restore your copy of the folder, or run `karst cluster recover`',
     )
   for (const one of survey.hosts) {
     if (release !== undefined) checkSystem(found, one, release)

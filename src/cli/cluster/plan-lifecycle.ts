@@ -116,9 +116,6 @@ function valuesIn(
 export function planReload(input: DeployInput, rolling: RollingInput): Plan {
   const { topology, credentials, survey } = input
   const found = checkDeployed(rolling)
-  for (const { address } of topology.hosts)
-    if (!rolling.state.hosts.some(host => host.address === address))
-      found.refuse(address, 'it has not been deployed: run `karst cluster deploy`')
   const { problems, warnings, state } = planDeployment({ ...input, force: true })
   const [checks, steps] = [[] as Step[], [] as Step[]]
   for (const one of survey.hosts) {

@@ -106,14 +106,6 @@ export function stopObstacles(
   return [...details.filter(isObstacle).map(one => one.text), ...(losesQuorum ? [pdQuorumText] : [])]
 }
 
-/**
- * Whether an obstacle of `karst ctl node maintenance` still allows a restart. If PD cannot move the leaders, the node hands them over
- * when it stops. Maintenance also assumes that the host's PD member stops.
- */
-export const allowsRestart = (obstacle: string, stopsPd: boolean): boolean =>
-  /^(all scheduling is paused: resume it|it still leads \d+ regions)$/.test(obstacle) ||
-  (!stopsPd && obstacle.startsWith(pdQuorumText))
-
 /** What a command waits for at its end: the problems that make it fail, and those that it only gives some time. */
 export function outstanding(problems: readonly Problem[]): { readonly failures: string[]; readonly repairs: string[] } {
   const isRepaired = ({ kind, subject }: Problem): boolean =>

@@ -13,24 +13,15 @@ import { eventOf, info } from '../../server/events/draft.js'
 import { plainEnv } from '../../server/events/reporter.js'
 import { sha256Of } from './checks.js'
 import { configPathOf, instanceOf, slugOf } from './layout.js'
-import type { Service } from './layout.js'
 import type { RenderedFile } from './render.js'
 import type { State, UnrecordedEvent } from './state.js'
-import type { Survey, Surveyed } from './steps.js'
+import type { SettingChange, Survey, Surveyed } from './steps.js'
 
 export const schemas = { pd: pdSchema, node: nodeSchema }
 /** The state keeps the newest events, up to this many. */
 const unrecordedMax = 1_000
 /** These follow from PD's members, whose changes have their own events. A running service needs them only when it starts. */
 const seedKeys = ['join', 'pd.endpoints']
-
-/** A setting that differs between a host's file and the topology. A value is undefined if the file does not set it. */
-export interface SettingChange {
-  readonly service: Service
-  readonly key: string
-  readonly from: unknown
-  readonly to: unknown
-}
 
 export function settingChanges({ host, facts }: Surveyed, files: readonly RenderedFile[]): SettingChange[] {
   return host.services.flatMap(service => {

@@ -1,13 +1,12 @@
 /** A plan: the steps that a command will take, and how they are shown. */
-import type { StepContext } from './executor.js'
 import type { Service } from './layout.js'
 import type { Health, LiveNode, Problem } from './live-cluster.js'
 import type { Facts } from './probe.js'
 import type { RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'
-import type { SettingChange } from './setting-events.js'
 import type { State } from './state.js'
 import type { Host } from './topology.js'
+import type { StepContext } from './world.js'
 
 export interface Surveyed {
   readonly host: Host
@@ -25,6 +24,14 @@ export interface Survey {
         readonly problems: readonly Problem[]
       }
     | undefined
+}
+
+/** A setting that differs between a host's file and the topology. A value is undefined if the file does not set it. */
+export interface SettingChange {
+  readonly service: Service
+  readonly key: string
+  readonly from: unknown
+  readonly to: unknown
 }
 
 /** A step that stops services. */

@@ -215,7 +215,7 @@ t.test('withdraw replaces the certificates of a client or a host', async t => {
   const model = fresh.copy()
   const before = [model.pem('app'), model.pem('admin'), model.certificateOn(2)]
   await t.rejects(withdraw(model.checked, ['ap'], []), /no certificate of ap: .* admin, tidb, app, monitor/)
-  model.problems = ['a region has no leader']
+  model.problems = [{ kind: 'region-without-leader', subject: 4, text: 'a region has no leader' }]
   model.effectsLeft = 6
   await t.rejects(withdraw(model.checked, ['app', 'admin', '10.0.0.2'], []), /killed/)
   model.effectsLeft = Infinity
