@@ -6,6 +6,7 @@ import { extend } from '../common/extend.js'
 import type { StoreId } from '../common/ids.js'
 import type { PeerRef } from '../common/cluster/region.js'
 import type { AbortWatch } from '../transport/outgoing/abort-watch.js'
+import { PdRefusedError } from '../pd/api.js'
 import type { CallFailure, CallResult, RpcChannel } from '../transport/api.js'
 import { noExtras } from '../wire/context.js'
 import type { RequestContext, RequestExtras, RpcName, Requests, Responses } from '../wire/messages.js'
@@ -214,6 +215,9 @@ export class RegionCall<N extends RpcName> {
       if (this.#isFinished) return
       if (connected !== undefined) return this.#send(connected, route, peer)
       if (pool.isClosed) return this.#fail(new ClosedError())
+      // One store may only be behind the others in its settings or grants.
+      const refusals = route.region.peers.map(({ storeId }) => pool.nameRefusalOf(storeId))
+      if (!refusals.includes(undefined)) return this.#fail(new PermissionDeniedError(refusals[0]!))
       this.#leave(route, peer)
       // The cached route may lack a store that joined the region later, so refresh it from PD.
       if (route.missed()) finder.refresh(route)
@@ -248,6 +252,8 @@ export class RegionCall<N extends RpcName> {
         this.#pdError = error
         if (route !== undefined) return this.#approach(route)
         if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+        const denial = pdDenial(error)
+        if (denial !== undefined) return this.#fail(denial)
         if (error === undefined) this.#wait('pd', 'no region holds the key yet')
         else this.#wait('pd', error instanceof Error ? error.message : 'PD does not answer')
       },
@@ -489,4 +495,10 @@ function errorOf(error: RequestError, timeoutMs: number, obstacle: string): Kars
     default:
       return unreachable(error, 'request error')
   }
+}
+
+/** The error to end a call with if PD has denied its route lookup, as it does for a keyspace that the certificate has no grant for. */
+export function pdDenial(error: unknown): PermissionDeniedError | undefined {
+  const refusal = error instanceof PdRefusedError ? error.error : undefined
+  return refusal?.kind === 'PermissionDenied' ? new PermissionDeniedError(refusal.reason) : undefined
 }

@@ -9,7 +9,7 @@ import type { OpenTunnel } from './detour.js'
 import type { Gate } from './gate.js'
 import { LocalStores } from './local-stores.js'
 import { AbortedError, ClosedError, givenMsOf, KarstError, PdUnreachableError, TimeoutError } from './errors.js'
-import { RegionCall } from './region-call.js'
+import { pdDenial, RegionCall } from './region-call.js'
 import type { Build, CallParts, CallSettings, Outcome } from './region-call.js'
 import { Backoff } from './backoff.js'
 import { RegionCache } from './region-cache.js'
@@ -164,7 +164,8 @@ export class Router {
       const route =
         this.find(place) ??
         (await this.#load(place, deadlineMs, settings).catch((error: unknown) => {
-          if (error instanceof KarstError) throw error
+          const fatal = error instanceof KarstError ? error : pdDenial(error)
+          if (fatal !== undefined) throw fatal
           pdError = error
           return undefined
         }))

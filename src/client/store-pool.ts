@@ -4,7 +4,7 @@ import type { StoreId } from '../common/ids.js'
 import { labelOf, sharedLevels } from '../common/cluster/labels.js'
 import type { Labels } from '../common/cluster/labels.js'
 import type { PdClient } from '../pd/api.js'
-import { attemptOf } from '../transport/api.js'
+import { attemptOf, isNameRefused } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 import { Detour } from './detour.js'
@@ -51,6 +51,8 @@ const leaderWaitMs = 500
 const viasMax = 4
 
 interface Link {
+  /** The reason, if the last ping failed because the store does not admit the name of the client's certificate. */
+  nameRefusal?: string | undefined
   readonly channel: RpcChannel
   /** How many location labels the store shares with the client. */
   nearness: number
@@ -176,10 +178,17 @@ export class StorePool {
     })
   }
 
+  /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
+  nameRefusalOf(storeId: StoreId): string | undefined {
+    return this.#links.get(storeId)?.nameRefusal
+  }
+
   #ping(link: Link, channel: RpcChannel, done: (isUp: boolean) => void): void {
     link.pingedAtMs = this.#nowMs
     channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), response => {
       if (response.answered && response.result.ok) link.pdRoundTripMs = response.result.value.pdRoundTripMs ?? Infinity
+      link.nameRefusal =
+        !response.answered && isNameRefused(response.failure.reason) ? response.failure.reason : undefined
       done(response.answered)
     })
   }

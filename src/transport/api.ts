@@ -25,6 +25,10 @@ export interface CallOptions {
   readonly signal?: AbortSignal
 }
 
+/** Whether a connection failed because the server does not admit the name of this side's certificate. No retry helps. */
+export const isNameRefused = (reason: string): boolean =>
+  reason.includes("of the client's TLS certificate is not allowed")
+
 const attemptLimitMs = 600_000
 
 /** The options of a call whose timeout only serves to detect a silent server, whatever the distance and the bandwidth. */

@@ -106,8 +106,8 @@ export class LockResolver {
   /**
    * For GC: checks every transaction, whether or not its locks have expired.
    *
-   * A client that breaks the protocol can leave a lock that no outcome fits: its primary names yet another primary, or has committed at a
-   * timestamp that the lock rules out. Such a lock would stop GC for ever.
+   * A client that breaks the protocol can leave a lock that no outcome fits: its primary names yet another primary, or another key has
+   * committed at a timestamp that the lock rules out. Such a lock would stop GC for ever.
    * @param mayDiscard  whether to roll back such a lock
    * @returns a lock of each transaction that still has any
    */

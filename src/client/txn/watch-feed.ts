@@ -6,6 +6,7 @@ import { msAtMinimumRate } from '../../common/flow/minimum-rate.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { readU64, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
+import { isNameRefused } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { Backoff } from '../backoff.js'
 import {
@@ -13,6 +14,7 @@ import {
   ClosedError,
   MissedIngestError,
   PdUnreachableError,
+  PermissionDeniedError,
   TimeoutError,
   UnsupportedError,
 } from '../errors.js'
@@ -277,6 +279,7 @@ export class WatchFeed {
     const isPassing =
       error instanceof TimeoutError || error instanceof PdUnreachableError || error instanceof AbortedError
     if (!isPassing) return this.#fail(error)
+    if (isNameRefused(error.message)) return this.#fail(new PermissionDeniedError(error.message))
     stretch.backoff ??= this.#calls.backoff()
     stretch.pause = this.#calls.env.setTimer(stretch.backoff.nextMs('noLeader'), () => {
       stretch.pause = undefined

@@ -27,6 +27,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   readonly #refusals: CountedLog
   readonly #denials: CountedLog
   #grants = noGrants
+  #awaitsGrants = false
   #reloadTimer: NodeJS.Timeout | undefined
   #expiry: { readonly of: LoadedTls; readonly node: number; readonly ca: number } | undefined
 
@@ -115,6 +116,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   followGrants(source: RegistrySource & { readonly isCurrent?: boolean }): void {
     const update = (): void => {
       const before = this.#grants
+      this.#awaitsGrants = source.isCurrent === false && source.registry.table('grants').size > 0
       const grants = (this.#grants = source.isCurrent === false ? noGrants : grantsOf(source.registry))
       if (grants === before) return
       this.acceptor.disconnect(({ commonName: name, standing }, _certificate, remote) => {
@@ -147,6 +149,8 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       }
       return new Identity(name, standing, onDenied, one => this.#grants.tenant(one) ?? withoutGrants(one))
     }
+    // Clients retry after this refusal, but not after the one below.
+    if (this.#awaitsGrants) return `the store is starting, and has not received the grants of "${name}" from PD yet`
     const keys = this.#isAllowed(name)
       ? 'security.admin-cn, read-write-cn or read-only-cn, or give it keyspaces with karst ctl grant'
       : 'security.cert-allowed-cn'
