@@ -1,9 +1,16 @@
 /** The extensions of `karst cluster`, in the order in which their steps run. */
 import type { Extension } from './extension.js'
 import { copyExtension } from './host-copy.js'
+import { grantsExtension } from './grants.js'
 import { backupExtension } from './services/backup.js'
 import { daemonsExtension } from './services/daemons.js'
 import { trustExtension } from './trust-steps.js'
 
 /** Withdrawals come after the services, which install the certificates that replace the withdrawn ones. */
-export const extensions: readonly Extension[] = [daemonsExtension, backupExtension, trustExtension, copyExtension]
+export const extensions: readonly Extension[] = [
+  daemonsExtension,
+  backupExtension,
+  trustExtension,
+  grantsExtension,
+  copyExtension,
+]

@@ -5,6 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
+import type { Grant } from '../../common/cluster/grants.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { pdQuorumText } from '../../pd/core/member-hosts.js'
 import { commandTls, tlsEnvironment } from '../../server/network/command-tls.js'
@@ -57,6 +58,10 @@ export interface LiveNode {
   readonly stores: readonly LiveStore[]
 }
 
+export interface LiveGrant extends Grant {
+  readonly keyspaceName: string | null
+}
+
 /** Every method throws a CommandError with the reason if it fails. */
 export interface LiveCluster {
   health(): Promise<Health>
@@ -72,6 +77,9 @@ export interface LiveCluster {
   record(events: readonly ClusterEvent[]): Promise<void>
   /** The page `/metrics`, which for a node includes its stores. */
   metrics(address: string, service: Service): Promise<string>
+  grants(): Promise<readonly LiveGrant[]>
+  /** @param keyspace  a number, or a name, which is created if it is new @param access  undefined withdraws the grant */
+  grant(name: string, keyspace: string | number, access: Grant['access'] | undefined): Promise<void>
   /** The SHA-256 fingerprint of the certificate that the service presents. */
   fingerprint(address: string, service: Service): Promise<string>
 }
@@ -186,6 +194,15 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
       const body = await text(response).catch(() => undefined)
       if (response.statusCode === 200 && body !== undefined) return body
       throw new CommandError('NotReady', `/metrics returns ${response.statusCode}: ${body?.trim() ?? 'it was cut off'}`)
+    },
+    grants: async () => (await ctl<{ grants: LiveGrant[] }>('grant', 'list')).grants,
+    grant: async (name, keyspace, access) => {
+      if (typeof keyspace === 'string') {
+        const { keyspaces } = await ctl<{ keyspaces: { name: string }[] }>('keyspace', 'list')
+        if (!keyspaces.some(one => one.name === keyspace)) await ctl('keyspace', 'create', keyspace)
+      }
+      const flags = access === 'read-only' ? ['--read-only'] : []
+      await ctl('grant', access === undefined ? 'remove' : 'add', name, String(keyspace), ...flags)
     },
     fingerprint: async (address, service) => {
       const response = await get(address, service, '/live')

@@ -37,6 +37,8 @@ export interface State {
   readonly pendingRestarts: readonly string[]
   /** Whether `karst cluster restart` added them, and so continues with them. */
   readonly isRestarting: boolean
+  /** The certificate names whose grants follow the topology. */
+  readonly tenants?: readonly string[]
   /** The changes of settings that PD's event history does not have yet. */
   readonly unrecorded?: readonly UnrecordedEvent[]
   /** The host that a command has begun to stop and not yet returned to service, and whether it put the node into maintenance. */

@@ -3,6 +3,8 @@ import { loadConfig, mistakeText } from '../../server/config/load.js'
 import { readToml } from '../../server/config/toml.js'
 import type { TomlEntry } from '../../server/config/toml.js'
 import { CommandError, exitCodes } from '../output.js'
+import { readGrants } from './grants.js'
+import type { WantedGrant } from './grants.js'
 import { addonCertificates, addons, hostPaths, services, slugOf } from './layout.js'
 import type { Addon, Service } from './layout.js'
 import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
@@ -35,6 +37,8 @@ export interface Topology {
   readonly clients: Readonly<Record<'admin' | 'read-write' | 'read-only', readonly string[]>>
   /** The addresses that a client's certificate names, for a program that also serves with it. */
   readonly clientHosts: ReadonlyMap<string, readonly string[]>
+  /** The grants of the certificates that are limited to keyspaces. */
+  readonly grants: readonly WantedGrant[]
   /** The hosts on which the operator runs TiDB or its tools by hand. */
   readonly tidbHosts: readonly string[]
   /** The tidb-server to install, relative to the cluster's folder. Undefined: the pinned one. */
@@ -128,14 +132,16 @@ export function parseTopology(file: string, source: string): Topology {
     reader.take('ssh.port', expected.port),
     reader.take('ssh.config', expected.file),
   ]
+  const tls = reader.take('tls', expected.boolean) ?? true
   const topology: Topology = {
-    tls: reader.take('tls', expected.boolean) ?? true,
+    tls,
     ssh: {
       ...(user !== undefined && { user }),
       ...(port !== undefined && { port }),
       ...(config !== undefined && { config }),
     },
     clients,
+    grants: readGrants(reader, Object.values(clients).flat(), tls),
     clientHosts: new Map(
       Object.values(clients)
         .flat()
@@ -198,6 +204,9 @@ tls = true                            # mutual TLS on every port; fixed by the f
 read-write = ["app"]
 # read-only = ["reports"]
 # admin = ["alice"]
+
+[grants]                              # client certificates that are limited to keyspaces
+# shop-app = { read-write = ["shop"], read-only = ["catalog"] }
 # hosts.app = ["10.0.0.30"]           # addresses for a certificate whose program also serves with it
 
 [tidb]                                # for the hosts with the service "tidb"

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Role } from '../../common/roles.js'
 import type { AccessList } from '../../server/network/access-list.js'
+import { tenantsOf } from './grants.js'
 import { addonCertificates, instanceOf } from './layout.js'
 import type { Topology } from './topology.js'
 
@@ -87,9 +88,11 @@ export function wantedCertificates(topology: Topology, { sharesName }: Trust): W
       ofHost(instanceOf(address, 'node'), sharesName ? sharedName : instanceOf(address, 'node'), address),
     ),
     ...addonCertificates(topology).map(({ name, kind, address }) => ofHost(name, `${kind}@${address}`, address)),
-    ...Object.values(topology.clients)
-      .flat()
-      .map(name => ({ name, commonName: name, hosts: hostsOf(name) })),
+    ...[...Object.values(topology.clients).flat(), ...tenantsOf(topology.grants)].map(name => ({
+      name,
+      commonName: name,
+      hosts: hostsOf(name),
+    })),
   ]
 }
 

@@ -10,7 +10,7 @@ import type { World } from '../../../src/cli/cluster/executor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../../src/cli/cluster/folder.js'
 import { configPathOf, hostPaths, instanceOf, services, unitOf } from '../../../src/cli/cluster/layout.js'
 import type { Service } from '../../../src/cli/cluster/layout.js'
-import type { LiveCluster, Problem } from '../../../src/cli/cluster/live-cluster.js'
+import type { LiveCluster, LiveGrant, Problem } from '../../../src/cli/cluster/live-cluster.js'
 import type { DebianPackage } from '../../../src/cli/cluster/scripts.js'
 import type { Session } from '../../../src/cli/cluster/session.js'
 import type { State } from '../../../src/cli/cluster/state.js'
@@ -223,6 +223,10 @@ export class Model {
     return Array.from({ length: host.stores }, (_, slot) => 10 * (this.#having('node').indexOf(host) + 1) + slot)
   }
 
+  /** The names of the keyspaces, by number. */
+  readonly keyspaces = ['DEFAULT']
+  readonly grants = new Map<string, LiveGrant>()
+
   readonly #cluster: LiveCluster = {
     health: async () => {
       const members = this.#having('pd')
@@ -288,6 +292,18 @@ export class Model {
       if (!hasAccessList(running.get(service)?.version ?? '')) return 'karst_tls_reload_failing 0'
       const certificates = certificatesIn(`${files.get(hostPaths.ca)}${files.get(hostPaths.cert)}`)
       return `karst_tls_files_checksum ${tlsFilesChecksum(certificates, files.get(hostPaths.access) ?? '')}`
+    },
+    grants: async () => {
+      if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')
+      return [...this.grants.values()]
+    },
+    grant: async (name, named, access) => {
+      if (typeof named === 'string' && !this.keyspaces.includes(named)) this.keyspaces.push(named)
+      const keyspace = typeof named === 'string' ? this.keyspaces.indexOf(named) : named
+      const [key, keyspaceName] = [`${name} ${keyspace}`, this.keyspaces[keyspace] ?? null]
+      this.#effect(() =>
+        access === undefined ? this.grants.delete(key) : this.grants.set(key, { name, keyspace, keyspaceName, access }),
+      )
     },
     fingerprint: async address =>
       new X509Certificate(this.host(address).files.get('/etc/karst/tls/node.pem')!).fingerprint256,

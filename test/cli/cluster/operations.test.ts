@@ -33,6 +33,29 @@ const dropFirst = (model: Model): void => model.edit(text => text.replace(/\[\[h
 const configOf = (model: Model, at: number, service: 'pd' | 'node'): string =>
   model.host(at).files.get(configPathOf(`10.0.0.${at}`, service))!
 
+t.test("deploy makes the topology's grants, and keeps those of other names", async t => {
+  const model = await deployed(3, true)
+  const grants = (): string[] => [...model.grants].map(([key, { access }]) => `${key} ${access}`).sort()
+  const setGrants = (line: string): void => {
+    model.edit(text => text.replace(/^(\[grants].*\n).*\n/m, `$1${line}\n`))
+  }
+  model.grants.set('online 9', { name: 'online', keyspace: 9, keyspaceName: null, access: 'read-write' })
+  setGrants('shop = { read-write = ["shop"], read-only = [7] }')
+  await redeploy(model)
+  t.same(grants(), ['online 9 read-write', 'shop 1 read-write', 'shop 7 read-only'])
+  t.same(model.starts, [], 'no service restarts')
+  t.ok(existsSync(join(model.session.folder.path, 'tls', 'shop.pem')))
+  await assertSettled(model, old.version)
+  setGrants('shop = { read-only = ["shop"] }')
+  await redeploy(model)
+  t.same(grants(), ['online 9 read-write', 'shop 1 read-only'])
+  setGrants('')
+  await redeploy(model)
+  t.same(grants(), ['online 9 read-write'])
+  setGrants('app = { read-only = ["shop"] }')
+  await t.rejects(async () => await redeploy(model), /the certificate app has a role/)
+})
+
 t.test('a first deployment starts PD and then the nodes, and a second changes nothing', async t => {
   const model = blank(4)
   await redeploy(model)
