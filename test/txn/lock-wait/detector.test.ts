@@ -5,7 +5,9 @@ import { regionId, storeId, ts } from '../../../src/common/ids.js'
 import type { WaitForEntry } from '../../../src/common/keys/key-error.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import type { RpcChannel } from '../../../src/transport/api.js'
+import { CommitRetries } from '../../../src/txn/commit/commit-retries.js'
 import { DeadlockDetector } from '../../../src/txn/lock-wait/deadlock-detector.js'
+import { WaitGraph } from '../../../src/txn/lock-wait/deadlock.js'
 import { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests, RpcResult } from '../../../src/wire/messages.js'
 import { TestEnv } from '../../world.js'
@@ -158,4 +160,19 @@ t.test('waits that are over cause no deadlock, even if their ends do not fit in 
   begin(5_009, 1)
   await env.advance(10)
   t.same(victims, [5_009], 'the new wait has reached the detector')
+})
+
+t.test('the same start timestamp in another keyspace closes no cycle, and suspends no pushes', async t => {
+  const [one, other] = [Uint8Array.of(0x78, 0, 0, 1, 7), Uint8Array.of(0x78, 0, 0, 2, 7)]
+  const graph = new WaitGraph()
+  t.equal(graph.add({ ...wait(1, 2), key: other }, storeId(1)), undefined)
+  t.equal(graph.add({ ...wait(2, 1), key: one }, storeId(1)), undefined)
+  t.same(graph.add({ ...wait(1, 2), key: one }, storeId(1)), [{ ...wait(2, 1), key: one }])
+
+  const retries = new CommitRetries(new TestEnv().clock)
+  retries.onRefused(ts(1n), ts(5n), other)
+  t.same(
+    [one, other].map(key => retries.suspendsPush(ts(1n), ts(9n), key)),
+    [false, true],
+  )
 })
