@@ -1,7 +1,13 @@
 /** Adds the units of src/cli/cluster/services to the modelled hosts. It asserts that no SQL port opens before root has a password. */
 import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { deploy, status } from '../../../src/cli/cluster/operations.js'
+import { hashOf } from '../../../src/cli/cluster/services/sql-password.js'
 import type { Session } from '../../../src/cli/cluster/session.js'
-import { Model } from './model.js'
+import { folder } from '../kit.js'
+import type { Owner } from '../kit.js'
+import { Model, release } from './model.js'
 import type { ModelHost } from './model.js'
 
 const ownScript = /karst-(tidb|prometheus|node-exporter|backup)|with_apt install prometheus/
@@ -97,4 +103,40 @@ export class ServicesModel extends Model {
       for (const path of [...files.keys()].filter(one => `${one}/`.startsWith(`${removed}/`))) files.delete(path)
     return ''
   }
+}
+
+const karst = release('0.6.0-1')
+/** The start of an ELF file for amd64. */
+export const program = (version: string): Buffer => Buffer.from(`\x7fELF${'\0'.repeat(14)}\x3e\0${version}`, 'latin1')
+
+/** Three hosts. The first two have TiDB, and the third Prometheus. */
+export function blank(t: Owner, tls = false): ServicesModel {
+  const model = new ServicesModel(folder(t), 3, tls)
+  const addons = ['tidb', 'tidb', 'monitor']
+  writeFileSync(join(model.path, 'tidb-server'), program('1'))
+  model.edit(text =>
+    text
+      .replace(/^services = \["pd", "node"/gm, list => `${list}, "${addons.shift()}"`)
+      .replace(/^# program.*/m, 'program = "tidb-server"')
+      .replace(/^# location/m, 'location'),
+  )
+  return model
+}
+
+export const redeploy = (model: ServicesModel, ...skipped: string[]): Promise<boolean> =>
+  deploy(model.session, karst, skipped)
+
+export async function deployed(t: Owner, tls = false): Promise<ServicesModel> {
+  const model = blank(t, tls)
+  await redeploy(model)
+  model.events.length = 0
+  return model
+}
+
+export async function assertSettled(model: ServicesModel): Promise<void> {
+  const { problems, notes } = await status(model.session.folder, model.session.world)
+  assert.deepEqual([...problems, ...notes], [])
+  assert.equal(model.rootHash, hashOf(readFileSync(join(model.path, 'sql-root-password'), 'utf8').trim()))
+  assert.ok(model.hasLog)
+  model.assertCurrent()
 }

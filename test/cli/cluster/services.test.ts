@@ -1,81 +1,19 @@
 /** TiDB, the monitor and the backup timer in the commands, on modelled hosts. `npm run check:cluster` runs their scripts. */
-import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { deploy, renewCertificates, restart, status } from '../../../src/cli/cluster/operations.js'
+import { renewCertificates, restart, status } from '../../../src/cli/cluster/operations.js'
 import { expiredCopiesOf } from '../../../src/cli/cluster/services/monitor.js'
 import { resetSqlPassword } from '../../../src/cli/cluster/services/reset-password-command.js'
 import { hashOf } from '../../../src/cli/cluster/services/sql-password.js'
 import { parseTopology } from '../../../src/cli/cluster/topology.js'
-import { folder } from '../kit.js'
-import { release } from './model.js'
-import { ServicesModel } from './services-model.js'
-
-const root = folder(t)
-const karst = release('0.6.0-1')
-/** The start of an ELF file for amd64. */
-const program = (version: string): Buffer => Buffer.from(`\x7fELF${'\0'.repeat(14)}\x3e\0${version}`, 'latin1')
-let models = 0
-
-/** Three hosts. The first two have TiDB, and the third Prometheus. */
-function blank(tls = false): ServicesModel {
-  const model = new ServicesModel(join(root, String(models++)), 3, tls)
-  const addons = ['tidb', 'tidb', 'monitor']
-  writeFileSync(join(model.path, 'tidb-server'), program('1'))
-  model.edit(text =>
-    text
-      .replace(/^services = \["pd", "node"/gm, list => `${list}, "${addons.shift()}"`)
-      .replace(/^# program.*/m, 'program = "tidb-server"')
-      .replace(/^# location/m, 'location'),
-  )
-  return model
-}
-
-const redeploy = (model: ServicesModel, ...skipped: string[]): Promise<boolean> => deploy(model.session, karst, skipped)
-
-async function deployed(tls = false): Promise<ServicesModel> {
-  const model = blank(tls)
-  await redeploy(model)
-  model.events.length = 0
-  return model
-}
-
-async function assertSettled(model: ServicesModel): Promise<void> {
-  const { problems, notes } = await status(model.session.folder, model.session.world)
-  assert.deepEqual([...problems, ...notes], [])
-  assert.equal(model.rootHash, hashOf(readFileSync(join(model.path, 'sql-root-password'), 'utf8').trim()))
-  assert.ok(model.hasLog)
-  model.assertCurrent()
-}
-
-t.test(
-  'an interruption anywhere loses no password, opens no port early, and leaves no process on old files',
-  async t => {
-    const change = (model: ServicesModel): void =>
-      model.edit(text => text.replace('# config.log', 'config.log').replace('# retention', 'retention'))
-    for (const isChange of [false, true]) {
-      let effects = 0
-      for (let isDone = false; !isDone; ) {
-        const model = isChange ? await deployed() : blank()
-        if (isChange) change(model)
-        model.scriptsLeft = ++effects
-        isDone = await redeploy(model).catch(
-          (error: unknown) => !String(error).includes('killed') && assert.fail(error as Error),
-        )
-        model.scriptsLeft = Infinity
-        await redeploy(model)
-        await assertSettled(model)
-      }
-      t.ok(effects > 8)
-    }
-  },
-)
+import { assertSettled, blank, deployed, program, redeploy } from './services-model.js'
+import type { ServicesModel } from './services-model.js'
 
 t.test('with TLS, each port lists its clients, and a removed host leaves every list', async t => {
-  const model = blank(true)
+  const model = blank(t, true)
   model.edit(text => `${text}\n[[host]]\naddress = "10.0.0.9"\nservices = ["tidb", "monitor"]\n`)
   await redeploy(model)
   await assertSettled(model)
@@ -118,7 +56,7 @@ t.test('with TLS, each port lists its clients, and a removed host leaves every l
 })
 
 t.test('without TLS, Prometheus and its one exporter stay on loopback', async t => {
-  const model = await deployed()
+  const model = await deployed(t)
   const units = [...model.hosts.values()].flatMap(host =>
     [...host.files.values()].flatMap(text => text.match(/listen-address=\S+/) ?? []),
   )
@@ -127,7 +65,7 @@ t.test('without TLS, Prometheus and its one exporter stay on loopback', async t 
 })
 
 t.test('edits, restarts and repairs touch only what they must', async t => {
-  const model = await deployed()
+  const model = await deployed(t)
   const eventsOf = async (command: () => Promise<unknown>): Promise<string[]> => {
     await command()
     return model.events.splice(0)
@@ -157,7 +95,7 @@ t.test('edits, restarts and repairs touch only what they must', async t => {
 })
 
 t.test('a database with its own password keeps it, and the folder claims none', async t => {
-  const model = blank()
+  const model = blank(t)
   model.rootHash = hashOf('own')
   await redeploy(model)
   t.same([model.rootHash, existsSync(join(model.path, 'sql-root-password'))], [hashOf('own'), false])
@@ -176,7 +114,7 @@ t.test('what cannot work is refused before any change', async t => {
     [/\/mnt\/nfs is not a directory/, model => model.edit(text => text.replace('s3://bucket/karst', '/mnt/nfs'))],
   ]
   for (const [reason, prepare] of cases) {
-    const model = blank()
+    const model = blank(t)
     prepare(model)
     await t.rejects(redeploy(model), reason)
     t.equal(model.host(1).version, '')

@@ -35,24 +35,14 @@ import {
 type Step = () => Promise<void>
 
 const [firstStep, lastStep] = process.argv.slice(4) as [string, string]
-const underBothLoads = [
-  rollBack,
-  upgrade,
-  loseHost,
-  addHost,
-  removeHost,
-  addDisk,
-  takeBackSettings,
-  restart,
-  renew,
-  reinstall,
-]
+const underBothLoads = [rollBack, upgrade, loseHost, addHost, removeHost, addDisk, restart, renew, reinstall]
+/** A full disk fails requests of the key-value client, and its certificate ends with the lost CA. */
+const underSqlLoad = [...underBothLoads, takeBackSettings, recoverFolder]
 const steps = [
   prepare,
   deployFirst,
   useServices,
-  ...underBothLoads,
-  recoverFolder,
+  ...underSqlLoad,
   expire,
   stopAndStart,
   checkPorts,
@@ -77,14 +67,14 @@ function startSqlLoad(): Promise<SqlLoad> {
   )
 }
 
-/** Runs a load from the first of its steps that is taken to the last. The key-value client's certificate ends with the lost CA. */
+/** Runs a load from the first of its steps that is taken to the last. */
 const spans: {
   readonly during: readonly Step[]
   readonly start: () => Promise<Load | SqlLoad>
   load?: Load | SqlLoad
 }[] = [
   { during: underBothLoads, start: startLoad },
-  { during: [...underBothLoads, recoverFolder], start: startSqlLoad },
+  { during: underSqlLoad, start: startSqlLoad },
 ]
 
 async function take(step: Step, isLast: boolean): Promise<void> {

@@ -100,7 +100,6 @@ export async function addDisk(): Promise<void> {
   await ok('a disk with shell characters in its name gets a store, and lowering the count is refused')
 }
 
-/** Five replicas do not fit on three hosts. PD's and TiDB's own checks know nothing of the other two settings. */
 export async function takeBackSettings(): Promise<void> {
   const before = await allPids()
   const withSetting = async (line: string, attempt: () => Promise<unknown>): Promise<void> => {
@@ -122,9 +121,14 @@ export async function takeBackSettings(): Promise<void> {
   )
   assert.equal((await tidbPids())[1], before.at(-1))
   await ok('a setting with which TiDB does not start reaches only one server')
+  await withSetting('node.storage.reserve-space = "1TiB"', () =>
+    mustRefuse('karst cluster deploy --timeout 90s', /is not safe to stop.*full disk/),
+  )
+  await ok('a setting that fills the disk reaches only one node')
   await type('karst cluster deploy')
   await assertWell()
-  await ok('the wrong settings are taken back without --force')
+  assert.match(await type('karst ctl events --kind config'), /storage\.reserve-space = .* by admin \(root@/)
+  await ok('the wrong settings are taken back without --force, and the history has their author')
 }
 
 export async function restart(): Promise<void> {
@@ -200,10 +204,14 @@ export async function expire(): Promise<void> {
 }
 
 export async function stopAndStart(): Promise<void> {
+  const before = await allPids()
+  editTopology(text => `node.log.level = "warn"\n${text}`)
+  assert.match(await type('karst cluster reload'), /reloaded/)
+  assert.deepEqual(await allPids(), before)
   await type('karst cluster stop')
   assert.deepEqual(new Set(await allPids()), new Set(['0']))
   await type('karst cluster start')
   await assertWell()
   assert.equal(await sql('SELECT COUNT(*) > 0 FROM shop.orders'), '1')
-  await ok('the whole cluster stops and starts')
+  await ok('a setting is reloaded, and the whole cluster stops and starts')
 }
