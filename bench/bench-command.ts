@@ -184,7 +184,7 @@ scale-out [PART...] compares three nodes of one store with three nodes of four. 
 time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
 ${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
-overload is the same as crowd. overload --open-loop [ROW...] caps each store at 0.1 of a core, offers four times the capacity for 30 s,
+overload is the same as crowd. overload --open-loop [ROW...] caps the stores' CPU time, offers four times the capacity for 30 s,
 and then 0.7 of it, with karst's client and client-go. With --vs FOLDER it measures that checkout's servers. It exits with 1 if a row
 misses a required value.
 ${overloadRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}

@@ -1,5 +1,6 @@
 /** The load program for karst's client. loader.ts describes its input and output. */
 import { createInterface } from 'node:readline'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { KarstError } from '../../src/client/errors.js'
 import { count, openTable } from '../../src/client/table/index.js'
 import { openConnection } from '../../src/server/connection.js'
@@ -88,6 +89,8 @@ class Run {
       for (let at = 0; at < perSecond * seconds; at++) {
         const dueMs = fromMs + (1_000 * at) / perSecond
         if (dueMs > this.#nowMs) await pause(Math.max(1, dueMs - this.#nowMs))
+        // A program that is behind its schedule must still read its responses.
+        else if (at % 64 === 0) await nextTurn()
         this.account.lagMs = Math.max(this.account.lagMs, this.#nowMs - dueMs)
         void this.#one(dueMs)
       }

@@ -1,9 +1,12 @@
-/** The workloads of `karst bench overload --open-loop`. `inFlight` is that of the closed loop that measures the capacity. */
+/**
+ * The workloads of `karst bench overload --open-loop`. `inFlight` is that of the closed loop that measures the capacity.
+ * `storeCpu` is each store's share of a core, which is so small that one load program can send four times that capacity.
+ */
 export const overloadRows = [
-  { name: 'put', about: 'raw puts', inFlight: 512 },
-  { name: 'get', about: 'raw gets', inFlight: 512 },
-  { name: 'txn', about: 'transactions that read and write two keys, in three regions', inFlight: 96 },
-  { name: 'scan', about: 'push-down counts of --scan-rows rows, by default 1,000', inFlight: 32 },
+  { name: 'put', about: 'raw puts', inFlight: 256, storeCpu: 0.04 },
+  { name: 'get', about: 'raw gets', inFlight: 512, storeCpu: 0.03 },
+  { name: 'txn', about: 'transactions that read and write two keys, in three regions', inFlight: 96, storeCpu: 0.08 },
+  { name: 'scan', about: 'push-down counts of --scan-rows rows, by default 1,000', inFlight: 32, storeCpu: 0.15 },
 ] as const
 
 export type OverloadRow = (typeof overloadRows)[number]

@@ -25,7 +25,7 @@ import {
 } from './measures.js'
 import type { OverloadRow } from './rows.js'
 
-const defaults = { seconds: 30, rounds: 1, warmUp: 5, records: 20_000, scanRows: 1_000, storeCpu: 0.1 }
+const defaults = { seconds: 30, rounds: 1, warmUp: 5, records: 20_000, scanRows: 1_000 }
 const timeoutMs = 3_000
 /** Rates, as multiples of the capacity. */
 const factors = { overload: 4, afterwards: 0.7, neighbour: 0.1 }
@@ -43,7 +43,6 @@ interface Rig {
   readonly cluster: KarstCluster
   readonly storePids: readonly number[]
   readonly caps: CpuCaps
-  readonly share: number
   readonly options: ScaleOutOptions
   /** client-go's program, and the address of PD's port for API V2. */
   readonly go: { readonly program: string | undefined; readonly address: string }
@@ -55,7 +54,7 @@ export async function runOpenLoop(
   context: RunContext,
 ): Promise<void> {
   const options: ScaleOutOptions = withDefaults(given, defaults, context)
-  const { storeCpu: share = defaults.storeCpu, records, scanRows, set = [], vs, dir } = options
+  const { records, scanRows, set = [], vs, dir } = options
   if (records < Math.max(3, scanRows))
     throw new BenchError(`--records must be at least ${Math.max(3, scanRows)}, not ${records}`)
   const clients = (['TypeScript', 'Go'] as const).filter(
@@ -66,8 +65,9 @@ export async function runOpenLoop(
     program: clients.includes('Go') ? await buildGoProgram('overload', context.signal) : undefined,
     address: `127.0.0.1:${(await freePorts(1))[0]}`,
   }
-  const caps = openCpuCaps(share, given.capWith === 'none' ? undefined : given.capWith)
-  // A split by load would change the capacity during a round.
+  const shares = rows.map(row => options.storeCpu ?? row.storeCpu)
+  const caps = openCpuCaps(Math.min(...shares), given.capWith === 'none' ? undefined : given.capWith)
+  // Splitting and moving hot regions would change the capacity during a round.
   const settings = [patientElections, 'split.qps-threshold=100000000', ...set]
   const cluster = await KarstCluster.open({
     pd: [],
@@ -81,19 +81,23 @@ export async function runOpenLoop(
   const results: RowResult[] = []
   try {
     await cluster.replicated('')
+    await cluster.connection.pd.changeScheduling({ action: 'pause', scheduler: 'balance-hot-region' })
     await cluster.splitTxns(boundariesOf(records))
     pinToCores(storePids, 0)
     for (const row of rows) {
       for (const client of clients) {
         const result: RowResult = { row: row.name, client, rounds: [] }
         results.push(result)
-        if (!context.signal.aborted) await runRow({ cluster, storePids, caps, share, options, go }, row, result)
+        if (!context.signal.aborted) await runRow({ cluster, storePids, caps, options, go }, row, result)
       }
     }
   } finally {
     caps.set(storePids, undefined)
     printSection(
-      sectionOf(results, `each store is capped at ${share} of a core: ${caps.method}`),
+      sectionOf(
+        results,
+        `each store's share of a core: ${rows.map(({ name }, at) => `${name} ${shares[at]}`).join(', ')} (${caps.method})`,
+      ),
       facts,
       options,
       context,
@@ -112,7 +116,7 @@ function loaderOf({ cluster, options, go }: Rig, row: OverloadRow, client: Clien
 }
 
 async function runRow(rig: Rig, row: OverloadRow, { client, rounds }: RowResult): Promise<void> {
-  const { cluster, storePids, caps, share, options } = rig
+  const { cluster, storePids, caps, options } = rig
   const [flood, neighbour] = [loaderOf(rig, row, client, 0), loaderOf(rig, row, 'TypeScript', 1)]
   const capacity = async (): Promise<number> => {
     const { from, to } = capacitySeconds
@@ -129,7 +133,8 @@ async function runRow(rig: Rig, row: OverloadRow, { client, rounds }: RowResult)
       flood.run({ kind: 'closed', inFlight: row.inFlight, seconds: options.warmUp }),
       neighbour.run({ kind: 'closed', inFlight: 2, seconds: options.warmUp }),
     ])
-    caps.set(storePids, share)
+    // Under a cap on all threads, one job of V8's compiler stops the event loop for seconds. But scans run on other threads.
+    caps.set(storePids, options.storeCpu ?? row.storeCpu, row.name !== 'scan')
     await capacity()
     for (let before = await capacity(); rounds.length < options.rounds; before = rounds.at(-1)!.capacities[1]) {
       const overloaded = await overload(rig, flood, neighbour, before)

@@ -1,4 +1,4 @@
-/** Limits each of some processes, with all its threads, to a share of a core. */
+/** Limits each of some processes, with all its threads or only its event loop, to a share of a core. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,8 +8,11 @@ import { BenchError } from '../harness/figures.js'
 export interface CpuCaps {
   /** For the report. */
   readonly method: string
-  /** @param share  of a core, for each process; undefined lifts their caps */
-  set(pids: readonly number[], share: number | undefined): void
+  /**
+   * @param share  of a core, for each process; undefined lifts their caps
+   * @param isLoopOnly  the other threads do not count, unless they have before. Under cgroup v2 they always do
+   */
+  set(pids: readonly number[], share: number | undefined, isLoopOnly?: boolean): void
   /** Call it after the processes have exited. */
   close(): void
 }
@@ -86,7 +89,7 @@ function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
   return {
     method: `cgroup v${v1 === undefined ? 2 : 1}, a period of ${periodUs / 1_000} ms`,
     close,
-    set(pids, share) {
+    set(pids, share, isLoopOnly = false) {
       const quotaUs = share === undefined ? undefined : Math.round(share * periodUs)
       for (const pid of pids) {
         const write = (name: string, value: number | string): void => {
@@ -96,8 +99,8 @@ function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
           mkdirSync(folderOf(pid))
           created.add(folderOf(pid))
           if (v1 !== undefined) write('cpu.cfs_period_us', periodUs)
-          write('cgroup.procs', pid)
         }
+        if (share !== undefined) write(isLoopOnly && v1 !== undefined ? 'tasks' : 'cgroup.procs', pid)
         if (v1 !== undefined) write('cpu.cfs_quota_us', quotaUs ?? -1)
         else write('cpu.max', `${quotaUs ?? 'max'} ${periodUs}`)
       }
@@ -121,7 +124,7 @@ function removeGroup(folder: string): void {
 function signalCaps(): CpuCaps {
   const accounts = new Map<
     number,
-    { readonly share: number; allowedMs: number; othersMs: number; isStopped: boolean }
+    { readonly share: number; readonly isLoopOnly: boolean; allowedMs: number; othersMs: number; isStopped: boolean }
   >()
   const send = (pid: number, signal: NodeJS.Signals): void => {
     if (existsSync(`/proc/${pid}`)) process.kill(pid, signal)
@@ -134,7 +137,7 @@ function signalCaps(): CpuCaps {
     for (const [pid, account] of accounts) {
       const { share } = account
       const loopMs = eventLoopCpuMs(pid)
-      if ((looks + pid) % signals.allThreadsEvery === 0)
+      if (!account.isLoopOnly && (looks + pid) % signals.allThreadsEvery === 0)
         account.othersMs = Math.max(account.othersMs, processCpuMs(pid) - loopMs)
       const usedMs = loopMs + account.othersMs
       account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + signals.savedMsMax + share * passedMs)
@@ -143,12 +146,18 @@ function signalCaps(): CpuCaps {
       account.isStopped = isOver
     }
   }, signals.lookMs).unref()
-  const set: CpuCaps['set'] = (pids, share) => {
+  const set: CpuCaps['set'] = (pids, share, isLoopOnly = false) => {
     for (const pid of pids) {
       if (accounts.delete(pid)) send(pid, 'SIGCONT')
       const usedMs = processCpuMs(pid)
       if (share !== undefined)
-        accounts.set(pid, { share, allowedMs: usedMs, othersMs: usedMs - eventLoopCpuMs(pid), isStopped: false })
+        accounts.set(pid, {
+          share,
+          isLoopOnly,
+          allowedMs: usedMs,
+          othersMs: usedMs - eventLoopCpuMs(pid),
+          isStopped: false,
+        })
     }
   }
   return {
