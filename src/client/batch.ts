@@ -11,6 +11,7 @@ import {
   TimeoutError,
   UndeterminedError,
 } from './errors.js'
+import { newProgress } from './progress.js'
 import { withTimeLeft } from './region-call.js'
 import type { CallSettings, Outcome } from './region-call.js'
 import type { Route } from './region-cache.js'
@@ -57,7 +58,7 @@ export const requestBytesMax = 512 << 10
 export class Batch<N extends RpcName> {
   readonly #router: Router
   readonly #shape: BatchShape<N>
-  readonly #settings: CallSettings
+  #settings: CallSettings
   readonly #deadlineMs: number
   readonly #failures: KarstError[] = []
   /** An attempt that was rerouted has an unknown outcome. */
@@ -162,6 +163,8 @@ export class Batch<N extends RpcName> {
       bytes += keyBytes
     }
     let left = groups.length
+    if (left > 1 && this.#settings.progress === undefined)
+      this.#settings = { ...this.#settings, progress: newProgress() }
     const sent = (): void => {
       if (--left === 0) plan.done()
     }

@@ -10,9 +10,22 @@ import { KarstError } from './errors.js'
 /** An error passes several public calls on its way up, and one error may fail many calls. */
 const framesMax = 40
 
+const noFrames = Symbol('noFrames')
+
+/** Creates an error without stack frames, to which `withCallerStack` adds none. Frames cost several times as much as a request. */
+export function withoutFrames<E extends KarstError>(create: () => E): E {
+  const { stackTraceLimit } = Error
+  Reflect.set(Error, 'stackTraceLimit', 0)
+  try {
+    return Object.defineProperty(create(), noFrames, { value: true })
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  }
+}
+
 /** Call it in a `catch` block of a public async function. @returns `error` */
 export function withCallerStack<E>(error: E): E {
-  if (!(error instanceof KarstError) || typeof error.stack !== 'string') return error
+  if (!(error instanceof KarstError) || noFrames in error || typeof error.stack !== 'string') return error
   const here: { stack?: unknown } = {}
   Error.captureStackTrace(here, withCallerStack)
   if (typeof here.stack !== 'string') return error

@@ -65,12 +65,29 @@ export class UndeterminedError extends KarstError {
 
 /** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
 export class TimeoutError extends KarstError {
-  override readonly name = 'TimeoutError'
+  override readonly name: 'TimeoutError' | 'OverloadedError' = 'TimeoutError'
   constructor(
     readonly timeoutMs: number,
     readonly waitedFor: string,
   ) {
     super('Timeout', `not done within ${timeoutMs} ms: ${waitedFor}`)
+  }
+}
+
+/**
+ * A store or PD has more work than it can do, so the call could not finish within its time limit. It usually fails long before that
+ * limit, and nothing was written. Retrying at once prolongs the overload. It is a TimeoutError, and has that class's `code`.
+ */
+export class OverloadedError extends TimeoutError {
+  override readonly name = 'OverloadedError'
+  /** @param server  such as `store 4`, or `PD` */
+  constructor(
+    timeoutMs: number,
+    readonly server: string,
+    waitedFor: string,
+  ) {
+    super(timeoutMs, waitedFor)
+    this.message = `${server} is overloaded, so the call cannot finish within ${timeoutMs} ms (${waitedFor}): send less, or retry later`
   }
 }
 

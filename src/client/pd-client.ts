@@ -1,6 +1,6 @@
 import { unreachable } from '../common/assert.js'
 import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
-import type { Env } from '../common/env.js'
+import type { Env, Timer } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
@@ -28,8 +28,11 @@ import type {
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
 import { InvalidArgumentError } from './errors.js'
+import { isOverload } from './flight.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
+import { RetryBudget } from './retry-budget.js'
+import { WindowSize } from './window-size.js'
 
 export interface PdClientOptions extends PdLeaderOptions {
   /** How long a call retries before it rejects. Default 15 s. */
@@ -44,11 +47,23 @@ const backoffMsMin = 20
 const backoffMsMax = 120
 /** The most timestamps in one request, as in TiKV's clients. Larger batches gain nothing. */
 const tsoBatchMax = 10_000
+/** The window for batches of timestamps: its largest size, and its target beyond the round trip to PD. */
+const tsoWindow = { most: 16_000, targetMs: 100 }
+/** While the window is full, requests for timestamps gather into one batch, for at most this long. */
+const tsoGatherMs = 100
+/** The pause after a refusal for overload, once the retry budget is used up. */
+const unbudgetedRetryMs = 500
 
 type Attempt<N extends RpcName> =
   | { readonly kind: 'answer'; readonly value: Responses[N] }
   | { readonly kind: 'refused'; readonly error: ServerError }
-  | { readonly kind: 'retry'; readonly reason: string; readonly lostLeader: boolean; readonly isLate?: boolean }
+  | {
+      readonly kind: 'retry'
+      readonly reason: string
+      readonly lostLeader: boolean
+      readonly isLate?: boolean
+      readonly leastMs?: number
+    }
 
 interface TsoWaiter {
   readonly count: number
@@ -84,6 +99,10 @@ class RemotePdClient implements PdClient {
   #onClose = new Set<() => void>()
   #tsoWaiting: TsoWaiter[] = []
   #isTsoDeferred = false
+  readonly #tsoWindow: WindowSize
+  #tsoInFlight = 0
+  #tsoGathering: Timer | undefined
+  readonly #retries = new RetryBudget()
   #lastTs = 0n as Ts
 
   constructor(options: PdClientOptions) {
@@ -91,6 +110,7 @@ class RemotePdClient implements PdClient {
     this.#deadlineMs = options.deadlineMs ?? defaultDeadlineMs
     this.#attemptMs = options.attemptMs ?? defaultAttemptMs
     this.#leader = new PdLeader(options)
+    this.#tsoWindow = new WindowSize(tsoWindow.most, options.env.knobs)
   }
 
   get clusterId(): bigint {
@@ -137,7 +157,8 @@ class RemotePdClient implements PdClient {
         failures++
         continue
       }
-      await this.#sleep(Math.min(this.#backoffMs(failures++), deadlineMs - this.#nowMs))
+      const pauseMs = this.#backoffMs(failures++) + (attempt.leastMs ?? 0)
+      await this.#sleep(Math.min(pauseMs, deadlineMs - this.#nowMs))
     }
     throw new PdUnavailableError(
       this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`,
@@ -191,8 +212,16 @@ class RemotePdClient implements PdClient {
       return { kind: 'retry', reason: `${address}: ${kind} ${reason}`, lostLeader: true, isLate: kind === 'Timeout' }
     }
     const { result } = response
-    if (result.ok) return { kind: 'answer', value: result.value as Responses[N] }
-    return classify(address, result.error)
+    if (result.ok) {
+      this.#retries.addSuccess()
+      return { kind: 'answer', value: result.value as Responses[N] }
+    }
+    const { error } = result
+    if (!isOverload(error)) return classify(address, error)
+    this.#leader.onOverload(error.reason)
+    this.#tsoWindow.cut(this.#nowMs, this.#tsoInFlight)
+    const leastMs = Math.max(error.backoffMs, this.#retries.take(this.#nowMs) ? 0 : unbudgetedRetryMs)
+    return { kind: 'retry', reason: `${address} is overloaded: ${error.reason}`, lostLeader: false, leastMs }
   }
 
   #backoffMs(failures: number): number {
@@ -228,13 +257,22 @@ class RemotePdClient implements PdClient {
       this.#isTsoDeferred = true
       this.#env.defer(() => {
         this.#isTsoDeferred = false
-        this.#sendTso()
+        if (this.#tsoInFlight < this.#tsoWindow.limit) this.#sendTso()
+        else
+          this.#tsoGathering ??= this.#env.setTimer(tsoGatherMs, () => {
+            this.#sendTso()
+          })
       })
     })
   }
 
-  /** Sends all waiting requests in as few batches as possible, without waiting for earlier batches. */
+  /**
+   * Sends all waiting requests in as few batches as possible. A batch costs PD the same whatever its size, so a client relieves a late
+   * PD by sending fewer and larger ones, and refuses no call.
+   */
   #sendTso(): void {
+    this.#tsoGathering?.cancel()
+    this.#tsoGathering = undefined
     const waiting = this.#tsoWaiting
     this.#tsoWaiting = []
     for (let at = 0; at < waiting.length; ) {
@@ -252,7 +290,18 @@ class RemotePdClient implements PdClient {
 
   async #tsoBatch(batch: readonly TsoWaiter[], count: number): Promise<void> {
     const above = this.#lastTs
-    const response = await this.#call('Tso', { count })
+    const ahead = ++this.#tsoInFlight
+    const sentAtMs = ahead > this.#tsoWindow.least || this.#tsoWindow.isNarrowed ? this.#nowMs : undefined
+    let response: Responses['Tso']
+    try {
+      response = await this.#call('Tso', { count })
+      if (sentAtMs !== undefined) {
+        const [nowMs, targetMs] = [this.#nowMs, tsoWindow.targetMs + (this.#leader.roundTripMs ?? 0)]
+        this.#tsoWindow.observe(nowMs, ahead, nowMs - sentAtMs, targetMs, false)
+      }
+    } finally {
+      if (--this.#tsoInFlight < this.#tsoWindow.limit && this.#tsoGathering !== undefined) this.#sendTso()
+    }
     if (response.count !== count)
       throw new PdUnavailableError(`Tso: requested ${count} timestamps, got ${response.count}`)
     let next = composeTs(response.physicalMs, response.logical - count + 1)

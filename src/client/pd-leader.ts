@@ -51,6 +51,8 @@ const silentMsMax = 500
 const silentAgainMs = 200
 /** The samples needed before the round-trip time to PD is reported, because a process's first requests are slow at any distance. */
 const samplesMin = 3
+/** PD counts as overloaded for this long after a refusal. */
+const overloadMs = 3_000
 /** A recurring warning is logged at most this often. */
 const warnAgainMs = 30_000
 
@@ -90,6 +92,7 @@ export class PdLeader {
   #authFailure: string | undefined
   /** Why each address that is not a responding member failed in the last search. */
   readonly #failures = new Map<string, string>()
+  #refusal: { readonly reason: string; readonly atMs: number } | undefined
   #hasSearched = false
   #requestsOpen = 0
   #responseCount = 0
@@ -120,6 +123,16 @@ export class PdLeader {
 
   get roundTripMs(): number | undefined {
     return this.#samples < samplesMin ? undefined : this.#roundTrip.ms
+  }
+
+  get overload(): string | undefined {
+    const refusal = this.#refusal
+    return refusal !== undefined && this.#nowMs - refusal.atMs < overloadMs ? refusal.reason : undefined
+  }
+
+  /** Records that the leader has refused a request for overload. */
+  onOverload(reason: string): void {
+    this.#refusal = { reason: `ServerIsBusy: ${reason}`, atMs: this.#nowMs }
   }
 
   get whyNone(): string {

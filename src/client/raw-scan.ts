@@ -9,6 +9,7 @@ import { nextKey } from './arguments.js'
 import { withCallerStack } from './caller-stack.js'
 import { InvalidArgumentError } from './errors.js'
 import type { KarstError } from './errors.js'
+import { newProgress } from './progress.js'
 import { withTimeLeft } from './region-call.js'
 import type { CallSettings } from './region-call.js'
 import type { Route } from './region-cache.js'
@@ -94,7 +95,7 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
   constructor(router: Router, shape: ScanShape, settings: CallSettings) {
     this.#router = router
     this.#shape = shape
-    this.#settings = settings
+    this.#settings = { ...settings, progress: newProgress() }
     this.#start = shape.start
     this.#end = shape.end
     this.#behind = shape.isReverse ? engineKeyOf(shape.end) : emptyBytes

@@ -16,6 +16,8 @@ export class Route {
   /** The region's bounds as wire keys, computed on first use. */
   #bounds: { readonly start: Uint8Array; readonly end: Uint8Array | undefined } | undefined
   isCurrent = true
+  /** PD reported this route, but it is not cached, because the cache has a newer epoch for a part of it. */
+  isContradicted = false
   /** The number of consecutive attempts that found no leader. */
   misses = 0
   /** The number of responses in which a store had an older epoch of the region. */
@@ -185,6 +187,20 @@ export class RegionCache {
     this.#byId.set(region.regionId, route)
     if (this.#routes.length > this.#routesMax) this.#reset(route)
     return route
+  }
+
+  /**
+   * Caches a route that the cache contradicts, but that PD has reported and its leader has served. The newer epochs are then gone,
+   * because the cluster was started from an older copy of its folders. If the response was merely late, the next one corrects the cache.
+   */
+  confirm(route: Route): void {
+    const { region, leader } = route
+    route.isContradicted = false
+    const { from, to } = this.#overlapping(region)
+    for (const gone of this.#routes.splice(from, to - from)) this.#forget(gone)
+    const known = this.#byId.get(region.regionId)
+    if (known !== undefined) this.#remove(known)
+    this.insert(region, leader)
   }
 
   /** Drops a route. Does nothing if the route was already replaced. */

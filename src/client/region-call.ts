@@ -10,6 +10,7 @@ import { PdRefusedError } from '../pd/api.js'
 import type { CallFailure, CallResult, RpcChannel } from '../transport/api.js'
 import { noExtras } from '../wire/context.js'
 import type { RequestContext, RequestExtras, RpcName, Requests, Responses } from '../wire/messages.js'
+import { rowOf } from '../wire/requests.js'
 import type { Priority, ReadFrom } from './arguments.js'
 import { Backoff } from './backoff.js'
 import type { BackoffKind } from './backoff.js'
@@ -21,6 +22,7 @@ import {
   InvalidArgumentError,
   LimitExceededError,
   MissedIngestError,
+  OverloadedError,
   PdUnreachableError,
   TimeoutError,
   PermissionDeniedError,
@@ -30,8 +32,13 @@ import {
   UnsupportedError,
 } from './errors.js'
 import type { KarstError, TimeLimit } from './errors.js'
+import type { QueueEntry } from './call-queue.js'
 import type { Counts } from './counts.js'
+import { Flight, isOverload, mayWaitForLock } from './flight.js'
+import type { Lane } from './lane.js'
 import type { LocalStores } from './local-stores.js'
+import { Rank } from './progress.js'
+import type { FirstCall, Progress } from './progress.js'
 import type { RegionCache, Route } from './region-cache.js'
 import { reactTo } from './region-errors.js'
 import type { Reaction } from './region-errors.js'
@@ -67,6 +74,8 @@ export interface CallSettings extends TimeLimit {
   readonly priority?: Priority | undefined
   /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
   readonly responseTime?: ResponseTime | undefined
+  /** Shared by the requests of one transaction, scan or batch. */
+  readonly progress?: Progress | undefined
 }
 
 /** The settings for a further request of the same call. */
@@ -127,6 +136,11 @@ const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['k
 const slowReplicaMs = 500
 /** The most consecutive retries without a back-off. More would spin between stores that redirect to each other. */
 const hopsMax = 4
+/** A refused call fails after this pause, so that a program that retries in a loop leaves its event loop time for the responses. */
+const refusalMs = 10
+/** Once the retry budget is used up, a refused request waits at least this long, and only a patient call can afford that. */
+const unbudgetedRetryMs = 1_000
+const queueIsLong = 'too many calls are queued in the client'
 
 /**
  * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
@@ -155,6 +169,12 @@ export class RegionCall<N extends RpcName> {
   #mayHaveHappened = false
   #obstacle = noResponse
   #pdError: unknown
+  /** Set while the call is queued in a lane. */
+  #queued: { readonly lane: Lane; readonly entry: QueueEntry; readonly storeId: StoreId } | undefined
+  /** Set while other requests of the same transaction or batch wait for this one. */
+  #asFirst: FirstCall | undefined
+  /** The store that refused the last attempt for overload. */
+  #refusedBy: StoreId | undefined
   #timer: Timer | undefined
   #pause: Timer | undefined
   #onAbort: (() => void) | undefined
@@ -201,9 +221,8 @@ export class RegionCall<N extends RpcName> {
 
   #approach(route: Route): void {
     const { pool, cache, finder } = this.#parts
-    const isSuspect = (storeId: StoreId): boolean => pool.isSuspect(storeId)
     this.#replica = this.#replicaOf(route)
-    const peer = this.#replica ?? route.target(isSuspect)
+    const peer = this.#replica ?? route.leader ?? route.target(storeId => pool.isSuspect(storeId))
     if (peer === undefined) {
       cache.invalidate(route)
       return this.#wait('regionMiss', 'the region has no voters')
@@ -262,7 +281,13 @@ export class RegionCall<N extends RpcName> {
   }
 
   #send(channel: RpcChannel, route: Route, peer: PeerRef): void {
+    const { signal, waitMs, responseTime, progress } = this.#settings
+    if (progress?.first !== undefined && progress.first !== this.#asFirst)
+      return this.#follow(progress.first, route, peer)
     const window = this.#parts.pool.window(peer.storeId)
+    const { priority } = rowOf(this.#name)
+    const lane = window.laneOf(this.#name, priority)
+    if (lane?.isFull === true && priority !== 'finishing') return this.#enqueue(lane, route, peer)
     if (window.isFull) {
       this.#obstacle = `too many requests to store ${peer.storeId} are in flight`
       this.#arm()
@@ -270,7 +295,6 @@ export class RegionCall<N extends RpcName> {
         if (!this.#isFinished) this.#attempt()
       })
     }
-    const { signal, waitMs, responseTime } = this.#settings
     let timeoutMs = this.#settings.timeoutMs
     if (this.#timer !== undefined || this.#hops > 0) {
       timeoutMs = Math.ceil(this.#deadlineMs - this.#parts.env.clock.monotonicMs())
@@ -287,8 +311,10 @@ export class RegionCall<N extends RpcName> {
     let limitMs = timeoutMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)
-    const usual = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
-    const extras = this.#parts.isMaintenance === true ? { ...(usual ?? noExtras), isMaintenance: true } : usual
+    let extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
+    if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
+    const isNarrowed = lane?.size.isNarrowed === true
+    if (isNarrowed && progress?.stage === 'served') extras = { ...(extras ?? noExtras), continues: true }
     const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
@@ -296,7 +322,15 @@ export class RegionCall<N extends RpcName> {
       this.#message.attempts++
       Object.assign(this.#message, { regionId: route.region.regionId, storeId: peer.storeId })
     }
-    const sentAtMs = responseTime === undefined ? 0 : this.#parts.env.clock.monotonicMs()
+    this.#refusedBy = undefined
+    const waitsForLock = mayWaitForLock(this.#name, request)
+    const isWatched = lane !== undefined && (waitsForLock ? isNarrowed : lane.isWatching)
+    const sentAtMs = responseTime === undefined && !isWatched ? 0 : this.#nowMs
+    const flight = isWatched ? new Flight(lane, channel, sentAtMs, givenMsOf(this.#settings), waitsForLock) : undefined
+    const unwatched = isWatched || waitsForLock ? undefined : lane
+    if (unwatched !== undefined) unwatched.inFlight++
+    if (isNarrowed && priority !== 'finishing') lane.countSent(this.#rank, sentAtMs)
+    if (progress?.stage === 'new') progress.stage = 'admitted'
     const dueAtMs = waitMs === undefined ? undefined : this.#parts.env.clock.monotonicMs() + timeoutMs
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
     channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
@@ -304,10 +338,107 @@ export class RegionCall<N extends RpcName> {
       if (responseTime !== undefined && result.answered && result.result.ok)
         responseTime.observe(this.#parts.env.clock.monotonicMs() - sentAtMs)
       if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
+      flight?.observe(result, this.#nowMs)
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()
+      flight?.leave()
+      unwatched?.leave()
     })
     window.enter()
+    if (this.#asFirst !== undefined) this.#releaseFollowers(false)
+  }
+
+  get #nowMs(): number {
+    return this.#parts.env.clock.monotonicMs()
+  }
+
+  get #rank(): Rank {
+    const { progress, priority, kind } = this.#settings
+    if (progress?.stage === 'served') return kind === 'read' ? Rank.served : Rank.committing
+    if (progress?.stage === 'admitted' || priority === 'high') return Rank.admitted
+    return priority === 'low' ? Rank.low : Rank.new
+  }
+
+  /** Waits for a place in the lane, or fails if the call could not be sent in time. */
+  #enqueue(lane: Lane, route: Route, peer: PeerRef): void {
+    const { progress, kind } = this.#settings
+    const { storeId } = peer
+    const isNew = progress?.stage === 'new'
+    const resume = (isInTime: boolean): void => {
+      this.#queued = undefined
+      if (isInTime) this.#resume(route, peer)
+      else this.#overloaded(storeId, queueIsLong)
+    }
+    const entry = lane.enqueue({
+      rank: this.#rank,
+      limitMs: givenMsOf(this.#settings),
+      deadlineMs: this.#deadlineMs,
+      // A write needs a margin, or its outcome would be unknown. More requests follow a first read.
+      steps: isNew ? 4 : kind === 'read' ? 1.25 : 2,
+      resume,
+    })
+    this.#obstacle = `too many requests to store ${storeId} are in flight`
+    this.#arm()
+    if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
+    if (entry !== undefined) this.#queued = { lane, entry, storeId }
+    else
+      this.#pause = this.#parts.env.setTimer(refusalMs, () => {
+        this.#overloaded(storeId, queueIsLong)
+      })
+  }
+
+  /** Waits until the first request of the same transaction or batch is sent, and fails with it unless this call has more time. */
+  #follow({ storeId, deadlineMs, followers }: FirstCall, route: Route, peer: PeerRef): void {
+    this.#obstacle = queueIsLong
+    this.#refusedBy = storeId
+    this.#arm()
+    followers.push(isRefused => {
+      if (this.#isFinished) return
+      this.#refusedBy = undefined
+      if (isRefused && this.#deadlineMs < deadlineMs + refusalMs) this.#overloaded(storeId, queueIsLong)
+      else this.#resume(route, peer)
+    })
+  }
+
+  #releaseFollowers(isRefused: boolean): void {
+    const { followers } = this.#asFirst!
+    this.#asFirst = this.#settings.progress!.first = undefined
+    for (const follower of followers) follower(isRefused)
+  }
+
+  /** Sends to the peer that the call has queued for, unless the route has changed meanwhile. */
+  #resume(route: Route, peer: PeerRef): void {
+    const channel = this.#parts.pool.ready(peer.storeId)
+    if (channel !== undefined && route.isCurrent && (peer === route.leader || peer === this.#replica))
+      this.#send(channel, route, peer)
+    else this.#attempt()
+  }
+
+  /** Retries a request that a store has refused for overload, if the call has the time to wait its turn. */
+  #onOverload(storeId: StoreId, reason: string, backoffMs: number, waitMs: number): void {
+    const nowMs = this.#nowMs
+    const { priority } = rowOf(this.#name)
+    const lane = this.#parts.pool.window(storeId).laneOf(this.#name, priority)
+    lane?.size.cut(nowMs, lane.inFlight)
+    this.#refusedBy = storeId
+    const obstacle = `ServerIsBusy at store ${storeId}: ${reason}`
+    const leftMs = this.#deadlineMs - nowMs
+    // Giving up would leave locks behind, or an unknown outcome.
+    if (lane === undefined || priority === 'finishing' || this.#mayHaveHappened)
+      return this.#wait('busy', obstacle, backoffMs)
+    if (leftMs <= Math.max(backoffMs, waitMs)) return this.#overloaded(storeId, obstacle)
+    if (lane.retries.take(nowMs)) return this.#wait('busy', obstacle, backoffMs)
+    const pauseMs = Math.max(backoffMs, waitMs, unbudgetedRetryMs)
+    if (leftMs < 4 * pauseMs) this.#overloaded(storeId, obstacle)
+    else this.#wait('busy', obstacle, pauseMs)
+  }
+
+  #overloaded(storeId: StoreId, obstacle: string): void {
+    const { pool, counts } = this.#parts
+    const isSilent = pool.ready(storeId)?.isSilent === true
+    const cause = isSilent ? `${obstacle}, and the store does not respond: it may also be down` : obstacle
+    counts.add('client_overloaded_calls_total')
+    this.#fail(pool.window(storeId).overloadedError(this.#nowMs, givenMsOf(this.#settings), `store ${storeId}`, cause))
   }
 
   /** Postpones the deadline by the time that has passed since `dueAtMs`. */
@@ -319,8 +450,11 @@ export class RegionCall<N extends RpcName> {
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
     if (!result.answered) return this.#onFailure(result.failure, route, peer)
     const response = result.result
-    if (response.ok) this.#finish({ kind: 'done', value: response.value, route })
-    else this.#onError(response.error, route, peer)
+    if (!response.ok) return this.#onError(response.error, route, peer)
+    const { progress } = this.#settings
+    if (progress !== undefined) progress.stage = 'served'
+    if (route.isContradicted && this.#replica === undefined) this.#parts.cache.confirm(route)
+    this.#finish({ kind: 'done', value: response.value, route })
   }
 
   #onFailure(failure: CallFailure, route: Route, peer: PeerRef): void {
@@ -344,6 +478,7 @@ export class RegionCall<N extends RpcName> {
     const isReplicaRead = this.#replica !== undefined
     if (isReplicaRead && this.#isOfReplica(error, route, peer))
       return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
+    if (isOverload(error)) return this.#onOverload(peer.storeId, error.reason, error.backoffMs, error.estimatedWaitMs)
     if (isRegionError(error)) {
       const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
       // The cached route was stale and the replica is not at fault, so try replica reads again.
@@ -452,6 +587,13 @@ export class RegionCall<N extends RpcName> {
   }
 
   #expire(): void {
+    const queued = this.#queued
+    if (queued !== undefined) {
+      this.#queued = undefined
+      queued.lane.withdraw(queued.entry, true)
+      if (queued.lane.size.isNarrowed) return this.#overloaded(queued.storeId, queueIsLong)
+    }
+    if (this.#refusedBy !== undefined) return this.#overloaded(this.#refusedBy, this.#obstacle)
     if (this.#pdError !== undefined) {
       return this.#fail(new PdUnreachableError(this.#obstacle, { cause: this.#pdError }))
     }
@@ -465,10 +607,14 @@ export class RegionCall<N extends RpcName> {
 
   #finish(outcome: Outcome<N>): void {
     this.#isFinished = true
+    this.#queued?.lane.withdraw(this.#queued.entry, false)
+    this.#queued = undefined
     this.#timer?.cancel()
     this.#pause?.cancel()
     if (this.#onClose) this.#parts.pool.onClose.delete(this.#onClose)
     if (this.#onAbort) this.#parts.aborts.remove(this.#settings.signal!, this.#onAbort)
+    if (this.#asFirst !== undefined)
+      this.#releaseFollowers(outcome.kind === 'failed' && outcome.error instanceof OverloadedError)
     this.#done(outcome)
   }
 }

@@ -167,7 +167,7 @@ export class RouteFinder {
     if (found === undefined) return undefined
     const inserted = this.#cache.insert(found.region, found.leader)
     if (inserted !== undefined && holds(inserted, place)) return inserted
-    return this.find(place) ?? new Route(found.region, found.leader)
+    return this.find(place) ?? Object.assign(new Route(found.region, found.leader), { isContradicted: true })
   }
 }
 

@@ -104,7 +104,7 @@ export class StorePool {
 
   window(storeId: StoreId): StoreWindow {
     let window = this.#windows.get(storeId)
-    if (window === undefined) this.#windows.set(storeId, (window = new StoreWindow()))
+    if (window === undefined) this.#windows.set(storeId, (window = new StoreWindow(this.#options.env)))
     return window
   }
 

@@ -104,6 +104,8 @@ export interface KeyspaceChange {
 export interface PdPath {
   /** The round-trip time to the leader; undefined until it has been measured. */
   readonly roundTripMs: number | undefined
+  /** Why the leader has refused a request for overload in the last seconds; undefined if it has not. */
+  readonly overload?: string | undefined
   /** How many requests went through another member. */
   readonly forwardedRequests: number
   /** The stores according to any member that responds, with or without a leader. Never rejects. */

@@ -43,6 +43,7 @@ export {
   KarstError,
   LimitExceededError,
   MissedIngestError,
+  OverloadedError,
   PartialWriteError,
   PdUnreachableError,
   PermissionDeniedError,

@@ -40,6 +40,8 @@ export interface RpcChannel {
   readonly isConnected: boolean
   /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
   readonly isSilent?: boolean
+  /** When the server last confirmed a segment of a large request, in monotonic time. */
+  readonly bulkAtMs?: number
   /** Called once a second while `isSilent` is true. */
   onSilent?: (() => void) | undefined
   /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */

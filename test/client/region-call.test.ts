@@ -462,3 +462,14 @@ t.test('reads that queue behind thousands of others are not repeated', async t =
   t.ok(values.every(value => text(value) === 'v'))
   t.equal(cluster.asked().length, 4_000)
 })
+
+t.test('after a cluster is rewound, the older route replaces the newer ones in the cache', async t => {
+  const { cluster, env, raw } = await warm(new FakeCluster([makeRegion(2, '', 'm', 2), makeRegion(1, 'm', '', 2)]))
+  await env.settle(raw.get('z'))
+  cluster.reshape([region], true)
+  t.equal(text(await env.settle(raw.get('k'))), 'v')
+  cluster.pdAsked.length = 0
+  for (const key of ['k', 'a', 'z']) await env.settle(raw.get(key))
+  await env.settle(raw.batchGet(['a', 'z']))
+  t.same(cluster.pdAsked, [])
+})

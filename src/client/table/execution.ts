@@ -3,6 +3,7 @@ import type { ResultChunk } from '../../wire/query-messages.js'
 import { checkOptions, checkSignal } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { AbortedError } from '../errors.js'
+import { newProgress } from '../progress.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
@@ -61,11 +62,15 @@ export async function* execute(
     wireKeyOf(keyspace, layout.rows.prefix),
     wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)),
   )
+  const progress = newProgress()
   try {
     const run = {
       reads: await access.reads(each),
       keyspace,
-      deadline: () => access.deadline(each),
+      deadline: () => {
+        const deadline = access.deadline(each)
+        return deadline.progress === undefined ? { ...deadline, progress } : deadline
+      },
       concurrency,
       skipsCache: !cache,
     }

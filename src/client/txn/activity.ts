@@ -1,5 +1,9 @@
+import { newProgress } from '../progress.js'
+
 /** Tracks when a transaction was last used, so that only an abandoned one is rolled back as idle. */
 export class Activity {
+  /** Shared by all requests of the transaction. */
+  readonly progress = newProgress()
   readonly #clock: { readonly nowMs: number }
   #running = 0
   #usedAtMs: number

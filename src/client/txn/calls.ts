@@ -12,7 +12,16 @@ import type { Priority } from '../arguments.js'
 import { Backoff } from '../backoff.js'
 import { Batch } from '../batch.js'
 import type { BatchShape } from '../batch.js'
-import { AbortedError, givenMsOf, KarstError, PartialWriteError, PdUnreachableError, TimeoutError } from '../errors.js'
+import {
+  AbortedError,
+  givenMsOf,
+  KarstError,
+  OverloadedError,
+  PartialWriteError,
+  PdUnreachableError,
+  TimeoutError,
+} from '../errors.js'
+import type { Progress } from '../progress.js'
 import { outcomeError } from '../raw-scan.js'
 import type { Build, CallKind, CallSettings, ReadSource } from '../region-call.js'
 import { ResponseTime } from '../response-time.js'
@@ -33,6 +42,8 @@ export interface Deadline {
   readonly signal: AbortSignal | undefined
   /** The priority of all requests of the operation. */
   readonly priority?: Priority | undefined
+  /** That of the transaction or scan. */
+  readonly progress?: Progress | undefined
 }
 
 export interface TxnParts {
@@ -127,11 +138,17 @@ export class TxnCalls {
   }
 
   /** @param whole  the deadline of the whole transaction */
-  deadline(timeoutMs: number, signal?: AbortSignal, whole?: Deadline, priority?: Priority): Deadline {
+  deadline(
+    timeoutMs: number,
+    signal?: AbortSignal,
+    whole?: Deadline,
+    priority?: Priority,
+    progress?: Progress,
+  ): Deadline {
     const atMs = this.nowMs + timeoutMs
     return whole !== undefined && whole.atMs < atMs
-      ? { atMs: whole.atMs, timeoutMs, givenMs: whole.timeoutMs, signal, priority }
-      : { atMs, timeoutMs, givenMs: undefined, signal, priority }
+      ? { atMs: whole.atMs, timeoutMs, givenMs: whole.timeoutMs, signal, priority, progress }
+      : { atMs, timeoutMs, givenMs: undefined, signal, priority, progress }
   }
 
   /** The deadline of a wait after which a request must still have time to decide a commit. */
@@ -141,13 +158,13 @@ export class TxnCalls {
 
   /** @throws AbortedError, TimeoutError */
   settings(kind: CallKind, deadline: Deadline, obstacle = 'no time was left'): CallSettings {
-    const { atMs, signal, priority } = deadline
+    const { atMs, signal, priority, progress } = deadline
     if (signal?.aborted) throw new AbortedError({ cause: signal.reason })
     const timeoutMs = Math.ceil(atMs - this.nowMs)
     const givenMs = givenMsOf(deadline)
     if (timeoutMs <= 0) throw new TimeoutError(givenMs, obstacle)
     const responseTime = kind === 'read' ? undefined : this.#responseTime
-    return { kind, timeoutMs, givenMs, signal, attemptMs, priority, readFrom: undefined, responseTime }
+    return { kind, timeoutMs, givenMs, signal, attemptMs, priority, readFrom: undefined, responseTime, progress }
   }
 
   /** @throws AbortedError, TimeoutError */
@@ -218,6 +235,8 @@ export class TxnCalls {
     try {
       ts = await this.within(this.#parts.pd.tso(1), deadline, pdIsSilent)
     } catch (error) {
+      const overload = error instanceof TimeoutError ? this.#parts.pd.path?.overload : undefined
+      if (overload !== undefined) throw new OverloadedError(givenMsOf(deadline), 'PD', overload)
       ts = await this.#retryAtPd(error, 'no timestamp', () => this.#parts.pd.tso(1), deadline)
     }
     this.observe(ts)

@@ -6,7 +6,7 @@ import { regionContains } from '../../common/cluster/region.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
-import { ClosedError, givenMsOf, KarstError, TimeoutError } from '../errors.js'
+import { ClosedError, givenMsOf, KarstError, OverloadedError, TimeoutError } from '../errors.js'
 import type { Background } from './background.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { checkLockedPut } from './entry-size.js'
@@ -195,6 +195,9 @@ export class Committer {
         await this.#calls.batch(shape, deadline)
         if (refusal !== undefined && this.#plan.forUpdateTs === tsZero) this.#prewritten = granted
       } catch (error) {
+        // The other keys were certainly not prewritten. Rolling them back would cost an overloaded store as much as the commit.
+        const isUntouched = round === mutations && left.length === 0 && this.#plan.forUpdateTs === tsZero
+        if (error instanceof OverloadedError && isUntouched) this.#prewritten = granted
         // A definite refusal of one part decides the transaction, even if another part's response is missing.
         if (refusal === undefined) throw this.#lost(error, deadline)
       }

@@ -1,6 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Timer } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
+import type { Progress } from '../progress.js'
 import type { TxnCalls } from './calls.js'
 
 /** The callbacks of the transaction that owns the locks. */
@@ -23,6 +24,7 @@ export interface LockHolder {
   readonly startedAtMs: number
   readonly ttlMs: number
   readonly user: LockUser
+  readonly progress?: Progress
 }
 
 /** The LockUser of a commit in progress, which is never idle and learns its outcome from the stores. */
@@ -78,6 +80,9 @@ export class Keeper {
       if (idleSinceMs !== undefined && nowMs - idleSinceMs >= user.idleMsMax) {
         this.#kept.delete(txn)
         user.onForgotten()
+      } else if (txn.progress?.stage === 'new') {
+        // Its first request is still queued in the client, so it has no lock. The lock's TTL will count from when it is sent.
+        this.#kept.set(txn, nowMs)
       } else if (!this.#beating.has(txn) && nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
         this.#kept.set(txn, nowMs)
         this.#beating.add(txn)

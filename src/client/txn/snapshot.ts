@@ -6,6 +6,8 @@ import type { KeyRangeInput, Priority, ReadFrom, TxnKey, TxnKeyInput, UntypedKey
 import { withCallerStack } from '../caller-stack.js'
 import { ClosedError } from '../errors.js'
 import type { Explained, ExplainOption } from '../explain.js'
+import { newProgress } from '../progress.js'
+import type { Progress } from '../progress.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf } from '../typed-values.js'
 import { familyOfRange } from '../value-keys.js'
@@ -59,12 +61,19 @@ export function deadlineOf(
   options: ReadOptions | undefined,
   own: ReadOptions & { readonly priority?: Priority } = {},
   whole?: Deadline,
+  progress?: Progress,
 ): Deadline {
   checkOptions(options)
   checkSignal(options?.signal)
   if (isClosed()) throw new ClosedError()
   const signal = eitherSignal(options?.signal, own.signal)
-  return calls.deadline(toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs), signal, whole, own.priority)
+  return calls.deadline(
+    toTimeoutMs(options?.timeoutMs ?? own.timeoutMs ?? timeoutMs),
+    signal,
+    whole,
+    own.priority,
+    progress,
+  )
 }
 
 const eitherSignal = (one: AbortSignal | undefined, other: AbortSignal | undefined): AbortSignal | undefined =>
@@ -73,7 +82,7 @@ const eitherSignal = (one: AbortSignal | undefined, other: AbortSignal | undefin
 /** The deadline for each page of a scan. The first page shares `first` with the work that preceded it. */
 export function pageDeadlines(first: Deadline, next: () => Deadline): () => Deadline {
   let pages = 0
-  return () => (pages++ === 0 ? first : next())
+  return () => (pages++ === 0 ? first : { ...next(), progress: newProgress('served') })
 }
 
 /**

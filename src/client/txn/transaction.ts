@@ -474,7 +474,7 @@ export class Transaction {
   }
 
   #keep(startTs: Ts, primary: Uint8Array, ttlMs: number, user: LockUser): void {
-    this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs, user }
+    this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs, user, progress: this.#activity.progress }
     this.#services.keeper.keep(this.#kept)
   }
 
@@ -702,7 +702,7 @@ export class Transaction {
   }
 
   #deadline(options: ReadOptions | undefined): Deadline {
-    return deadlineOf(this.#services, options, this.#options, this.#whole)
+    return deadlineOf(this.#services, options, this.#options, this.#whole, this.#activity.progress)
   }
 
   #within<T>(work: Promise<T>, deadline: Deadline): Promise<T> {

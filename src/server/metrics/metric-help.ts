@@ -2,6 +2,8 @@ import { metricAdvice } from './metric-advice.js'
 
 /** The description of each metric, by name without `karst_`. test/server/metrics/metrics.test.ts fails for a metric without one. */
 const sentences: Readonly<Record<string, string>> = {
+  client_overloaded_calls_total:
+    'Requests of this client that failed with OverloadedError, because a store could not serve them in time.',
   client_retry_seconds: 'Back-off before each retry of this client, by cause; 0 for an immediate retry.',
   client_store_timestamps_total:
     'Requests in which this client let a store obtain the timestamp, to save a round trip to PD.',

@@ -119,6 +119,10 @@ class Channel implements RpcChannel, LinkOwner {
     return this.#link?.isSilent === true && this.#calls.size > 0
   }
 
+  get bulkAtMs(): number {
+    return this.#link?.segments?.movedAtMs ?? -Infinity
+  }
+
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
     return new Promise(resolve => this.send(name, request, options, resolve))
   }

@@ -1,0 +1,205 @@
+import t from 'tap'
+import type { KarstClient } from '../../src/client/client.js'
+import { OverloadedError, TimeoutError } from '../../src/client/errors.js'
+import type { Requests } from '../../src/wire/messages.js'
+import { failure } from './kit.js'
+import { QueueingCluster } from './queueing-cluster.js'
+import type { Outcome } from './queueing-cluster.js'
+
+// Thousands of calls fail, and tap maps every frame of their errors to its source.
+Error.stackTraceLimit = 0
+
+function clusterOf(costMs: number): QueueingCluster {
+  const cluster = new QueueingCluster()
+  for (const store of cluster.stores) store.costMs = () => costMs
+  return cluster
+}
+
+const failures = (outcomes: readonly Outcome[]): Outcome[] => outcomes.filter(({ error }) => error !== undefined)
+const transfer = (client: KarstClient): Promise<void> =>
+  client.transact(
+    async txn => {
+      await txn.batchGet(['a', 'z'])
+      txn.put('a', '1')
+      txn.put('z', '1')
+    },
+    { withinMs: 3_000 },
+  )
+
+/** `requests` is how many requests one call sends to the busiest store. */
+const workloads: Record<string, { requests: number; call: (client: KarstClient) => Promise<unknown> }> = {
+  gets: { requests: 1, call: client => client.raw.get('k') },
+  puts: { requests: 1, call: client => client.raw.put('k', 'v') },
+  'transactions on two stores': { requests: 3, call: transfer },
+  'blind writes': {
+    requests: 2,
+    call: client =>
+      client.transact(
+        txn => {
+          for (const key of ['a', 'z']) txn.put(key, '1')
+        },
+        { withinMs: 3_000 },
+      ),
+  },
+  'transactions of five steps': {
+    requests: 6,
+    call: client =>
+      client.transact(
+        async txn => {
+          for (const key of ['a', 'b', 'c', 'd']) await txn.get(key)
+          txn.put('a', '1')
+        },
+        { withinMs: 3_000 },
+      ),
+  },
+}
+
+for (const [name, { requests, call }] of Object.entries(workloads)) {
+  t.test(`${name} at four times the capacity keep the store useful, fail quickly, and recover`, async t => {
+    const capacity = 40
+    const cluster = clusterOf(1_000 / capacity / requests)
+    const client = cluster.client()
+    const outcomes = cluster.offer(4 * capacity, 0, 20_000, () => call(client))
+    cluster.offer(0.7 * capacity, 20_000, 25_000, () => call(client), outcomes)
+    await cluster.advance(30_000)
+    const inTime = outcomes.filter(({ error, endMs }) => error === undefined && endMs < 20_000).length
+    t.ok(inTime >= 0.85 * 20 * capacity, `${inTime} of ${20 * capacity}`)
+    const open = outcomes.filter(({ error }) => error?.isUndetermined === true).length
+    t.ok(open <= 0.01 * outcomes.length, `${open} are undetermined`)
+    const refused = failures(outcomes).filter(({ dueMs }) => dueMs > 5_000)
+    const quick = refused.filter(({ error, dueMs, endMs }) => error instanceof OverloadedError && endMs - dueMs < 100)
+    t.ok(quick.length >= 0.85 * refused.length, `${quick.length} of ${refused.length} failures are quick`)
+    t.equal(refused.filter(({ dueMs }) => dueMs > 21_500).length, 0, 'no failure afterwards')
+  })
+}
+
+t.test('a client that needs little is not squeezed by one that floods the store', async t => {
+  const cluster = clusterOf(5)
+  const [flood, modest] = [cluster.client(), cluster.client()]
+  cluster.offer(800, 0, 12_000, () => flood.raw.get('k'))
+  const outcomes = cluster.offer(40, 0, 12_000, () => modest.raw.put('k', 'v'))
+  await cluster.advance(16_000)
+  t.same([outcomes.length, failures(outcomes).length], [480, 0])
+})
+
+t.test('a burst that fits its time limit succeeds, also beside calls that cannot wait', async t => {
+  const cluster = clusterOf(6)
+  const { raw } = cluster.client(30_000)
+  const puts = (): Promise<unknown> => Promise.all(Array.from({ length: 500 }, () => raw.put('k', 'v')))
+  const hasty = cluster.offer(5, 2_000, 6_000, () => raw.get('k', { timeoutMs: 200 }))
+  const bursts = cluster.offer(1, 0, 8_000, puts)
+  await cluster.advance(30_000)
+  t.same([bursts.length, failures(bursts)], [8, []])
+  t.equal(cluster.stores[0].countOf('RawPut'), 4_000, 'none was sent twice')
+  t.ok(hasty.every(({ error }) => error instanceof TimeoutError))
+})
+
+t.test('a closed loop has no failure through a cold start and a pause', async t => {
+  const cluster = clusterOf(0)
+  const { env, stores } = cluster
+  const startMs = env.nowMs
+  stores[0].costMs = () => (env.nowMs - startMs < 1_000 ? 6 : 2)
+  env.setTimer(5_000, () => (stores[0].freeAtMs += 1_500))
+  const { raw } = cluster.client()
+  const { done, errors } = await cluster.closedLoop(300, 10_000, () => raw.put('k', 'v'))
+  t.same(errors, [])
+  t.ok(done > 3_500, `${done}`)
+})
+
+t.test('a closed loop stops failing after a pause that was too long for it', async t => {
+  const cluster = clusterOf(30)
+  const { raw } = cluster.client()
+  cluster.env.setTimer(3_000, () => (cluster.stores[0].freeAtMs += 4_000))
+  const first = await cluster.closedLoop(40, 16_000, () => raw.get('k'))
+  t.ok(first.errors.length > 0)
+  t.same((await cluster.closedLoop(40, 4_000, () => raw.get('k'))).errors, [])
+})
+
+t.test('a store that stops responding is not buried in writes with an unknown outcome', async t => {
+  const cluster = clusterOf(1)
+  const { raw } = cluster.client()
+  cluster.env.setTimer(500, () => (cluster.stores[0].freeAtMs += 60_000))
+  const outcomes = cluster.offer(200, 0, 3_000, () => raw.put('k', 'v'))
+  await cluster.advance(3_700)
+  t.ok(failures(outcomes).length > 0)
+  const sent = cluster.stores[0].countOf('RawPut')
+  t.ok(sent < 300, `${sent} of 600 were sent`)
+})
+
+t.test('a delay that is not caused by load costs little throughput', async t => {
+  const cluster = clusterOf(0)
+  cluster.stores[0].delayMs = () => 800
+  const { raw } = cluster.client(10_000)
+  const { done, errors } = await cluster.closedLoop(200, 24_000, () => raw.put('k', 'v'))
+  t.same(errors, [])
+  t.ok(done >= 0.8 * 200 * 30, `${done} of ${200 * 30}`)
+})
+
+t.test('calls that wait for locks do not keep other calls from the store', async t => {
+  const cluster = clusterOf(0)
+  const [{ env }, store, client] = [cluster, cluster.stores[0], cluster.client(10_000)]
+  store.refuses = name => name === 'RawGet' && store.countOf('RawGet') === 1
+  await env.settle(client.raw.get('k'))
+  store.delayMs = name => (name === 'KvPessimisticLock' ? 60_000 : 1)
+  for (let waiters = 0; waiters < 12; waiters++)
+    client
+      .begin({ pessimistic: true })
+      .lock(['a'])
+      .catch(() => undefined)
+  await env.advance(10)
+  await t.resolves(env.settle(client.raw.get('k', { timeoutMs: 1_500 })))
+})
+
+t.test('refusals are retried within a budget, and end in a definite error that names the overload', async t => {
+  const cluster = clusterOf(0)
+  const [store, { raw }] = [cluster.stores[0], cluster.client()]
+  store.refuses = () => true
+  const outcomes = cluster.offer(100, 0, 10_000, () => raw.put('k', 'v'))
+  await cluster.advance(14_000)
+  t.equal(outcomes.filter(({ error }) => error instanceof OverloadedError && !error.isUndetermined).length, 1_000)
+  t.ok(store.received.length <= 1_000 + 250, `${store.received.length} requests`)
+  t.match(outcomes.at(-1)!.error, {
+    code: 'Timeout',
+    server: 'store 1',
+    message: /store 1 is overloaded.*ServerIsBusy/,
+  })
+})
+
+t.test('patient calls outlast refusals beyond the budget', async t => {
+  const cluster = clusterOf(0)
+  const [{ env }, { raw }] = [cluster, cluster.client(60_000)]
+  const untilMs = env.nowMs + 5_000
+  cluster.stores[0].refuses = () => env.nowMs < untilMs
+  await t.resolves(env.settle(Promise.all(Array.from({ length: 1_000 }, () => raw.put('k', 'v')))))
+})
+
+t.test('a refused prewrite fails its commit definitely, and only the written keys are rolled back', async t => {
+  const cluster = clusterOf(0)
+  const { env, stores } = cluster
+  stores[1].refuses = name => name === 'KvPrewrite'
+  const error = await failure(env, transfer(cluster.client()))
+  t.ok(error instanceof OverloadedError)
+  await env.advance(100)
+  t.same(
+    stores.map(store => store.countOf('KvBatchRollback')),
+    [1, 0],
+  )
+  const last = stores[1].received.at(-1)!.request as Requests['KvPrewrite']
+  t.equal(last.context.extras?.continues, true, 'the store is told that the transaction is under way')
+})
+
+t.test('a slow PD gets fewer and larger batches of timestamps', async t => {
+  const cluster = new QueueingCluster()
+  cluster.pd.costMs = () => 10
+  const { pd } = cluster.client()
+  const outcomes = cluster.offer(400, 0, 10_000, () => pd.tso(1))
+  await cluster.advance(12_000)
+  t.same([outcomes.length, failures(outcomes)], [4_000, []])
+  t.ok(outcomes.every(({ dueMs, endMs }) => endMs - dueMs < (dueMs > 3_000 ? 500 : 1_500)))
+})
+
+t.test('a PD that refuses timestamps is named in the error', async t => {
+  const cluster = new QueueingCluster()
+  cluster.pd.refuses = name => name === 'Tso'
+  t.match(await failure(cluster.env, cluster.client().snapshot().get('k')), { name: 'OverloadedError', server: 'PD' })
+})
