@@ -12,7 +12,11 @@ import type * as kvrpcpb from '../../../src/kvproto/generated/kvrpcpb.js'
 import { methodsOf } from '../../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../../src/server/cluster.js'
+import { clientTls } from '../../../src/server/connection.js'
+import { openClientEnv } from '../../../src/server/process/client-env.js'
+import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
+import { protocolVersion } from '../../../src/wire/messages.js'
 import { karst } from '../../cli/kit.js'
 import { framed } from '../../gateway/raw-grpc.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -131,6 +135,21 @@ t.test('a forwarded call keeps its limits', async t => {
       return called.response.regionError === undefined ? called.response : undefined
     })
     t.match(response.error + fromUtf8(response.value), keyspace === 20 ? /^v$/ : /no grant for keyspace 21/)
+  }
+
+  const { env, close } = openClientEnv({ name: 'tunnel', log: () => {}, tls: clientTls(tls) })
+  t.teardown(close)
+  const [{ address }, { address: forwardTo }] = [cluster.stores[0]!, cluster.stores[1]!]
+  const greeting = { protocolVersion, clusterId: 0n, role: 'client', nodeId: 0, forwardedFor: 'admin node' } as const
+  for (const hello of [greeting, { ...greeting, forwardTo }]) {
+    const channel = openChannel({ env, address, hello: () => hello })
+    const lookUp = (keyspace: number) =>
+      channel.call('GetRegion', { key: spaceOf('raw', keyspace).start }, { timeoutMs: patienceMs })
+    t.match(
+      [await lookUp(20), await lookUp(21)],
+      [{ result: { ok: true } }, { result: { error: { kind: 'PermissionDenied' } } }],
+    )
+    channel.close()
   }
 })
 
