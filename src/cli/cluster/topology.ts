@@ -204,10 +204,10 @@ tls = true                            # mutual TLS on every port; fixed by the f
 read-write = ["app"]
 # read-only = ["reports"]
 # admin = ["alice"]
+# hosts.app = ["10.0.0.30"]           # addresses for a certificate whose program also serves with it
 
 [grants]                              # client certificates that are limited to keyspaces
 # shop-app = { read-write = ["shop"], read-only = ["catalog"] }
-# hosts.app = ["10.0.0.30"]           # addresses for a certificate whose program also serves with it
 
 [tidb]                                # for the hosts with the service "tidb"
 # program = "/opt/tidb-server"        # a file on this machine; by default the pinned version is built
