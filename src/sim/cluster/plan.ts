@@ -67,6 +67,10 @@ export interface ClusterPlan {
   readonly degraded?: readonly Degradation[]
   /** If defined, all machines slow down together at the end of the run. */
   readonly slowdown?: Slowdown
+  /** The CPU time that a store is charged for a client's request. If undefined, requests take no time. */
+  readonly requestMs?: number
+  /** If defined, clients overload a store at the end of the run. */
+  readonly burst?: Burst
   /** If undefined, all clients use karst's own protocol. */
   readonly gateway?: GatewayPlan
   /** If undefined, no consumer follows the change feed. */
@@ -113,6 +117,13 @@ export const degradations = [
   'hungReads',
 ] as const
 export type Degradation = (typeof degradations)[number]
+
+/** Open-loop load beyond a store's capacity. */
+export interface Burst {
+  readonly work: 'gets' | 'puts' | 'transactions'
+  /** karst's client, or a sender without a window: on karst's own protocol, or through the gateway. */
+  readonly sender: 'library' | 'channel' | 'gateway'
+}
 
 /** A slowdown of all machines. */
 export interface Slowdown {

@@ -16,6 +16,7 @@ import { Trace } from '../trace.js'
 import { describeHosts, withHosts } from './hosts.js'
 import { leftoversOf } from './leftovers.js'
 import { demandProgress, describeDegradation, withDegradation } from './liveness.js'
+import { demandRecovery, describeOverload, withOverload } from './overload.js'
 import { checkRoutes } from './pd-audit.js'
 import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
 import type { ClusterPlan } from './plan.js'
@@ -51,9 +52,10 @@ const describers = [
   describeGateway,
   describeFeed,
   describeSlowdown,
+  describeOverload,
 ]
 
-/** Runs one seed at cluster level: bootstrap, faults, degraded machines, healing, an idle period, the history check, and a slowdown. */
+/** Runs one cluster seed: bootstrap, faults, degraded machines, healing, an idle period, the history check, and a slowdown or burst. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
@@ -101,6 +103,11 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
       await runUnlessCut(runUntil, isCut, run => demandPatience(world, run, () => describeState(world)))
       world.history.check(world.oracles.safety.regionIds)
     }
+    const { burst } = plan
+    if (burst !== undefined && !isCut()) {
+      state.phase = 'liveness'
+      await runUnlessCut(runUntil, isCut, async run => void (await demandRecovery(world, burst, run)))
+    }
     state.phase = 'done'
   } catch (error) {
     state.failure = toFailure(error, 'no exception leaves the simulator')
@@ -141,7 +148,8 @@ export function drawPlan(
   plan = withGateway(plan, random.fork('gateway-plan'))
   plan = withFeed(plan, random.fork('feed-plan'))
   plan = withDegradation(plan, random.fork('degradation-plan'))
-  return withSlowdown(plan, random.fork('slowdown-plan'))
+  plan = withSlowdown(plan, random.fork('slowdown-plan'))
+  return withOverload(plan, random.fork('overload-plan'))
 }
 
 /** The gateway and its protobuf definitions are loaded only for a seed that uses them. */

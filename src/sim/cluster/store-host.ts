@@ -10,10 +10,11 @@ import type { StoreIdentity } from '../../server/store/identity.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
 import { surveyHandler } from '../../server/store/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
-import type { RaftLinks, RpcHandler } from '../../transport/api.js'
+import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
 import { ownFeatures } from '../../wire/features.js'
-import type { RaftEnvelope, StoreMeta } from '../../wire/messages.js'
+import type { RaftEnvelope, RpcName, StoreMeta } from '../../wire/messages.js'
+import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
@@ -39,6 +40,8 @@ export class StoreHost {
   logBackup: ((env: SimEnv) => LogBackupHost) | undefined
   /** Set before the first boot in runs that query tables: `simulatedQueries`. */
   queries: ((reads: () => RangeReads | undefined) => RpcHandler<'Query'>) | undefined
+  /** The CPU time for running a client's request, and for reading it. Default: the plan's time for running it. */
+  costs: { readonly runMs: number; readonly readMs: number } | undefined
 
   /**
    * @param zone  the machine's zone label
@@ -113,6 +116,7 @@ export class StoreHost {
       ...(hasDiskFaults && { diskSpace: () => disk.space(world.scheduler.now) }),
       logBackup: this.logBackup?.(env),
       signal: never,
+      metered: (name, handler) => this.#charging(name, handler, () => this.costs?.runMs ?? world.plan.requestMs),
       metaOf: id => this.#meta(env, id),
       onFatal: error => {
         world.fatal(node, env, error)
@@ -149,12 +153,27 @@ export class StoreHost {
       }
     })
     const Query = this.queries?.(() => assembly.txns)
-    await assembly.listen(this.address, { handlers: { SurveyStore, ...(Query && { Query }) } })
+    const handlers: RpcHandlers = Object.fromEntries(
+      Object.entries(assembly.handlers).map(([name, handler]) => [
+        name,
+        this.#charging(name as RpcName, handler as RpcHandler<RpcName>, () => this.costs?.readMs),
+      ]),
+    )
+    await assembly.listen(this.address, { handlers: { ...handlers, SurveyStore, ...(Query && { Query }) } })
     await assembly.join()
     const { storeId, clusterId } = assembly.identity!
-    const store = { handlers: assembly.handlers, storeId: () => storeId, clusterId: () => clusterId }
+    const store = { handlers, storeId: () => storeId, clusterId: () => clusterId }
     await world.gateway?.serveStore(env, this.address, store)
     if (world.feeds !== undefined) await world.feeds.serveStore(env, this.address, clusterId, assembly.changes!)
+  }
+
+  #charging(name: RpcName, handler: RpcHandler<RpcName>, costMs: () => number | undefined): RpcHandler<RpcName> {
+    if (rowOf(name).priority === 'exempt') return handler
+    return (request, respond, rpc) => {
+      const ms = costMs()
+      if (ms !== undefined) this.node.charge(ms)
+      handler(request, respond, rpc)
+    }
   }
 
   /** If the log is corrupt, follows the advice in server/data/storage.ts and starts a new store on an empty disk. */
