@@ -2,13 +2,10 @@
 import { defaultGroupName, groupPriority } from '../common/cluster/resource-control.js'
 import { GroupMode } from './generated/resource_manager.js'
 import type { ResourceGroup } from './generated/resource_manager.js'
+import { unlimited } from './group-settings.js'
 import { codecOf } from './proto-codec.js'
 
-export const groupKeyPrefix = 'resource_group/settings/'
 export const groupCodec = codecOf<ResourceGroup>('resource_manager.ResourceGroup')
-
-/** TiDB's `RU_PER_SEC = UNLIMITED`. The negative burst limit, which is also how it stores `BURSTABLE`, switches its rate limiter off. */
-export const unlimited = { fillRate: 2n ** 31n - 1n, burstLimit: -1n }
 
 /** The default resource group exists without being stored, until it is modified. */
 export const defaultGroup = {

@@ -4,8 +4,8 @@ import type { BackgroundJobs, ResourceControl } from '../common/cluster/resource
 import type { RequestError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
-import type { ResourceGroup } from '../kvproto/generated/resource_manager.js'
-import { groupKeyPrefix, groupsIn, unlimited } from '../kvproto/resource-groups.js'
+import { groupKeyPrefix, settingsIn, unlimited } from '../kvproto/group-settings.js'
+import type { GroupSettings } from '../kvproto/group-settings.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
@@ -38,17 +38,16 @@ export const markNewCluster: PdCommand = {
 }
 
 /** @returns undefined for a group that is burstable or unlimited */
-function limitOf({ ruSettings }: ResourceGroup): RateLimit | undefined {
-  const { fillRate, burstLimit } = ruSettings?.ru?.settings ?? unlimited
+function limitOf({ fillRate, burstLimit }: GroupSettings): RateLimit | undefined {
   if (burstLimit < 0n || fillRate >= unlimited.fillRate) return undefined
   const rate = Number(fillRate) || defaultRate
   return { rate, burst: Math.min(Number(burstLimit) || rate, Number(unlimited.fillRate)) }
 }
 
-function backgroundOf(groups: readonly ResourceGroup[]): BackgroundJobs[] {
+function backgroundOf(groups: readonly GroupSettings[]): BackgroundJobs[] {
   return groups
-    .flatMap(({ name: group, backgroundSettings }) => {
-      const jobTypes = backgroundSettings?.jobTypes.filter(type => type.length <= backgroundMax.jobTypeLength)
+    .flatMap(({ name: group, jobTypes: all }) => {
+      const jobTypes = all?.filter(type => type.length <= backgroundMax.jobTypeLength)
       return jobTypes === undefined ? [] : { group, jobTypes: jobTypes.slice(0, backgroundMax.jobTypes) }
     })
     .sort((left, right) => Number(right.group === defaultGroupName) - Number(left.group === defaultGroupName))
@@ -85,7 +84,7 @@ export class ResourceGroups {
     const kvs = history.range(span)
     if (kvs.length === this.#stored.length && kvs.every((kv, at) => kv === this.#stored[at])) return this.#view
     this.#stored = kvs
-    const groups = groupsIn(kvs).filter(({ name }) => name.length <= 256)
+    const groups = settingsIn(kvs).filter(({ name }) => name.length <= 256)
     const limits = new Map<string, RateLimit>()
     for (const group of groups) {
       const limit = limitOf(group)

@@ -1,6 +1,7 @@
 /** Resource groups in a scripted cluster, which has no gRPC server. */
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { defaultGroup, groupCodec, groupKeyPrefix } from '../../src/kvproto/resource-groups.js'
+import { groupKeyPrefix } from '../../src/kvproto/group-settings.js'
+import { defaultGroup, groupCodec } from '../../src/kvproto/resource-groups.js'
 import { putKey } from '../../src/pd/api.js'
 import type { Setting } from '../../src/pd/core/schedule/tuning.js'
 import type { PdNode } from '../../src/pd/pd-node.js'

@@ -1,6 +1,8 @@
 /** What PD's leader grants, reports and sends to the stores, in new and in upgraded clusters. */
 import t from 'tap'
 import { isBackground, noResourceControl, weightOf } from '../../src/common/cluster/resource-control.js'
+import { settingsIn } from '../../src/kvproto/group-settings.js'
+import { defaultGroup, groupCodec } from '../../src/kvproto/resource-groups.js'
 import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import { play } from './cluster-kit.js'
 import type { Cluster } from './cluster-kit.js'
@@ -61,6 +63,23 @@ t.test('an upgraded cluster names its limits until an operator decides', t =>
     t.same([await granted(c), await problems(c)], [{ batch: 100 }, []])
   }),
 )
+
+t.test("PD reads what the gateway's codec writes, and ignores other values", async t => {
+  const settings = { fillRate: 2n ** 63n, burstLimit: -2n }
+  const value = groupCodec.encode({
+    ...defaultGroup,
+    name: 'größe',
+    ruSettings: { ru: { settings: { ...settings, maxTokens: 0.5 }, tokens: 1.5 } },
+    runawaySettings: Uint8Array.of(0xff),
+    backgroundSettings: { jobTypes: ['ddl', 'br'], utilizationLimit: 30n },
+  })
+  const plain = groupCodec.encode({ name: 'plain', backgroundSettings: {} })
+  const others = [value.subarray(0, -1), Uint8Array.of(0x0f), new Uint8Array(), new Uint8Array(20).fill(0x88)]
+  t.strictSame(settingsIn([value, ...others, plain].map(one => ({ value: one }))), [
+    { name: 'größe', ...settings, jobTypes: ['ddl', 'br'] },
+    { name: 'plain', fillRate: 2n ** 31n - 1n, burstLimit: -1n, jobTypes: [] },
+  ])
+})
 
 t.test("stores follow TiDB's rules for background requests and priorities", async t => {
   const background = [

@@ -7,7 +7,7 @@ import type {
   TokenBucketRequest,
 } from '../../kvproto/generated/resource_manager.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { unlimited } from '../../kvproto/resource-groups.js'
+import { unlimited } from '../../kvproto/group-settings.js'
 import type { Responses } from '../../wire/messages.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { StreamCalls } from '../grpc/call.js'
