@@ -88,6 +88,8 @@ class Controller {
     const consumed = this.#consumed - this.#reported.units
     this.#reported = { units: this.#consumed, atMs: nowMs }
     if (bucket === undefined) return
+    for (let copy = 1; copy < this.group.copies; copy++)
+      bucket.request(this.id, { wanted, consumed }, { rate, burst: rate }, nowMs)
     const { tokens, trickleMs, burst } = bucket.request(this.id, { wanted, consumed }, { rate, burst: rate }, nowMs)
     const leftover = (limiter.rate * Math.max(0, this.#deadlineMs - nowMs)) / 1_000
     this.#limiter = { tokens: limiter.tokens, rate: ((tokens + leftover) * 1_000) / trickleMs, burst }
@@ -101,6 +103,8 @@ class Controller {
 class Group {
   /** undefined: PD has no leader. */
   bucket: TokenBucket | undefined = new TokenBucket()
+  /** How often PD gets each request. The client receives only the last response. */
+  copies = 1
   clients: Controller[]
   #nowMs = 0
 
@@ -167,14 +171,12 @@ t.test('the share of a server that has crashed passes to the others within secon
 })
 
 for (const periodMs of [700, 3_000, 8_000, 25_000]) {
-  t.test(`load that moves to another server every ${periodMs} ms stays within the limit`, async t => {
+  t.test(`load that moves to another server every ${periodMs} ms gets the limit`, async t => {
     const loads = [0, 1, 2].map(at => ({ ...busy, isActive: (ms: number) => Math.floor(ms / periodMs) % 3 === at }))
     const group = new Group(1_000, loads)
     group.run(30)
     const rate = sum(group.run(150))
-    t.ok(rate <= 1.05, `${rate} of the limit`)
-    // For 2.5 s after each move, PD cannot tell that the previous server has stopped, and sets its half aside.
-    t.ok(rate >= 0.95 - 0.5 * Math.min(1, 2_500 / periodMs), `${rate} of the limit`)
+    t.ok(rate >= 0.9 && rate <= 1.05, `${rate} of the limit`)
   })
 }
 
@@ -187,6 +189,16 @@ t.test('the limit holds through elections, although each leader starts without a
     group.bucket = new TokenBucket()
     near(t, [sum(group.run(20))], [1], 0.1)
   }
+})
+
+t.test('requests that a PD member repeats after a timeout do not lower the rate', async t => {
+  const group = new Group(500, [busy, busy])
+  group.run(20)
+  group.copies = 2
+  near(t, [sum(group.run(3))], [1], 0.15)
+  group.copies = 1
+  near(t, [sum(group.run(20))], [1], 0.1)
+  t.equal(sum(group.clients.map(({ refused }) => refused)), 0)
 })
 
 t.test('a changed limit applies within seconds', async t => {
@@ -203,6 +215,6 @@ t.test('false reports and countless clients leave every grant positive and bound
   const [bucket, limit] = [new TokenBucket(), { rate: 100, burst: 100 }]
   const huge = { wanted: Number.MAX_SAFE_INTEGER, consumed: Number.MAX_SAFE_INTEGER }
   const grants = Array.from({ length: clientsPerGroupMax + 10 }, (_, at) => bucket.request(`${at}`, huge, limit, at))
-  t.ok(grants.every(({ tokens, burst }) => tokens >= 125 / clientsPerGroupMax - 1e-9 && tokens <= 125 && burst >= 1))
-  t.same(bucket.request('later', huge, limit, 60_000), { tokens: 125, trickleMs: 1_250, burst: 100 })
+  t.ok(grants.every(({ tokens, burst }) => tokens >= 0.1 / clientsPerGroupMax - 1e-12 && tokens <= 0.1 && burst >= 1))
+  t.same(bucket.request('later', huge, limit, 60_000), { tokens: 0.1, trickleMs: 1, burst: 100 })
 })

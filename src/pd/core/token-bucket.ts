@@ -25,7 +25,7 @@ export interface TokenDemand {
 }
 
 export interface TokenGrant {
-  /** The client spreads these over `trickleMs`, together with what is left of its previous grant. */
+  /** The client's rate is these over `trickleMs`. */
   readonly tokens: number
   readonly trickleMs: number
   /** The capacity of its local bucket. At least 1, because 0 means unlimited. */
@@ -41,8 +41,13 @@ const controller = {
   amplification: 1.1,
 } as const
 
-/** The shortest trickle that the controller waits out. After it, a client that is out of tokens sends its next request at once. */
-const trickleMs = 1_250
+/**
+ * The controller keeps a grant's rate after its trickle, but adds what is left of a trickle to the next grant. PD cannot know that rest,
+ * because a response may be late or lost. So the trickle is too short to leave any, and each grant stands for itself.
+ */
+const trickleMs = 1
+/** A client that is out of tokens reports again after 625 ms. If all its requests are waiting, it does so at its next check. */
+const throttledReportMs = { least: 625, most: 1_625, slack: 250 } as const
 /** A client that has been silent for longer has missed a report. */
 const silentMsMax = 30_000
 /** Beyond this, the client that has been silent for longest is forgotten. */
@@ -99,23 +104,24 @@ export class TokenBucket {
     const groupRate = this.#charge(Math.min(drawn, lastRate * controller.periodSeconds), limit.rate, nowMs)
 
     const others = [...this.#clients.values()].map(client => demandOf(client, nowMs))
-    const leftover = (lastRate * Math.max(0, trickleMs - elapsedMs)) / 1_000
-    const tokens = Math.max(0, (fairShare(groupRate, others) * trickleMs) / 1_000 - leftover)
+    const rate = fairShare(groupRate, others)
     const burst = Math.max(1, Math.floor(limit.burst / (others.length + 1)))
     // `wanted` follows the last seconds more closely, but the client subtracts the tokens that it holds, which are at most `burst`.
     const wantedRate = (wanted || burst) / controller.amplification / controller.periodSeconds
     const drawnRate = (drawn * 1_000) / Math.max(1, elapsedMs)
     // Only a client that is out of tokens reports before its period is over.
     const isThrottled = elapsedMs < 1_000 * (controller.periodSeconds - 1)
+    const { least, most, slack } = throttledReportMs
+    const nextReportMs = Math.min(most, Math.max(least, elapsedMs)) + slack
     this.#clients.set(id, {
       atMs: nowMs,
-      rate: ((tokens + leftover) * 1_000) / trickleMs,
+      rate,
       // The client fails a request that would wait for longer, so a higher figure is a false report.
       deficit: Math.min(owed - drawn, limit.burst + (limit.rate * silentMsMax) / 1_000),
       demand: wanted > 0 ? Math.max(drawnRate, wantedRate) : Math.min(drawnRate, wantedRate),
-      dueAtMs: nowMs + (isThrottled ? 2 * trickleMs : 1_000 * (controller.periodSeconds + 1)),
+      dueAtMs: nowMs + (isThrottled ? nextReportMs : 1_000 * (controller.periodSeconds + 1)),
     })
-    return { tokens, trickleMs, burst }
+    return { tokens: (rate * trickleMs) / 1_000, trickleMs, burst }
   }
 
   /** @returns the rate that the clients share from now on: the limit, or down to half of it while the group is in debt */
