@@ -9,7 +9,6 @@ import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import {
-  mayBeBase,
   groupFolder,
   groupOf,
   groupSize,
@@ -24,7 +23,7 @@ import { listBackups, manifestPath, nameOf, planPath } from './catalog.js'
 import type { Summary } from './catalog.js'
 import { BackupError } from './errors.js'
 import { checkOneCluster } from './location.js'
-import { isRestorable, logAt, logCheckFolder, readLogs, timeText } from './log/intervals.js'
+import { isRestorable, isUnlisted, logAt, logCheckFolder, readLogs, timeText } from './log/intervals.js'
 import type { Log } from './log/intervals.js'
 import type { LogFolder } from './log/log-folder.js'
 import { restorableOf } from './log/restorable.js'
@@ -149,13 +148,6 @@ function mayBeContinued({ name, log: named }: Summary, state: LocationState): bo
   return log === undefined ? named !== undefined || hasHadLog : !hasEnded(log, state)
 }
 
-/** Whether the backup was taken beside the log, by another cluster than the one that has continued it. */
-const isOfClone = ({ log, ts }: Summary, { folder, checkpoint }: Log): boolean =>
-  log === folder.name &&
-  ts !== undefined &&
-  BigInt(ts) <= (checkpoint?.checkpointTs ?? 0n) &&
-  !mayBeBase(checkpoint?.bases, BigInt(ts) as Ts)
-
 /** The names of the backups that are in the period, or that a point of it may need. */
 function keptBackups(state: LocationState): Set<string> {
   const { backups, logs, cutTs } = state
@@ -168,9 +160,10 @@ function keptBackups(state: LocationState): Set<string> {
   }
   for (const backup of backups.filter(({ name }) => name < nameOf(cutTs)).reverse()) {
     // It is no base, so the log needs an earlier backup once it advances again.
-    if (backup.isAheadOfLog === true || logs.some(log => isOfClone(backup, log))) continue
+    if (backup.isAheadOfLog === true) continue
     if (mayBeContinued(backup, state)) kept.add(backup.name)
-    if (backup.status === 'complete') break
+    // An unlisted backup is kept together with an earlier one, because only a missing checkpoint file could tell which is the base.
+    if (backup.status === 'complete' && !logs.some(log => isUnlisted(backup, log))) break
   }
   for (let at = backups.length - 1; at > 0; at--) {
     const { name, status, base } = backups[at]!

@@ -3,7 +3,7 @@ import type { Ts } from '../common/ids.js'
 import { chainOf, listBackups, summaryOf, verifyChain } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
-import { isRestorable, logAt, logCheckFolder, logFoldersOf, readLogs, timeText } from './log/intervals.js'
+import { isRestorable, isUnlisted, logAt, logCheckFolder, logFoldersOf, readLogs, timeText } from './log/intervals.js'
 import type { Log, RestorableLog } from './log/intervals.js'
 import { plainBytesOf } from './log/replay.js'
 import type { BackupStorage } from './storage/api.js'
@@ -82,6 +82,11 @@ export async function verifyLocation(
     } else if (checkpoint !== undefined && BigInt(lastBeside?.ts ?? 0) > checkpoint.checkpointTs)
       warnings.push(
         `${folder.name} ends before backup ${lastBeside!.name}: it is behind, or a checkpoint file is missing`,
+      )
+    for (const one of inScope.filter(backup => isUnlisted(backup, log)))
+      warnings.push(
+        `backup ${one.name} is not a base, because the checkpoint of ${folder.name} does not list it: a checkpoint file is ` +
+          'missing, or a copy of the cluster has written to the log. Put the file back, or take a new base',
       )
     if (name !== undefined && !log.bases.some(base => base.name === name)) {
       if (lastBeside !== undefined && checkpoint === undefined) fail(text, damage)

@@ -267,6 +267,20 @@ await t.test('prune keeps the last base of a stalled log, because the backups si
   t.match(await summaryOf(storage), { status: 'restorable', fromTs: String(at(30)), toTs: String(at(40)) })
 })
 
+await t.test(
+  'a backup that the checkpoint does not list is reported, and prune keeps it and the base before it',
+  async t => {
+    const storage = whole.without(/checkpoints/)
+    const { checkpoint } = (await logsOf(whole))[0]!
+    // A store wrote it while the backup of second 15 was running. The later checkpoints are away.
+    const stale = { ...checkpoint!, checkpointTs: at(17), bases: ['0', String(at(5))] }
+    await storage.write(`${logName}/checkpoints/3.json`, encodeCheckpoint(stale, logCodec))
+    const { warnings } = await verifyLocation(storage, nameOf(at(15)), { concurrency: 8, bytesPerSecond: 0 })
+    t.match(warnings, [`backup ${nameOf(at(15))} is not a base`])
+    t.same((await pruneTo(storage, 20)).backups, [])
+  },
+)
+
 await t.test('a checkpoint from before a base is neither approved nor taken for the latest point', async t => {
   const storage = whole.without(/checkpoints\/1/)
   for (const name of [undefined, nameOf(at(30))])

@@ -63,6 +63,17 @@ export async function readLogs(storage: BackupStorage, backups: readonly Summary
   return logs
 }
 
+/**
+ * Whether the log has passed a backup that was taken beside it, and does not list it. Either the backup is of another cluster than the one
+ * that has continued the log, or the checkpoint was written during the backup and the later ones are missing.
+ */
+export const isUnlisted = ({ log, ts, isAheadOfLog }: Summary, { folder, checkpoint }: Log): boolean =>
+  log === folder.name &&
+  isAheadOfLog !== true &&
+  ts !== undefined &&
+  BigInt(ts) <= (checkpoint?.checkpointTs ?? 0n) &&
+  !mayBeBase(checkpoint?.bases, BigInt(ts) as Ts)
+
 /** An interval's bounds, as decimal timestamps and as UTC times. */
 export type IntervalText = Readonly<Record<'fromTs' | 'toTs' | 'from' | 'to', string>>
 
