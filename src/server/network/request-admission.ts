@@ -124,7 +124,8 @@ export class RequestAdmission {
     refuse: Ticket['refuse'],
   ): Ticket {
     const control = this.#control()
-    const hints = rpc.hints?.read(control.isEnforced)
+    // TiDB has an admin certificate. Any other client could multiply its share by inventing groups, or claim the highest priority.
+    const hints = rpc.hints?.read(control.isEnforced && (rpc.identity?.role ?? 'admin') === 'admin')
     const group = hints?.group ?? ''
     const isLow =
       kind.priority === 'background' ||

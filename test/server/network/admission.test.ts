@@ -5,6 +5,7 @@ import { utf8 } from '../../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import { ok } from '../../../src/common/result.js'
+import type { Identity } from '../../../src/common/roles.js'
 import type { CoprocessorRequest, CoprocessorResult } from '../../../src/coprocessor/api.js'
 import { wireKey } from '../../../src/rawkv/codec.js'
 import { RequestAdmission } from '../../../src/server/network/request-admission.js'
@@ -67,7 +68,7 @@ class Server {
     const request = { context, key, keys: [key], ...load.fields?.() } as unknown as Requests[RpcName]
     const read = (withGroup: boolean): ReadHints => ({
       ...{ isRetry: false, busyThresholdMs: 0, group: '', priority: 0, source: '', ...hints },
-      ...(!withGroup && { group: '', source: '' }),
+      ...(!withGroup && { group: '', source: '', priority: 0 }),
     })
     this.env.post(0, () => {
       const rpc = { ...this.rpc(), ...(hints && { protocol: 'kvproto' as const, hints: { hasStarted: false, read } }) }
@@ -234,6 +235,9 @@ t.test('keyspaces, groups and connections share a server', async t => {
     [180, 20],
   )
   t.same(ratesOf(floods, enforced), [190, 10])
+  const tenant = { keyspace: 1, rpc: { identity: { role: 'read-write' } as Identity } }
+  const invented = ['a', 'b'].map(name => [400, { ...group(name, 16), ...tenant }] as const)
+  t.equal(ratesOf([[400, {}], ...invented], enforced)[0], 100, 'only an admin certificate names groups')
   t.ok(
     ratesOf([
       [800, group('a', 1)],
