@@ -1,56 +1,16 @@
 /**
- * The section `[grants]` of the topology. Grants are PD's state, not files on hosts, so `deploy` compares them with the running cluster.
+ * Applies the topology's `[grants]`. Grants are PD's state, not files on hosts, so `deploy` compares them with the running cluster.
  * That also brings them back after `recover-pd`.
  *
  * The file decides all grants of the names that it has, or that it had at the last deployment. Grants that an operator has made online
  * for other names stay.
  */
-import { grantKeyspaceMistake } from '../../common/cluster/grants.js'
-import type { GrantAccess } from '../../common/tenant.js'
 import { CommandError } from '../output.js'
 import type { StepContext } from './executor.js'
 import type { Extension, ExtensionInput, ExtensionPlan } from './extension.js'
 import type { LiveGrant } from './live-cluster.js'
-import { expected, listOf } from './topology-reader.js'
-import type { Expected, Reader } from './topology-reader.js'
-
-export interface WantedGrant {
-  readonly name: string
-  /** A keyspace's name, or its number. */
-  readonly keyspace: string | number
-  readonly access: GrantAccess
-}
-
-const keyspaceText: Expected<string | number> = [
-  "a keyspace's name or number",
-  (value): value is string | number =>
-    typeof value === 'string'
-      ? /^\w[\w-]*$/.test(value)
-      : Number.isInteger(value) && Number(value) >= 0 && grantKeyspaceMistake(Number(value)) === undefined,
-]
-
-/** @param withRoles  the names of the certificates that have a role */
-export function readGrants(reader: Reader, withRoles: readonly string[], tls: boolean): WantedGrant[] {
-  const names = [...new Set(reader.keysUnder('grants').map(key => key.replace(/\..*/, '')))]
-  if (names.length > 0 && !tls) reader.report('[grants] needs tls = true, because a grant is for a certificate')
-  return names.flatMap(name => {
-    const [about, isName] = expected.client
-    if (withRoles.includes(name)) reader.report(`the certificate ${name} has a role, which a grant cannot limit`)
-    if (!isName(name)) reader.report(`[grants]: ${String(name)} must be ${about}`)
-    const grants = (['read-write', 'read-only'] as const).flatMap(access =>
-      (reader.take(`grants.${name}.${access}`, listOf(keyspaceText)) ?? []).map(keyspace => ({
-        name,
-        keyspace,
-        access,
-      })),
-    )
-    if (new Set(grants.map(({ keyspace }) => keyspace)).size < grants.length)
-      reader.report(`[grants]: ${name} has a keyspace in both read-write and read-only`)
-    return grants
-  })
-}
-
-export const tenantsOf = (grants: readonly WantedGrant[]): string[] => [...new Set(grants.map(({ name }) => name))]
+import { tenantsOf } from './topology-grants.js'
+import type { WantedGrant } from './topology-grants.js'
 
 const isFor = (wanted: WantedGrant, live: LiveGrant): boolean =>
   wanted.name === live.name && (wanted.keyspace === live.keyspace || wanted.keyspace === live.keyspaceName)

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Role } from '../../common/roles.js'
 import type { AccessList } from '../../server/network/access-list.js'
-import { tenantsOf } from './grants.js'
+import { tenantsOf } from './topology-grants.js'
 import { addonCertificates, instanceOf } from './layout.js'
 import type { Topology } from './topology.js'
 

@@ -1,4 +1,4 @@
-/** Grants: the registry's table `grants`. An entry's key is a keyspace's number, a space and a certificate's name; its value is the access. */
+/** Grants: the registry's table `grants`. A key is a keyspace's number, a space and a certificate's name. The value is the access. */
 import { Tenant } from '../tenant.js'
 import type { GrantAccess } from '../tenant.js'
 import type { Registry, RegistryChange } from './registry.js'

@@ -4,7 +4,7 @@ import type { PdClient } from '../../pd/api.js'
 import type { GcBarrier, GcStatus } from '../../wire/messages.js'
 import type { PDService } from '../../kvproto/generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
-import type { UnaryCalls } from '../grpc/grpc-server.js'
+import type { UnaryCalls } from '../grpc/call.js'
 import { pdCall } from './pd-calls.js'
 
 type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafePoint'
