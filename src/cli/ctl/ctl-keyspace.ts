@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { ClusterLink } from '../../backup/cluster-link.js'
+import type * as removal from '../../backup/remove-keyspace.js'
 import { findKeyspace, keyspacePages } from '../../client/keyspace-names.js'
 import { keyspaceIdMax } from '../../common/cluster/keyspaces.js'
 import { bytesText } from '../../common/metrics/number-text.js'
@@ -31,7 +32,7 @@ interface RemoveOptions {
 /** Loads the backup module only when it is needed, because no other `ctl` command uses it. */
 async function onLink<T>(
   command: Command,
-  run: (link: ClusterLink, tools: typeof import('../../backup/remove-keyspace.js'), options: CtlOptions) => Promise<T>,
+  run: (link: ClusterLink, tools: typeof removal, options: CtlOptions) => Promise<T>,
 ): Promise<T> {
   const options = command.optsWithGlobals<CtlOptions>()
   const [{ withLink }, tools] = [await import('../backup/link.js'), await import('../../backup/remove-keyspace.js')]

@@ -87,6 +87,7 @@ export function keyspaceOfEntry(key: string, value: string | undefined): Keyspac
   const [name, number, createdAt, stateChangedAt, config] = parsed.value as unknown[]
   const state = typeof number === 'number' ? keyspaceStates[number] : undefined
   const isValid =
+    Number(key) <= keyspaceIdMax &&
     typeof name === 'string' &&
     [createdAt, stateChangedAt].every(time => Number.isSafeInteger(time) && Number(time) >= 0) &&
     isObject(config) &&
