@@ -33,7 +33,7 @@ function configured(before: Keyspace['config'], change: Change): Result<Keyspace
 
 function nameProblem(name: string): string | undefined {
   if (!/^[-\w]+$/.test(name) || name.length > nameLengthMax)
-    return `a keyspace's name has 1 to ${nameLengthMax} letters, digits, "-" and "_", which ${JSON.stringify(name.substring(0, 80))} has not`
+    return `the name ${JSON.stringify(name.substring(0, 80))} is not valid: use 1 to ${nameLengthMax} letters, digits, "-" and "_"`
   return /^-?\d+$/.test(name) ? `the name "${name}" could be mistaken for a keyspace's number: add a letter` : undefined
 }
 

@@ -292,27 +292,7 @@ export class StoreAssembly {
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
     })
-    const checks = (this.#checks = new RegionChecks({
-      env,
-      storeId: identity.storeId,
-      checks: store.checks,
-      channelTo: to => directory.requestChannel(to),
-    }))
-    this.#closers.add(() => {
-      checks.close()
-    })
-    const badRecords = new BadRecords({
-      env,
-      storeId: identity.storeId,
-      store,
-      channelTo: to => directory.requestChannel(to),
-    })
-    store.checks.onPending(
-      automaticChecks({ env, store, digests: checks, channelTo: to => directory.requestChannel(to) }),
-    )
-    store.checks.onBadRecord(suspect => {
-      badRecords.examine(suspect)
-    })
+    const checks = this.#openChecks(identity.storeId, store, directory)
     const handlers = {
       ...storeHandlers(store, serviceEnv, this.txns, clock),
       ...this.#v1.watching(this.txns.handlers),
@@ -340,6 +320,32 @@ export class StoreAssembly {
     onServing?.()
     // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
     if (firstRegion !== undefined) await keeper.save(identity, undefined)
+  }
+
+  #openChecks(storeId: StoreId, store: StoreApi, directory: StoreDirectory): RegionChecks {
+    const { env } = this.#place
+    const checks = (this.#checks = new RegionChecks({
+      env,
+      storeId,
+      checks: store.checks,
+      channelTo: to => directory.requestChannel(to),
+    }))
+    this.#closers.add(() => {
+      checks.close()
+    })
+    const badRecords = new BadRecords({
+      env,
+      storeId,
+      store,
+      channelTo: to => directory.requestChannel(to),
+    })
+    store.checks.onPending(
+      automaticChecks({ env, store, digests: checks, channelTo: to => directory.requestChannel(to) }),
+    )
+    store.checks.onBadRecord(suspect => {
+      badRecords.examine(suspect)
+    })
+    return checks
   }
 
   #lazyLink(env: Env, pd: PdClient): () => ClusterLink {
