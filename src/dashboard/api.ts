@@ -43,6 +43,20 @@ export interface StoreRow extends StoreStatus {
   /** The restarts and crashes that the event history holds. */
   readonly restarts?: number
   readonly crashes?: number
+  /** The CPU and memory use of its process. Absent unless it was polled twice within the last minute. */
+  readonly process?: NonNullable<NodeStats['process']> | undefined
+  /** `partly`: files from before are still plaintext. Absent if the store does not report it, as before release 0.6.0. */
+  readonly encryption?: 'on' | 'partly' | 'off' | undefined
+}
+
+export interface TidbRow {
+  /** That of its SQL port. */
+  readonly address: string
+  readonly isRunning: boolean
+  readonly keyspace: number | null
+  readonly version: string
+  /** By its own clock. */
+  readonly startedAtMs: number | null
 }
 
 export interface MemberRow {
@@ -154,6 +168,8 @@ export interface Overview {
   readonly underReplicatedRegions: number
   readonly members: readonly MemberRow[]
   readonly stores: readonly StoreRow[]
+  /** Up to 64 TiDB servers that have registered. Absent if the PD leader runs an older release. */
+  readonly tidbServers?: readonly TidbRow[]
   /** The status of each node. Absent if no store belongs to a `karst node`, or the PD leader runs an older release. */
   readonly nodes?: readonly NodeStatus[]
   /** Round-trip times and traffic between zones. Absent if the PD leader runs an older release. */

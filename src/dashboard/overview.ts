@@ -14,6 +14,7 @@ import { allEvents, countsByStore } from './history.js'
 import { keyLabel, rangeLabel } from './key-label.js'
 import { ageOf, rowsMax } from './store-probe.js'
 import type { DashboardPort, Survey } from './survey.js'
+import { tidbServersOf } from './tidb-servers.js'
 
 const operatorsMax = 20
 
@@ -59,6 +60,7 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
     underReplicatedRegions: availability.underReplicated,
     members,
     stores,
+    tidbServers: tidbServersOf(port.pd.state.etcd.history),
     hottest: hottest(leadership, silentStores),
     ...(leadership.nodes.hasIds && { nodes }),
     maintenance: nodes.filter(({ state }) => state === 'maintenance').map(({ name }) => name),
@@ -114,7 +116,14 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
     silentMs: health.silentMs,
     reportedLeaders: health.stats.leaderCount,
     served: served ?? null,
+    process: survey.probes.get(status.storeId)?.process,
+    encryption: encryptionOf(health),
   }
+}
+
+function encryptionOf({ stats: { conditions = [] } }: StoreHealth): StoreRow['encryption'] {
+  const has = (kind: string): boolean => conditions.some(one => one.kind === kind)
+  return has('plaintext-left') ? 'partly' : has('encrypted') ? 'on' : has('plaintext') ? 'off' : undefined
 }
 
 function conditionOf({ leadership, probes }: Survey, { storeId, liveness }: StoreHealth): string {

@@ -10,7 +10,8 @@ import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.j
 import type { StoreVitals } from '../wire/latency-messages.js'
 import { coprocessorRates, outcomesSince, perSecond } from './activity.js'
 import type { CoprocessorRates, Outcomes, Sample } from './activity.js'
-import type { LockWaitRow, SlowRow, TxnAge } from './api.js'
+import type { LockWaitRow, SlowRow, StoreRow, TxnAge } from './api.js'
+import { rounded } from './format.js'
 import { keyLabel } from './key-label.js'
 
 export type StoreChannel = Pick<RpcChannel, 'call' | 'close'>
@@ -20,6 +21,8 @@ export const rowsMax = 8
 /** How long to wait for a store's response, as in `karst ctl status`. */
 export const responseMsMax = 1_500
 export const slowWithinMs = 300_000
+/** CPU and memory use count as current if both of their samples are this recent. */
+const processMsMax = 60_000
 
 /**
  * Classifies requests as reads or writes. Those that may wait for a lock are neither, because their latency says nothing about the store.
@@ -48,6 +51,7 @@ export class StoreProbe {
   #channel: StoreChannel | undefined
   #last: { readonly sample: Sample; readonly atMs: number; idleAtMs: number } | undefined
   #slowest: { readonly rows: readonly SlowRow[]; readonly atMs: number } = { rows: [], atMs: 0 }
+  #process: { readonly use: StoreRow['process']; readonly sinceMs: number } | undefined
   /** When the store was last polled, on the timestamp clock. It orders the polling rotation. */
   polledAtMs = -Infinity
   isResponsive = true
@@ -72,12 +76,19 @@ export class StoreProbe {
       .filter(row => row.msAgo <= slowWithinMs)
   }
 
+  get process(): StoreRow['process'] {
+    return this.#process && this.#clock.monotonicMs() - this.#process.sinceMs <= processMsMax
+      ? this.#process.use
+      : undefined
+  }
+
   /** @returns what the store has served since its last response, or undefined if that is unknown */
   async pollLatencies(): Promise<Pair<Outcomes> | undefined> {
     const sample = await this.#call('StoreVitals', { slowMax: rowsMax, slowWithinMs })
     const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
     this.feeds = sample?.feeds
     this.rates = undefined
+    this.#process = sample && last && { use: processUse(sample, last.sample), sinceMs: last.atMs }
     // Restart from this sample. After a gap, the difference would be an average over the gap and not a current rate.
     this.#last = sample && { sample, atMs, idleAtMs: atMs }
     if (sample === undefined) return undefined
@@ -153,6 +164,17 @@ export class StoreProbe {
   disconnect(): void {
     this.#channel?.close()
     this.#channel = undefined
+  }
+}
+
+function processUse({ process, uptimeMs }: Sample, before: Sample): StoreRow['process'] {
+  if (process === undefined || before.process === undefined || uptimeMs <= before.uptimeMs) return undefined
+  const { cores, residentBytes, memoryBytes, cpuMs } = process
+  return {
+    cores,
+    residentBytes,
+    memoryBytes,
+    coresBusy: rounded(Math.max(0, cpuMs - before.process.cpuMs) / (uptimeMs - before.uptimeMs)),
   }
 }
 

@@ -55,6 +55,35 @@ t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both v
   )
 })
 
+t.test('TiDB servers are listed from their etcd keys, whatever those hold', async t => {
+  const board = await boardOf(3, 3)
+  const { etcd } = board.model.pd.state
+  const info = '{"version":"v8.5.0","ip":"10.0.0.6","status_port":10080,"start_timestamp":1700000000}'
+  for (const [key, value] of Object.entries({
+    '/topology/tidb/10.0.0.5:4000/info': 'null',
+    '/topology/tidb/10.0.0.6:4000/info': info,
+    '/topology/tidb/10.0.0.6:4000/ttl': '1',
+    '/keyspaces/tidb/7/topology/tidb/[fd00::1]:4000/info': '{"version":3',
+    '/keyspaces/tidb/7/topology/tidb/[fd00::1]:4000/ttl': '1',
+    '/keyspaces/tidb/7/tidb/server/info': info,
+  })) {
+    const requestPut = {
+      key: utf8(key),
+      value: utf8(value),
+      lease: 0n,
+      prevKv: false,
+      ignoreValue: false,
+      ignoreLease: false,
+    }
+    etcd.txn({ compare: [], success: [{ requestPut }], failure: [] })
+  }
+  t.same((await board.ask('overview')).tidbServers, [
+    { address: '10.0.0.6:4000', isRunning: true, keyspace: null, version: 'v8.5.0', startedAtMs: 1.7e12 },
+    { address: '[fd00::1]:4000', isRunning: true, keyspace: 7, version: '', startedAtMs: null },
+    { address: '10.0.0.5:4000', isRunning: false, keyspace: null, version: '', startedAtMs: null },
+  ])
+})
+
 t.test('idle stores are polled only for viewers, busy ones also for the history; viewers share one poll', async t => {
   const board = await boardOf(3, 30)
   await board.run(60)

@@ -1,4 +1,4 @@
-/** The page of one host: its stores, disks, version and restarts. */
+/** The page of one host: its stores, disks, version, restarts, CPU, memory and encryption. */
 import { diskLabel } from '../../common/cluster/nodes.js'
 import type { StoreRow } from '../api.js'
 import { bytesText, hostsOf, isSilent, leadersOf, plural, printable, uptimeText } from '../format.js'
@@ -56,12 +56,44 @@ export function HostPage({ name }: { readonly name: string }) {
               value={hasHistory ? sum(stores, store => store.restarts) : '–'}
               note="of its stores, in the history"
             />
+            <Resources stores={responding} />
           </dl>
         )}
       </section>
       {host && <HostStores stores={stores} />}
       {host && <Disks stores={stores} />}
       <History node={name} storeIds={stores.map(store => store.storeId)} />
+    </>
+  )
+}
+
+const encryptionNotes = { on: 'at rest', partly: 'plaintext is left', off: 'data is plaintext' }
+
+/** A sum is shown only if it covers every store that responds. */
+function Resources({ stores }: { readonly stores: readonly StoreRow[] }) {
+  const machine = stores.every(store => store.process !== undefined) ? stores[0]?.process : undefined
+  const states = [...new Set(stores.map(store => store.encryption))]
+  const encryption = states.includes(undefined) ? undefined : states.length > 1 ? 'partly' : states[0]
+  return (
+    <>
+      <Figure
+        name="CPU"
+        value={
+          machine ? `${Math.round((100 * sum(stores, store => store.process?.coresBusy)) / machine.cores)} %` : '–'
+        }
+        note={machine ? `of ${plural(machine.cores, 'core')}, by its stores` : ''}
+      />
+      <Figure
+        name="Memory"
+        value={machine ? bytesText(sum(stores, store => store.process?.residentBytes)) : '–'}
+        note={machine ? `of ${bytesText(machine.memoryBytes)}, by its stores` : ''}
+      />
+      <Figure
+        name="Encryption"
+        value={encryption ?? '–'}
+        note={encryption ? encryptionNotes[encryption] : ''}
+        tone={encryption === 'partly' && 'warn'}
+      />
     </>
   )
 }

@@ -1,10 +1,10 @@
 import { useState } from 'preact/hooks'
 import type { Action, Fault, StoreRow } from '../api.js'
-import { hostsOf, isSilent, leadersOf, plainHostOf, plural, printable } from '../format.js'
+import { hostsOf, isSilent, leadersOf, plainHostOf, plural, printable, uptimeText } from '../format.js'
 import { Badge, Bar, colourOf, HostLink, Link, Panel, toneOf, usePage } from './parts.js'
 
 const help =
-  'PD members, and stores by zone and node. Each has its own page. "No answer" means that the last probe failed. PD marks ' +
+  'PD members, TiDB servers, and stores by zone and node. Members and stores have pages. "No answer" means that the last probe failed. PD marks ' +
   'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
 /** With more stores than this, the topology shows only their names. */
@@ -42,6 +42,7 @@ export function Topology() {
           </li>
         ))}
       </ul>
+      <TidbServers />
       <div class={stores.length > cardsMax ? 'zones many' : 'zones'}>
         {grouped(stores, store => store.zone ?? store.labels.zone ?? '').map(([zone, inZone]) => (
           <div class="zone" key={zone}>
@@ -66,6 +67,25 @@ export function Topology() {
         ))}
       </div>
     </Panel>
+  )
+}
+
+function TidbServers() {
+  const { tidbServers = [], atMs } = usePage().overview
+  if (tidbServers.length === 0) return null
+  return (
+    <ul id="tidb-servers" class="members">
+      {tidbServers.map(({ address, isRunning, keyspace, version, startedAtMs }) => {
+        const uptime = isRunning && startedAtMs !== null && `up ${uptimeText(Math.max(0, atMs - startedAtMs))}`
+        const details = [version, keyspace !== null && `keyspace ${keyspace}`, uptime].filter(Boolean)
+        return (
+          <li>
+            TiDB {printable(address)} <span class="muted">{printable(details.join(' · '))}</span>{' '}
+            <Badge word={isRunning ? 'up' : 'stopped'} />
+          </li>
+        )
+      })}
+    </ul>
   )
 }
 
