@@ -8,6 +8,7 @@ import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { EncryptedStorage, FileSealer, isEncryptedFile } from '../../src/backup/storage/encrypted.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { readKeyFile } from '../../src/server/encryption/master-key.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import { filesIn, filesWith, newKeyFile } from '../server/encryption/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -150,4 +151,23 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
   const intact = readFileSync(join(place, path))
   writeFileSync(join(place, path), intact.fill(intact[40]! ^ 1, 40, 41))
   t.match(await keyed('verify'), { code: 'ChecksumMismatch', message: path })
+})
+
+await t.test('a plaintext backup of an encrypted cluster gets a warning', async t => {
+  const cluster = await startCluster({
+    stores: 1,
+    dataDir: join(root, 'encrypted'),
+    storeConfig: {
+      'security.encryption.data-encryption-method': 'aes256-ctr',
+      'security.encryption.master-key.type': 'file',
+      'security.encryption.master-key.path': otherFile,
+    },
+  })
+  t.teardown(() => cluster.close())
+  const { pd } = cluster.client()
+  await waitFor('a heartbeat', patienceMs, async () => (await pd.getHealth()).stores[0]?.stats.conditions?.[0])
+  const create = async (name: string, address: string, ...args: string[]): Promise<unknown> =>
+    (await backupAt(join(root, name), 'create', '--pd', address, ...args)).warnings
+  t.match(await create('warned', cluster.pdAddresses[0]!), [/the cluster is encrypted, but this backup is plaintext/])
+  t.same(await create('sealed', cluster.pdAddresses[0]!, '--key-file', keyFile), [])
 })

@@ -22,7 +22,7 @@ import { parseBytes } from '../../server/config/units.js'
 import { karstVersion } from '../../server/version.js'
 import { addressesOption, durationOption, integerOption } from '../arguments.js'
 import { CommandError, exitCodes, printJson, printLine, printNote, printTable } from '../output.js'
-import { withKey } from './backup-key.js'
+import { plaintextWarnings, withKey } from './backup-key.js'
 import { approvePeriod, periodOption } from './kept-period.js'
 import type { KeptPeriod } from './kept-period.js'
 import type { LinkOptions } from './link.js'
@@ -224,9 +224,16 @@ const create: Action = async (storage, options) => {
     done: ({ name, base, rows }: Created) =>
       `created ${base === undefined ? 'full' : 'incremental'} backup ${name} in ${place}: ${rows} rows`,
   }
-  const created: Created & { readonly checkpointTs?: string } = await withRecordedLink(options, job, link =>
-    working('ranges', options, work => begin(link, storage, { ...work, ...settings }), defaults.createRate),
-  )
+  const created: Created & { readonly checkpointTs?: string } = await withRecordedLink(options, job, async link => {
+    const warnings = options.keyFile === undefined ? await plaintextWarnings(link) : []
+    const result = await working(
+      'ranges',
+      options,
+      work => begin(link, storage, { ...work, ...settings }),
+      defaults.createRate,
+    )
+    return { ...result, warnings: [...result.warnings, ...warnings] }
+  })
   if (options.json) return printJson(created)
   const { name, base, rows, bytes = 0, storedBytes = 0, isResumed } = created
   const what = `${isResumed ? 'resumed and finished' : 'created'} ${base === undefined ? 'full' : 'incremental'} backup ${name}`

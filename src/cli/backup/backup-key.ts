@@ -1,3 +1,4 @@
+import type { ClusterLink } from '../../backup/cluster-link.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { EncryptedStorage } from '../../backup/storage/encrypted.js'
 import { MasterKeyError, readKeyFile } from '../../server/encryption/master-key.js'
@@ -11,4 +12,12 @@ export async function withKey(storage: BackupStorage, keyFile: string | undefine
   } catch (error) {
     throw error instanceof MasterKeyError ? usageError(`--key-file: ${error.message}`) : error
   }
+}
+
+/** For a backup without a key. A PD that cannot report on the stores does not hold it up. */
+export async function plaintextWarnings({ pd }: ClusterLink): Promise<string[]> {
+  const { stores = [] } = (await pd.getHealth().catch(() => undefined)) ?? {}
+  return stores.some(({ stats }) => stats.conditions?.some(({ kind }) => kind === 'encrypted'))
+    ? ['the cluster is encrypted, but this backup is plaintext: use a new location with --key-file']
+    : []
 }

@@ -1,4 +1,5 @@
 /** The extensions of `karst cluster`, in the order in which their steps run. */
+import { encryptionExtension } from './encryption-checks.js'
 import type { Extension } from './extension.js'
 import { copyExtension } from './host-copy.js'
 import { grantsExtension } from './grants.js'
@@ -8,6 +9,7 @@ import { trustExtension } from './trust-steps.js'
 
 /** Withdrawals come after the services, which install the certificates that replace the withdrawn ones. */
 export const extensions: readonly Extension[] = [
+  encryptionExtension,
   daemonsExtension,
   backupExtension,
   trustExtension,

@@ -216,6 +216,9 @@ export async function planRecovery(input: RecoveryInput): Promise<Recovery> {
             "the hosts have no copy of the topology, so it is derived from their files. Add tidb.hosts and each host's ssh again",
           ]
         : []),
+      ...(topology.hosts.some(host => host.addons.includes('tidb'))
+        ? ["no host has root's SQL password. If it is lost too, run `karst cluster reset-sql-password`"]
+        : []),
       ...(isConfirmed
         ? []
         : ['PD does not serve, so it cannot confirm that no host is missing. Name any other host in the command']),

@@ -45,7 +45,7 @@ const pathsIn = (config: string, keys: readonly string[]): string[] =>
   keys.map(key => configuredValue(config, key)).filter(path => typeof path === 'string')
 
 /** The user karst did not exist when the operator put a master key on a new host. No file but a key changes its owner. */
-const adoptKey = (path: string): string =>
+export const adoptKey = (path: string): string =>
   `key=${shellWord(path)}
 if [ -f "$key" ] && [ ! -L "$key" ] && [ "$(stat -c %U "$key")" = root ] && [ "$(wc -c < "$key")" -le 66 ] &&
   grep -Eq '^[0-9a-fA-F]{64}' "$key"; then chown karst "$key"; fi`

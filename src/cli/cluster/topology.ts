@@ -5,6 +5,7 @@ import type { TomlEntry } from '../../server/config/toml.js'
 import { CommandError, exitCodes } from '../output.js'
 import { readGrants } from './topology-grants.js'
 import type { WantedGrant } from './topology-grants.js'
+import { readEncryption } from './encryption-section.js'
 import { addonCertificates, addons, hostPaths, services, slugOf } from './layout.js'
 import type { Addon, Service } from './layout.js'
 import { readBackup, readMonitor, readTidbSettings } from './services/sections.js'
@@ -45,6 +46,8 @@ export interface Topology {
   readonly tidbProgram: string | undefined
   readonly monitor: MonitorSection
   readonly backup: BackupSection | undefined
+  /** The file on the PD hosts whose key encrypts the backups. Undefined: they are plaintext. */
+  readonly backupKey: string | undefined
   readonly hosts: readonly Host[]
 }
 
@@ -111,9 +114,10 @@ export function parseTopology(file: string, source: string): Topology {
   const toml = readToml(source)
   const reader = new Reader(file, toml.entries)
   for (const { text: message, place } of toml.mistakes) reader.report(message, place)
+  const { entries: encryption, backupKey } = readEncryption(reader)
   const shared = {
-    pd: reader.settings('pd', 'pd'),
-    node: reader.settings('node', 'node'),
+    pd: [...encryption, ...reader.settings('pd', 'pd')],
+    node: [...encryption, ...reader.settings('node', 'node')],
     tidb: readTidbSettings(reader, 'tidb.config'),
   }
   const indexes = new Set(reader.keysUnder('host').flatMap(key => /^\d+(?=\.)/.exec(key) ?? []))
@@ -151,6 +155,7 @@ export function parseTopology(file: string, source: string): Topology {
     tidbProgram: reader.take('tidb.program', expected.file),
     monitor: readMonitor(reader),
     backup: readBackup(reader),
+    backupKey,
     hosts,
   }
   reader.reportUnknown()
@@ -224,6 +229,9 @@ read-write = ["app"]
 # s3-region = "eu-west-1"
 # s3-access-key-id = "ID"             # without keys, each host uses its own AWS credentials
 # s3-secret-access-key = "SECRET"
+
+[encryption]                          # at rest, for stores, PD and backups
+# master-key = "/etc/karst/master.key" # 64 hex digits, which you put on each host
 
 [pd]                                  # any key of \`karst pd --config-info json\`
 # replication.isolation-level = "zone"

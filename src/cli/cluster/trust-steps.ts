@@ -123,6 +123,7 @@ function warnOfRemovals({ folder: { state, topology, certificates }, found }: Ex
       ...(topology.hosts.some(({ settings }) => Object.keys(settings.node).some(key => key.includes('.master-key.')))
         ? ['the master key']
         : []),
+      ...(topology.backup === undefined || topology.backupKey === undefined ? [] : ['the key of the backups']),
       ...(topology.backup?.s3Keys === undefined ? [] : ["the backup's S3 keys"]),
     ]
     if (holds.length > 0) found.warn(address, `it may keep ${holds.join(' and ')}: erase the host, or replace them`)

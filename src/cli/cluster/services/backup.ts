@@ -97,7 +97,11 @@ WantedBy=timers.target
   return [
     { path: paths.program, text: packagedText('packaging/cluster/backup-job.mjs') },
     { path: paths.job, text: json(job) },
-    { path: paths.location, text: json(locationOf(backup, [])), isPrivate: true },
+    {
+      path: paths.location,
+      text: json(locationOf(backup, topology.backupKey === undefined ? [] : ['--key-file', topology.backupKey])),
+      isPrivate: true,
+    },
     { path: unitPathOf(name, 'timer'), text: timerText },
     { path: unitPathOf(name), text: serviceText },
   ]
