@@ -1,15 +1,21 @@
 /** The access list of a running cluster: every port, connections that are open, and both directions. */
 import { once } from 'node:events'
-import { rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect as connectHttp2 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { connect as connectTls, createServer } from 'node:tls'
 import t from 'tap'
+import { certificatesIn } from '../../../src/cli/cluster/certificates.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { connect } from '../../../src/server/connection.js'
 import { writeFileDurably } from '../../../src/server/data/files.js'
-import { AccessFile, accessFileName, parseAccessList } from '../../../src/server/network/access-list.js'
+import {
+  AccessFile,
+  accessFileName,
+  parseAccessList,
+  tlsFilesChecksum,
+} from '../../../src/server/network/access-list.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { openNodeEnv } from '../../../src/server/process/node-env.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
@@ -66,6 +72,54 @@ t.test('a withdrawn certificate is refused on every port, and its open connectio
   await until('the failed reload', () => of('security.reload-failed').length === 2)
   t.equal((await http(host, pd, '/status')).status, 401, 'a damaged list readmits nobody')
   t.match((await http(admin, pd, '/metrics')).body, /^karst_tls_reload_failing\S* 1$/m)
+})
+
+t.test('nodes give up their shared name under writes, and report the files that they use', async t => {
+  const live = { ...node, certPath: join(ca.folder, 'live.pem'), keyPath: join(ca.folder, 'live-key.pem') }
+  const install = (from: typeof node): void => {
+    for (const part of ['certPath', 'keyPath'] as const) copyFileSync(from[part], live[part])
+  }
+  const roles = { admin: ['node', 'node-*'] }
+  install(node)
+  publish({ roles })
+  const { log, of } = recordedLog()
+  const cluster = await startCluster({ tls: live, log, pdConfig: roleKeys, storeConfig: roleKeys })
+  t.teardown(() => cluster.close())
+  const client = cluster.client({ tls: writer, timeoutMs: patienceMs })
+  let writes = 0
+  /** Writes until every process reports the files that are on disk. */
+  const settle = (): Promise<unknown> =>
+    waitFor(
+      'the reload',
+      patienceMs,
+      async () => {
+        await client.transact(txn => txn.put(`key/${writes}`, 'value'))
+        writes++
+        const [authorities, own, access] = [live.caPath, live.certPath, path].map(file => readFileSync(file, 'utf8'))
+        const line = new RegExp(
+          `^karst_tls_files_checksum\\S* ${tlsFilesChecksum(certificatesIn(authorities! + own!), access!)}$`,
+          'm',
+        )
+        const addresses = [cluster.pdAddresses[0]!, ...cluster.stores.map(store => store.statusAddress)]
+        const pages = await Promise.all(addresses.map(address => http(admin, address, '/metrics')))
+        return pages.every(({ body }) => line.test(body)) || undefined
+      },
+      400,
+    )
+  await settle()
+  install(host)
+  await settle()
+  publish({ roles, withdrawn: { node: future } })
+  await settle()
+  await settle()
+  t.match(
+    of('security.refused')[0],
+    { reason: /"node" was withdrawn/ },
+    'the connections between the nodes were closed',
+  )
+  t.equal((await http(node, cluster.pdAddresses[0]!, '/status')).status, 401)
+  const last = await client.transact(txn => txn.get(`key/${writes - 1}`))
+  t.equal(Buffer.from(last!).toString(), 'value')
 })
 
 t.test('a node leaves a server whose certificate is withdrawn, and does not return to it', async t => {
