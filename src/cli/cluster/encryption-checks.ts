@@ -80,7 +80,8 @@ function check(found: Findings, topology: Topology, hosts: readonly Surveyed[]):
   }
   if (backupKeys.size > 1)
     problems.push(
-      `the PD hosts have different keys in ${topology.backupKey}, but the backups need one: set encryption.backup-key to a file that is the same on all`,
+      `the PD hosts have different keys in ${topology.backupKey}, but the backups need one: ` +
+        `set encryption.backup-key to a file that is the same on all`,
     )
   if (topology.backup !== undefined && topology.backupKey === undefined && topology.hosts.some(isEncrypted))
     warnings.add(

@@ -2,7 +2,7 @@
  * The steps that change whom the hosts trust, and their part in `deploy`, `upgrade` and `status`.
  *
  * Nothing here restarts a service. Each change first makes the hosts accept what is new, then replaces certificates, and only then
- * refuses what is old. Between the three it waits until every running process reports the new files, so no two hosts ever refuse each other.
+ * refuses what is old. Between the three it waits until every running process reports the new files, so hosts never refuse each other.
  */
 import { tlsFilesChecksum } from '../../server/network/access-list.js'
 import { certificatesIn } from './certificates.js'

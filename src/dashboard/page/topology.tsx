@@ -4,7 +4,8 @@ import { hostsOf, isSilent, leadersOf, plainHostOf, plural, printable, uptimeTex
 import { Badge, Bar, colourOf, HostLink, Link, Panel, toneOf, usePage } from './parts.js'
 
 const help =
-  'PD members, TiDB servers, and stores by zone and node. Members and stores have pages. "No answer" means that the last probe failed. PD marks ' +
+  'PD members, TiDB servers, and stores by zone and node. Members and stores have pages. ' +
+  '"No answer" means that the last probe failed. PD marks ' +
   'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
 /** With more stores than this, the topology shows only their names. */
