@@ -5,6 +5,7 @@ import { err, ok } from '../../common/result.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { CommitRequest } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
+import { unknownChange } from '../../mvcc/last-change.js'
 import { LockType, writeTypeOf } from '../../mvcc/lock.js'
 import type { Lock } from '../../mvcc/lock.js'
 import type { KeyRead } from '../../mvcc/prefetch.js'
@@ -102,7 +103,9 @@ function minCommitTsOf(key: Uint8Array, lock: Lock): Ts {
 }
 
 function writeOf(lock: Lock, commitTs: Ts): ReturnType<typeof newWrite> {
-  const write = newWrite(writeTypeOf(lock.type), lock.startTs, lock.shortValue, lock.lastChange, lock.txnSource)
+  // A faulty client can commit at or below the key's last change. A pointer that does not lead downwards would make readers loop for ever.
+  const lastChange = lock.lastChange.ts < commitTs ? lock.lastChange : unknownChange
+  const write = newWrite(writeTypeOf(lock.type), lock.startTs, lock.shortValue, lastChange, lock.txnSource)
   const hasOverlappedRollback = lock.rollbackTs.includes(commitTs)
   return hasOverlappedRollback ? { ...write, hasOverlappedRollback } : write
 }

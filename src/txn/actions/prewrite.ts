@@ -21,8 +21,10 @@ export interface PrewriteOutcome extends PrewriteResult {
   readonly awaitedTs: Ts
 }
 
+type Prewrite = PrewriteRequest & { readonly isUntrusted?: boolean }
+
 /** The first phase of commit (Percolator §2.2), in all of TiKV's variants. It writes all keys or none. */
-export const prewrite: Action<PrewriteRequest, PrewriteOutcome> = {
+export const prewrite: Action<Prewrite, PrewriteOutcome> = {
   name: 'prewrite',
   reads: ({ mutations, startTs }) =>
     mutations.map(({ key, pessimisticAction }) =>
@@ -54,6 +56,23 @@ export const prewrite: Action<PrewriteRequest, PrewriteOutcome> = {
     const unreportedTs = isAsyncCommit(request) && commitTs === tsZero ? earlierCommitTs(checked.value) : tsZero
     return ok(resultOf(request, commitTs, laterTs(awaitedTsOf(request, keys), unreportedTs)))
   },
+}
+
+/**
+ * A tenant's prewrite. Other clients are trusted to commit above the versions of their keys. A commit at or below one would replace or
+ * reorder history that GC and the backups of all keyspaces rely on, so these locks record the bound, and commit.ts keeps to it.
+ */
+export const untrustedPrewrite: typeof prewrite = {
+  ...prewrite,
+  run: (request, ...rest) => prewrite.run({ ...request, isUntrusted: true }, ...rest),
+}
+
+/** The lowest commit timestamp above the key's versions, or 0 if every commit that the lock accepts is above them. */
+function aboveVersions(request: PrewriteRequest, view: KeyView, { previous }: Free): Ts {
+  // No version is above the forUpdateTs of the key's own pessimistic lock. An earlier prewrite has recorded its bound itself.
+  const newestTs = previous?.forUpdateTs ?? view.newestCommitTs
+  const refusedTs = equalBytes(view.key, request.primary) ? request.forUpdateTs : tsZero
+  return newestTs > laterTs(request.startTs, refusedTs) ? tsNext(newestTs) : tsZero
 }
 
 export const isAsyncCommit = ({ secondaries, tryOnePc }: PrewriteRequest): boolean =>
@@ -168,7 +187,7 @@ const noSecondaries: readonly Uint8Array[] = []
 const noRollbacks: readonly Ts[] = []
 
 function lockOf(
-  request: PrewriteRequest,
+  request: Prewrite,
   mutation: Mutation,
   view: KeyView,
   found: Free,
@@ -177,7 +196,8 @@ function lockOf(
 ): Lock {
   const { previous } = found
   const isAsync = commitTs !== tsZero && !request.tryOnePc
-  const minCommitTs = previous === undefined ? request.minCommitTs : laterTs(request.minCommitTs, previous.minCommitTs)
+  let minCommitTs = previous === undefined ? request.minCommitTs : laterTs(request.minCommitTs, previous.minCommitTs)
+  if (request.isUntrusted === true) minCommitTs = laterTs(minCommitTs, aboveVersions(request, view, found))
   return {
     type: lockTypes[mutation.op],
     primary: request.primary,

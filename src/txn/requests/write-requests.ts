@@ -10,7 +10,7 @@ import type { LockedKey } from '../actions/acquire-pessimistic-lock.js'
 import { commit } from '../actions/commit.js'
 import type { Action } from '../actions/decide.js'
 import { flush } from '../actions/flush.js'
-import { isAsyncCommit, prewrite } from '../actions/prewrite.js'
+import { isAsyncCommit, prewrite, untrustedPrewrite } from '../actions/prewrite.js'
 import type { PrewriteOutcome } from '../actions/prewrite.js'
 import type { Commits } from '../commit/commits.js'
 import { checkKeys } from '../limits.js'
@@ -66,7 +66,8 @@ export class WriteRequests {
       if (onePcCommitTs === tsZero) this.#commits.prewritten.add(request, maxTs)
       return { minCommitTs, onePcCommitTs }
     })
-    this.#write(prewrite, request, rpc, this.#afterPd(request, rpc, done), isCalculated ? adapt : undefined)
+    const action = rpc.identity?.standing === 'tenant' ? untrustedPrewrite : prewrite
+    this.#write(action, request, rpc, this.#afterPd(request, rpc, done), isCalculated ? adapt : undefined)
   }
 
   /**

@@ -12,9 +12,11 @@ import { err } from '../../../src/common/result.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'
 import { userKey } from '../../../src/mvcc/keys.js'
 import { largeLocks } from '../../../src/mvcc/lock-index.js'
+import { lastChangeJumpMin } from '../../../src/mvcc/reader.js'
 import type { ChangeStream, ConsumerKind, SubscribeRequest, Subscription } from '../../../src/txn/stream/api.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import type { Requests } from '../../../src/wire/messages.js'
+import { readAt } from '../model-client.js'
 import { key, put, TxnStores } from '../stores.js'
 import { Consumer, nameOf, textOf } from './consumer.js'
 import type { Received } from './consumer.js'
@@ -424,6 +426,30 @@ for (const how of ['KvCommit', 'KvResolveLock'] as const) {
     t.match([resumed!.error, fresh!.error === undefined], [{ kind: 'gap' }, true])
   })
 }
+
+scenario('a Lock record that is committed at or below its last change does not send readers upwards', (t, world) => {
+  const [first, second, below] = [world.now(), world.now(), world.now()]
+  const { commitTs: changed } = world.write([put('a', 'later')])
+  const lock = [put('a', '', { op: 'Lock' })]
+  for (let count = 0; count < lastChangeJumpMin; count++) world.write(lock)
+  for (const [startTs, commitTs] of [
+    [first, below],
+    [second, changed],
+  ] as const) {
+    world.prewrite(lock, { skipConstraintCheck: true }, startTs)
+    world.must('KvCommit', { keys: [key('a')], startTs, commitTs })
+    const { rows } = world.must('KvScan', {
+      at: readAt(commitTs),
+      ...between('a', 'b'),
+      isReverse: false,
+      rowsMax: 10,
+      keysOnly: false,
+      sampleStep: 0,
+    })
+    // The second read would never end.
+    if (!t.equal(rows.unpack().length, 0)) return
+  }
+})
 
 scenario('a commit below the position of a watch fails the watch', (t, world) => {
   const [startTs, commitTs] = [world.now(), world.now()]
