@@ -59,6 +59,8 @@ export interface TxnPorts {
   readonly historySinceMs?: () => number | undefined
   /** Absent: there are none. */
   readonly rewinds?: KnownRewinds
+  /** Whether the keyspace of an engine key has a grant. Absent: none has. */
+  readonly isGranted?: (engineKey: Uint8Array) => boolean
   readonly leaderLocks?: LeaderLockLimits
   /** The memory for watches. Absent: the default. */
   readonly watchBytes?: number | undefined
@@ -102,7 +104,7 @@ export function openTxns(ports: TxnPorts): Txns {
   const fresh = new FreshReads(reads, obtained)
   const resolved = new ResolvedTs(env, store, concurrency)
   const safe = new SafeTs(store)
-  const { rewinds = () => ({ tsoGaps: [], rewoundMs: 0 }) } = ports
+  const { rewinds = () => ({ tsoGaps: [], rewoundMs: 0 }), isGranted = () => false } = ports
   const leaders = { env, store, timestamps, resolved, rewinds }
   const followed = new FollowedRegions(leaders, (led, late) => {
     subscriptions.onLateCommits(led, late)
@@ -112,7 +114,16 @@ export function openTxns(ports: TxnPorts): Txns {
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
   const calls = new LeaderCalls({ env, store, storeId, channelTo, findRoute, handlers: () => handlers })
   const recordedSince = (): Ts => recorder.recordedSince
-  const subscriptions = new Subscriptions({ ...leaders, safe, followed, rounds, calls, isSaturated, recordedSince })
+  const subscriptions = new Subscriptions({
+    ...leaders,
+    safe,
+    followed,
+    rounds,
+    calls,
+    isSaturated,
+    recordedSince,
+    isGranted,
+  })
   const recorder = new IngestRecorder({
     ...leaders,
     historySinceMs,

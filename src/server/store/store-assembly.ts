@@ -1,3 +1,5 @@
+import { grantsOf } from '../../common/cluster/grants.js'
+import { keyspaceIn } from '../../common/tenant.js'
 import { validateBoundary, boundaryOf, validateTxnBoundary, txnBoundaryOf } from '../../common/keys/boundary.js'
 import { noResourceControl } from '../../common/cluster/resource-control.js'
 import type { ResourceControl } from '../../common/cluster/resource-control.js'
@@ -288,6 +290,7 @@ export class StoreAssembly {
       isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
       historySinceMs: () => this.historySinceMs,
       rewinds: () => this.#rewinds,
+      isGranted: key => grantsOf(this.registry.registry).accessTo(keyspaceIn('txn', key) ?? -1) !== undefined,
       watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),

@@ -5,6 +5,7 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
+import { tenantLimits } from '../../common/tenant.js'
 import { sampleOf } from '../../mvcc/lock-index.js'
 import type { OpenTxn } from '../../mvcc/lock-index.js'
 import type { Lock } from '../../mvcc/lock.js'
@@ -59,16 +60,18 @@ const hasExpired = (startTs: Ts, ttlMs: bigint, now: Ts): boolean =>
 export class LockClearer {
   readonly #calls: LeaderCalls
   readonly #onProgress: (led: LedRegion) => void
+  readonly #isGranted: (engineKey: Uint8Array) => boolean
   readonly #waiting: Blocker[] = []
   /** The transactions that are waiting, being checked, or being resolved. */
   readonly #busy = new Set<OpenTxn>()
   /** For each region whose locks are being resolved, the outcomes that wait for the next request. */
-  readonly #fates = new Map<LedRegion, (Fate & { readonly txn: OpenTxn })[]>()
+  readonly #fates = new Map<LedRegion, (Fate & Pick<Blocker, 'txn' | 'now'>)[]>()
   #running = 0
   /** The transactions whose locks were resolved, counted once for each region. */
   resolvedCount = 0
 
-  constructor(calls: LeaderCalls, onProgress: (led: LedRegion) => void) {
+  constructor(calls: LeaderCalls, onProgress: (led: LedRegion) => void, isGranted: (engineKey: Uint8Array) => boolean) {
+    this.#isGranted = isGranted
     this.#calls = calls
     this.#onProgress = onProgress
   }
@@ -124,6 +127,7 @@ export class LockClearer {
         if (response === undefined) return done(undefined)
         const { errors, lock: held, commitTs } = response
         if (errors.length > 0) {
+          if (errors[0]!.kind === 'PrimaryMismatch' && this.#mayPass(blocker)) return done({ commitsAbove: now })
           if (errors[0]!.kind !== 'TxnNotFound' || rollbackIfNotExist) return done(undefined)
           // The primary key may have committed, and then been removed by a range delete. So this proves nothing.
           if (!hasExpired(startTs, lock.ttl, now)) return done(undefined)
@@ -180,6 +184,14 @@ export class LockClearer {
     )
   }
 
+  /**
+   * Whether to stop waiting for a transaction whose locks fit no outcome, because a tenant may have written them and its time is up. GC
+   * rolls such locks back, but only below a log backup's checkpoint, which they would otherwise hold for ever.
+   */
+  #mayPass({ txn, now }: Pick<Blocker, 'txn' | 'now'>): boolean {
+    return hasExpired(txn.startTs, BigInt(tenantLimits.lockTtlMsMax), now) && this.#isGranted(txn.sampleKey)
+  }
+
   #apply({ led, txn, now }: Blocker, status: Status): void {
     if (status === undefined) return void this.#busy.delete(txn)
     if ('commitsAbove' in status) {
@@ -190,7 +202,7 @@ export class LockClearer {
     const { commitTs } = status
     // The region need not wait until the locks of a large transaction are gone, except for those that commit.
     txn.commitsAbove = laterTs(txn.commitsAbove, commitTs === tsZero ? now : tsPrevious(commitTs))
-    const fate = { txn, startTs: txn.startTs, commitTs }
+    const fate = { txn, now, startTs: txn.startTs, commitTs }
     if (this.#fates.get(led)?.push(fate) === undefined) {
       this.#fates.set(led, [fate])
       this.#resolve(led)
@@ -209,6 +221,10 @@ export class LockClearer {
       response => {
         for (const { txn } of batch) this.#busy.delete(txn)
         if (response?.errors.length === 0) this.resolvedCount += batch.length
+        else if (response !== undefined) {
+          for (const { txn, now } of batch.filter(one => this.#mayPass(one)))
+            txn.commitsAbove = laterTs(txn.commitsAbove, now)
+        }
         this.#onProgress(led)
         this.#resolve(led)
       },

@@ -82,6 +82,7 @@ export interface SubscriptionPorts extends FollowPorts {
   /** Ingests before this timestamp may be missing from the regions' histories. */
   readonly recordedSince: () => Ts
   readonly rewinds: KnownRewinds
+  readonly isGranted: (engineKey: Uint8Array) => boolean
 }
 
 /**
@@ -116,7 +117,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     const scans = new ScanQueue(env, () => this.#settings, ports.isSaturated)
     const counters = { changes: 0, scannedRows: 0, overflows: 0 }
     this.#parts = { env, store, scans, counters, limits: knobValues(subscriptionKnobs, env.knobs) }
-    this.#clearer = new LockClearer(ports.calls, led => this.#prompt(led))
+    this.#clearer = new LockClearer(ports.calls, led => this.#prompt(led), ports.isGranted)
     this.#host = {
       env,
       limits: knobValues(sessionKnobs, env.knobs),
@@ -260,11 +261,19 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       this.#endAll(region, { kind: 'region', error: { kind: 'EpochNotMatch', currentRegions: regions } })
   }
 
-  /** Ends the subscriptions whose range has one of these commits. @param kind  only those of this kind */
+  /**
+   * Ends the subscriptions whose range has one of these commits. A log backup serves all keyspaces, so a tenant must not be able to end it.
+   * It goes on, and gets the keys as a bulk write once `IngestRecorder.recordLate` has recorded them.
+   * @param kind  only those of this kind
+   */
   onLateCommits({ region }: LedRegion, late: readonly Change[], kind?: ConsumerKind): void {
     for (const subscription of this.#regions.get(region.regionId)?.subscribers ?? []) {
       if (kind !== undefined && subscription.owner.kind !== kind) continue
-      const missed = late.find(({ engineKey: start }) => overlaps({ start, end: afterKey(start) }, subscription))
+      const isBackup = subscription.owner.kind === 'backup'
+      const missed = late.find(
+        ({ engineKey: start }) =>
+          overlaps({ start, end: afterKey(start) }, subscription) && !(isBackup && this.#ports.isGranted(start)),
+      )
       if (missed !== undefined && !subscription.isProgressOnly) subscription.stop(lateCommitGap(missed))
     }
   }
