@@ -27,7 +27,8 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   readonly #refusals: CountedLog
   readonly #denials: CountedLog
   #grants = noGrants
-  #awaitsGrants = false
+  /** The grants in a store's copy, until PD has confirmed or replaced it. */
+  #unconfirmed = noGrants
   #reloadTimer: NodeJS.Timeout | undefined
   #expiry: { readonly of: LoadedTls; readonly node: number; readonly ca: number } | undefined
 
@@ -45,7 +46,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     }
     this.acceptor = new TlsAcceptor(this.credentials, {
       identify: (certificate, remote) =>
-        this.#withdrawal('client', certificate) ?? this.#identify(commonNameOf(certificate), remote),
+        this.#withdrawal('client', certificate) ?? this.identify(commonNameOf(certificate), remote),
       onRefused: (remote, reason) => {
         this.#refusals.add({ remote, reason })
       },
@@ -116,7 +117,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   followGrants(source: RegistrySource & { readonly isCurrent?: boolean }): void {
     const update = (): void => {
       const before = this.#grants
-      this.#awaitsGrants = source.isCurrent === false && source.registry.table('grants').size > 0
+      this.#unconfirmed = source.isCurrent === false ? grantsOf(source.registry) : noGrants
       const grants = (this.#grants = source.isCurrent === false ? noGrants : grantsOf(source.registry))
       if (grants === before) return
       this.acceptor.disconnect(({ commonName: name, standing }, _certificate, remote) => {
@@ -141,7 +142,8 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       : 'the role lists are empty, so every certificate is an admin: set security.admin-cn first'
   }
 
-  #identify(name: string, remote: string): Identity | string {
+  /** @returns the client with this name, or why it is refused */
+  identify(name: string, remote: string): Identity | string {
     const standing = this.#standingOf(name)
     if (standing !== undefined) {
       const onDenied = (denial: Denial): void => {
@@ -150,7 +152,8 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       return new Identity(name, standing, onDenied, one => this.#grants.tenant(one) ?? withoutGrants(one))
     }
     // Clients retry after this refusal, but not after the one below.
-    if (this.#awaitsGrants) return `the store is starting, and has not received the grants of "${name}" from PD yet`
+    if (this.#unconfirmed.all.length > 0)
+      return `the store is starting, and has not received the grants of "${name}" from PD yet`
     const keys = this.#isAllowed(name)
       ? 'security.admin-cn, read-write-cn or read-only-cn, or give it keyspaces with karst ctl grant'
       : 'security.cert-allowed-cn'
@@ -177,7 +180,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     if (listed !== undefined || !this.#isAllowed(name)) return listed
     if (this.#grants.tenant(name) !== undefined) return 'tenant'
     // Without role lists every other allowed certificate may do everything, as in TiKV.
-    return this.#hasRoleLists ? undefined : 'admin'
+    return this.#hasRoleLists || this.#unconfirmed.tenant(name) !== undefined ? undefined : 'admin'
   }
 
   get reloadFailure(): string | undefined {

@@ -3,6 +3,8 @@ import { once } from 'node:events'
 import { connect } from 'node:http2'
 import t from 'tap'
 import { PermissionDeniedError } from '../../../src/client/errors.js'
+import { grantChange } from '../../../src/common/cluster/grants.js'
+import { Registry } from '../../../src/common/cluster/registry.js'
 import { fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
@@ -13,6 +15,7 @@ import { methodsOf } from '../../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { clientTls } from '../../../src/server/connection.js'
+import { NodeTls } from '../../../src/server/network/node-tls.js'
 import { openClientEnv } from '../../../src/server/process/client-env.js'
 import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
@@ -224,6 +227,42 @@ t.test('a tenant holds GC back only for a limited time', async t => {
   t.same(await locksAt(a!), [])
   const values = await connection.client.transact(txn => Promise.all(['a', 'd', 'e', 'f'].map(key => txn.get(key))))
   t.same(values.map(Boolean), [false, false, true, true])
+})
+
+t.test('a tenant cannot commit over a version', async t => {
+  const { connection } = await tenantOf(45)
+  const [key, other] = [keyOf('txn', 45, 'k'), keyOf('txn', 45, 'other')]
+  const [asPrimary, asSecondary, first] = [await admin.pd.tso(1), await admin.pd.tso(1), await admin.pd.tso(1)]
+  const commitTs = await admin.pd.tso(1)
+  const write = async (startTs: Ts, primary: Uint8Array, text: string) => {
+    const prewrite = prewriteOf(key, primary, startTs)
+    const mutations = [{ ...prewrite.mutations[0]!, value: utf8(text) }]
+    await send(connection, key, 'KvPrewrite', { ...prewrite, mutations, skipConstraintCheck: true })
+    return await send(connection, key, 'KvCommit', { keys: [key], startTs, commitTs })
+  }
+  t.match(await write(first, key, 'first'), { value: { errors: { length: 0 } } })
+  t.match(await write(asPrimary, key, 'refused'), { value: { errors: [{ kind: 'CommitTsExpired' }] } })
+  await send(connection, key, 'KvBatchRollback', { keys: [key], startTs: asPrimary })
+  t.match(await write(asSecondary, other, 'second'), { value: { errors: { length: 0 } } })
+  for (const [lockTs, at] of [
+    [first, commitTs],
+    [asSecondary, commitTs + 1n],
+  ] as const)
+    t.match(await send(admin, key, 'KvCleanup', { key, startTs: lockTs, currentTs: 0n as Ts }), {
+      value: { errors: [{ kind: 'Committed', commitTs: at }] },
+    })
+})
+
+t.test('a restarted store without role lists does not take a tenant for an admin', t => {
+  const names = { admin: [], 'read-write': [], 'read-only': [] }
+  const tls = new NodeTls({ ...node, allowedNames: [], names, hosts: { advertised: [], statusOnly: [] } }, () => {})
+  const registry = Registry.of(1, [grantChange('app', 1, 'read-only')])
+  const source = { registry, isCurrent: false, onRegistryChange: () => () => {} }
+  tls.followGrants(source)
+  t.match([tls.identify('app', ''), tls.identify('other', '')], [/has not received the grants/, { standing: 'admin' }])
+  tls.followGrants({ ...source, isCurrent: true })
+  t.match(tls.identify('app', ''), { standing: 'tenant' })
+  t.end()
 })
 
 t.test('a grant is refused if it would not hold', async t => {
