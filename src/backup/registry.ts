@@ -44,9 +44,23 @@ export class RegistryRestore {
       })
   }
 
-  /** Fails if the target would refuse the names. It changes nothing. */
-  async check(): Promise<void> {
+  /**
+   * Fails if the target would refuse the names, or if rows would get a number that the target has retired. Such a number can never be
+   * named or enabled again, unless the backup has its name. It changes nothing.
+   * @param hasLog  a log follows the backup, and may have rows in any keyspace
+   */
+  async check(hasLog: boolean): Promise<void> {
     await this.#send(this.#names, true)
+    const named = new Set(this.#names.map(({ key }) => Number(key)))
+    for (const { id, name, state } of keyspacesOf(await fetchRegistry(this.#link)).closed.values()) {
+      const isRetired = state === 'tombstone' || state === 'removed'
+      if (!isRetired || named.has(id) || !(hasLog || this.#used.has(id))) continue
+      throw new BackupError(
+        'TargetMismatch',
+        `${this.#used.has(id) ? 'the backup has' : 'the log may have'} rows in keyspace ${id}, which the target refuses for good, ` +
+          `because it was that of the removed keyspace "${name}". Nothing was written. Restore into a new cluster`,
+      )
+    }
   }
 
   /** @returns warnings */

@@ -65,7 +65,7 @@ export async function restorePoint(
 ): Promise<RestoredPoint> {
   const { log, base, toTs } = await choosePoint(storage, await new RestoreState(link).read(), options)
   const chain = await chainOf(storage, base.name)
-  const restore = await Restore.open(link, chain, options)
+  const restore = await Restore.open(link, chain, options, true)
   await checkKeyView(link, chain.at(-1)!.manifest)
   await checkSupport(link)
   const earlier = await restore.state.read()

@@ -133,8 +133,16 @@ export class Restore {
     this.#registry = new RegistryRestore(link, backup.manifest.registry ?? [], spaces)
   }
 
-  /** Checks that the chain's files are present, and that the target can serve its keys. It writes nothing. */
-  static async open(link: ClusterLink, chain: readonly Backup[], options: RestoreOptions): Promise<Restore> {
+  /**
+   * Checks that the chain's files are present, and that the target can serve its keys. It writes nothing.
+   * @param hasLog  the chain is the base of a restore to a point
+   */
+  static async open(
+    link: ClusterLink,
+    chain: readonly Backup[],
+    options: RestoreOptions,
+    hasLog = false,
+  ): Promise<Restore> {
     const [backup, contents] = [chain.at(-1)!, contentsOf(chain)]
     for (const { folder, files } of [
       ...contents.steps,
@@ -146,7 +154,7 @@ export class Restore {
     }
     if (contents.spaces.some(({ prefix }) => dependsOnView(prefix))) await checkKeyView(link, backup.manifest)
     const restore = new Restore(link, backup, contents, options)
-    await restore.#registry.check()
+    await restore.#registry.check(hasLog)
     return restore
   }
 

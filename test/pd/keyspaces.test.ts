@@ -11,6 +11,7 @@ import {
   keyspaceRanges,
   keyspacesOverlapping,
 } from '../../src/common/cluster/keyspaces.js'
+import type { KeyspaceState } from '../../src/common/cluster/keyspaces.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { putKey } from '../../src/pd/api.js'
@@ -213,5 +214,27 @@ t.test('rows of a keyspace that was removed during their backup are restored as 
       (await c.pd.listKeyspaces()).keyspaces.map(({ name }) => name),
       ['DEFAULT', 'removed-1', 'other'],
     )
+  }),
+)
+
+t.test('a restore is refused if its rows would stay unreachable, or if a partly removed keyspace would be served', t =>
+  play(t, small, async c => {
+    const id = await create(c, 'shop')
+    const check = (states: readonly KeyspaceState[], spaces = [utf8('x\0\0\x01')], hasLog = false): Promise<void> => {
+      const entries = states.map(state => keyspaceChange({ ...defaultKeyspace, id, name: 'shop', state }))
+      return new RegistryRestore(linkOf(c), entries, spaces).check(hasLog)
+    }
+    t.match(await refusalOf(check(['tombstone'])), /may lack rows, and the target has it enabled/)
+    await set(c, 'disabled')
+    await check([], [], true)
+    await set(c, 'beginRemoval')
+    t.match(await refusalOf(check(['enabled'])), /`karst ctl keyspace remove shop` finishes it/)
+    t.match(await refusalOf(check([])), /the backup has rows in keyspace 1/)
+    await check(['tombstone'])
+    await remove(c)
+    t.match(await refusalOf(check([])), /the backup has rows in keyspace 1/)
+    t.match(await refusalOf(check([], [], true)), /the log may have rows in keyspace 1/)
+    await check([], [])
+    await check(['enabled'], [], true)
   }),
 )

@@ -11,7 +11,7 @@ import type { Result } from '../../common/result.js'
 const revisionMargin = 1 << 20
 const warningsMax = 20
 
-/** Why a backup's keyspace does not fit into the target: its rows would be found under another name, or under none. */
+/** Why a backup's keyspace does not fit into the target: its rows would be found under another name, or never. */
 function conflictOf(target: Keyspaces, { key, value }: RegistryChange): string | undefined {
   const keyspace = keyspaceOfEntry(key, value)
   if (keyspace === undefined) return `the backup's record of keyspace ${JSON.stringify(key)} is not valid`
@@ -20,8 +20,13 @@ function conflictOf(target: Keyspaces, { key, value }: RegistryChange): string |
   const [sameId, sameName] = [target.byId(id), target.byName(name)]
   const ours = `the backup has keyspace "${name}" with the number ${id}`
   if (sameName !== undefined && sameName.id !== id) return `${ours}, and the target has it with ${sameName.id}`
-  if (sameId !== undefined && sameId.state !== 'removed' && sameId.name !== name)
-    return `${ours}, which the target has given to "${sameId.name}"`
+  if (sameId === undefined || sameId.state === 'removed') return undefined
+  if (sameId.name !== name) return `${ours}, which the target has given to "${sameId.name}"`
+  // The target keeps its own state. A tombstone can never be enabled, and a backup may have only some of the rows of one.
+  if (sameId.state === 'tombstone' && state !== 'tombstone')
+    return `${ours}, whose removal from the target is unfinished: \`karst ctl keyspace remove ${name}\` finishes it`
+  if (state === 'tombstone' && sameId.state !== 'tombstone')
+    return `${ours} as a tombstone, which may lack rows, and the target has it ${sameId.state}`
   return undefined
 }
 
@@ -39,7 +44,7 @@ export function planRestore(
     if (table === 'keyspaces') {
       const conflict = conflictOf(keyspaces, entry)
       if (conflict !== undefined)
-        return err({ kind: 'InvalidArgument', reason: `${conflict}. Restore into a new cluster` })
+        return err({ kind: 'InvalidArgument', reason: `${conflict}. A new cluster can take the backup` })
       const { id, state } = keyspaceOfEntry(key, value)!
       if (state !== 'removed' && (keyspaces.byId(id)?.state ?? 'removed') === 'removed') changes.push(entry)
     } else if (present === undefined) changes.push(entry)
