@@ -14,6 +14,7 @@ import {
 import type { KeyspaceState } from '../../src/common/cluster/keyspaces.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { allEvents } from '../../src/dashboard/history.js'
 import { putKey } from '../../src/pd/api.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
@@ -236,5 +237,21 @@ t.test('a restore is refused if its rows would stay unreachable, or if a partly 
     t.match(await refusalOf(check([], [], true)), /the log may have rows in keyspace 1/)
     await check([], [])
     await check(['enabled'], [], true)
+  }),
+)
+
+t.test('the event history says who disabled and removed a keyspace', t =>
+  play(t, { ...small, hasEvents: true }, async c => {
+    await create(c, 'shop')
+    for (const state of ['disabled', 'enabled', 'disabled']) await set(c, state)
+    await remove(c)
+    const { events } = await c.pd.getEvents({ ...allEvents, kind: 'config-keyspace' })
+    t.same(
+      events.map(({ text }) => text).sort(),
+      ['is a tombstone', 'was disabled', 'was disabled', 'was enabled', 'was removed'].map(
+        what => `keyspace shop (1) ${what}`,
+      ),
+    )
+    t.ok(events.every(({ by }) => by !== ''))
   }),
 )

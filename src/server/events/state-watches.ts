@@ -2,6 +2,7 @@
  * Changes of PD's replicated state. They are found by comparing states, so the text of a request, which may hold anything,
  * never enters the history.
  */
+import { keyspacesOf } from '../../common/cluster/keyspaces.js'
 import type { StoreId } from '../../common/ids.js'
 import { bundlesJson, placementDigest } from '../../pd/core/rules/placement-json.js'
 import { defaultGroup, defaultRuleId } from '../../pd/core/rules/rule.js'
@@ -137,6 +138,20 @@ const placement: Watch = {
   },
 }
 
+/** Only those that are out of service and not removed are recorded, because a cluster can have 10,000 keyspaces. */
+const keyspaces: Watch = {
+  name: 'keyspace',
+  read: ({ node }) =>
+    [...keyspacesOf(node.state.registry).closed.values()]
+      .filter(({ state }) => state !== 'removed')
+      .map(({ id, state }) => [String(id), state]),
+  describe({ subject }, { node }) {
+    const { name, state } = keyspacesOf(node.state.registry).byId(Number(subject))!
+    const text = `keyspace ${name} (${subject}) ${state === 'tombstone' ? 'is a tombstone' : `was ${state}`}`
+    return (state === 'enabled' ? info : warn)('config-keyspace', text)
+  },
+}
+
 /** What administrators change. */
 export const adminWatches: readonly Watch[] = [
   storeStates,
@@ -147,4 +162,5 @@ export const adminWatches: readonly Watch[] = [
   settings,
   schedulers,
   placement,
+  keyspaces,
 ]
