@@ -25,6 +25,8 @@ export class RegistryRestore {
   readonly #link: ClusterLink
   /** The numbers of the keyspaces in which the backup has rows. */
   readonly #used: ReadonlySet<number>
+  /** The numbers of which the backup has a record, even that of a removal. */
+  readonly #known: ReadonlySet<number>
   readonly #names: readonly RegistryChange[]
   readonly #others: readonly RegistryChange[]
 
@@ -32,6 +34,7 @@ export class RegistryRestore {
   constructor(link: ClusterLink, entries: readonly RegistryChange[], spaces: readonly Uint8Array[]) {
     this.#link = link
     this.#used = new Set(spaces.flatMap(prefix => keyspaceIdOf(prefix) ?? []))
+    this.#known = new Set(entries.flatMap(({ table, key }) => (table === 'keyspaces' ? [Number(key)] : [])))
     this.#others = entries.filter(({ table }) => table !== 'keyspaces')
     this.#names = entries
       .filter(({ table }) => table === 'keyspaces')
@@ -51,10 +54,9 @@ export class RegistryRestore {
    */
   async check(hasLog: boolean): Promise<void> {
     await this.#send(this.#names, true)
-    const named = new Set(this.#names.map(({ key }) => Number(key)))
     for (const { id, name, state } of keyspacesOf(await fetchRegistry(this.#link)).closed.values()) {
       const isRetired = state === 'tombstone' || state === 'removed'
-      if (!isRetired || named.has(id) || !(hasLog || this.#used.has(id))) continue
+      if (!isRetired || this.#known.has(id) || !(hasLog || this.#used.has(id))) continue
       throw new BackupError(
         'TargetMismatch',
         `${this.#used.has(id) ? 'the backup has' : 'the log may have'} rows in keyspace ${id}, which the target refuses for good, ` +

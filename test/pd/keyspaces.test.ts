@@ -236,6 +236,7 @@ t.test('a restore is refused if its rows would stay unreachable, or if a partly 
     t.match(await refusalOf(check([])), /the backup has rows in keyspace 1/)
     t.match(await refusalOf(check([], [], true)), /the log may have rows in keyspace 1/)
     await check([], [])
+    await check(['removed'], [], true)
     await check(['enabled'], [], true)
   }),
 )
