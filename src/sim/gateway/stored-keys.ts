@@ -1,5 +1,5 @@
 /** Where a run's workloads are stored, for the checkers and the tools that do not go through the gateway. */
-import { concatBytes, fromUtf8, utf8 } from '../../common/encoding/bytes.js'
+import { concatBytes, emptyBytes, fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { isInSharedSpace } from '../../common/keys/row-kinds.js'
 import { userKey } from '../../mvcc/keys.js'
@@ -26,8 +26,8 @@ export const txnEngineKeyOf = (plan: ClusterPlan, text: string): Uint8Array =>
 /** An engine key shortly after a region's start. Transactional V1 clients can decode it, as they can every key that PD lets them split at. */
 export function splitKeyAfter(plan: ClusterPlan, startKey: Uint8Array): Uint8Array {
   const key = userKey(startKey)
-  const inner = hasV1Txns(plan) && isInSharedSpace(key) ? decodeBytes(key.subarray(sharedSpace.length)) : undefined
-  if (inner !== undefined) return txnEngineKeyOf(plan, `${fromUtf8(inner.plain)}!`)
+  if (hasV1Txns(plan) && isInSharedSpace(key))
+    return txnEngineKeyOf(plan, `${fromUtf8(decodeBytes(key.subarray(sharedSpace.length))?.plain ?? emptyBytes)}!`)
   return encodeBytes(concatBytes(key, utf8('!')))
 }
 
