@@ -19,13 +19,16 @@ const waitsMax = 1 << 20
  */
 export class DeadlockDetector implements RegionObserver {
   readonly #clock: Clock
-  #graph = new WaitGraph()
+  readonly #isGranted: (key: Uint8Array) => boolean
+  #graph: WaitGraph
   #firstRegion: RegionId | undefined
   /** The stores that have sent a full report, with the time of their last report. */
   readonly #reportedAtMs = new Map<StoreId, number>()
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, isGranted: (key: Uint8Array) => boolean = () => false) {
     this.#clock = clock
+    this.#isGranted = isGranted
+    this.#graph = new WaitGraph(isGranted)
   }
 
   /** The first region, if this store leads it and so is the detector. */
@@ -46,7 +49,7 @@ export class DeadlockDetector implements RegionObserver {
 
   #begin(firstRegion: RegionId | undefined): void {
     this.#firstRegion = firstRegion
-    this.#graph = new WaitGraph()
+    this.#graph = new WaitGraph(this.#isGranted)
     this.#reportedAtMs.clear()
   }
 

@@ -11,13 +11,18 @@ interface Edge extends WaitForEntry {
 /**
  * The wait-for graph, which detects whether a new wait would close a cycle. It is pure: the caller adds and removes the waits.
  *
- * A cycle lies within one keyspace. Transactions are known by their start timestamps, which a client chooses, so a tenant could otherwise
- * add waits on its own keys that make another keyspace's transaction the victim of a deadlock.
+ * A cycle does not cross the edge of a keyspace that has a grant. Transactions are known by their start timestamps, which a client chooses,
+ * so a tenant could otherwise add waits on its own keys that make another keyspace's transaction the victim of a deadlock.
  */
 export class WaitGraph {
+  readonly #isGranted: (key: Uint8Array) => boolean
   /** The edges of the wait-for graph, by waiting transaction. One transaction may wait for several keys at once. */
   readonly #edges = new Map<Ts, Edge[]>()
   #count = 0
+
+  constructor(isGranted: (key: Uint8Array) => boolean) {
+    this.#isGranted = isGranted
+  }
 
   /** The number of waits, not of transactions. */
   get size(): number {
@@ -29,7 +34,7 @@ export class WaitGraph {
    * @returns the path from `wait.waitForTxn` back to `wait.txn`, or undefined if there is no cycle and the wait was added
    */
   add(wait: WaitForEntry, storeId: StoreId): readonly WaitForEntry[] | undefined {
-    const circle = this.#wayTo(wait.waitForTxn, wait.txn, keyspaceIn('txn', wait.key))
+    const circle = this.#wayTo(wait.waitForTxn, wait.txn, this.#tenancyOf(wait.key))
     if (circle !== undefined) return circle
     const edge: Edge = extend(wait, { storeId })
     const waits = this.#edges.get(wait.txn)
@@ -61,13 +66,17 @@ export class WaitGraph {
     }
   }
 
+  #tenancyOf(key: Uint8Array): number | undefined {
+    return this.#isGranted(key) ? keyspaceIn('txn', key) : undefined
+  }
+
   #wayTo(from: Ts, to: Ts, keyspace: number | undefined): readonly WaitForEntry[] | undefined {
     if (from === to) return []
     const cameBy = new Map<Ts, Edge | undefined>([[from, undefined]])
     const open = [from]
     for (let txn = open.pop(); txn !== undefined; txn = open.pop()) {
       for (const edge of this.#edges.get(txn) ?? []) {
-        if (cameBy.has(edge.waitForTxn) || keyspaceIn('txn', edge.key) !== keyspace) continue
+        if (cameBy.has(edge.waitForTxn) || this.#tenancyOf(edge.key) !== keyspace) continue
         cameBy.set(edge.waitForTxn, edge)
         if (edge.waitForTxn === to) return wayBack(cameBy, to)
         open.push(edge.waitForTxn)

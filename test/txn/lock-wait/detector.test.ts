@@ -164,10 +164,14 @@ t.test('waits that are over cause no deadlock, even if their ends do not fit in 
 
 t.test('the same start timestamp in another keyspace closes no cycle, and suspends no pushes', async t => {
   const [one, other] = [Uint8Array.of(0x78, 0, 0, 1, 7), Uint8Array.of(0x78, 0, 0, 2, 7)]
-  const graph = new WaitGraph()
+  const graph = new WaitGraph(key => key === other)
   t.equal(graph.add({ ...wait(1, 2), key: other }, storeId(1)), undefined)
   t.equal(graph.add({ ...wait(2, 1), key: one }, storeId(1)), undefined)
   t.same(graph.add({ ...wait(1, 2), key: one }, storeId(1)), [{ ...wait(2, 1), key: one }])
+
+  const ungranted = new WaitGraph(() => false)
+  ungranted.add({ ...wait(1, 2), key: other }, storeId(1))
+  t.equal(ungranted.add({ ...wait(2, 1), key: one }, storeId(1))?.length, 1, 'without grants, it may span keyspaces')
 
   const retries = new CommitRetries(new TestEnv().clock)
   retries.onRefused(ts(1n), ts(5n), other)
