@@ -1,4 +1,5 @@
 /** The names of keyspaces and the grants in a backup. Its manifest has PD's registry as it was when the backup ended. */
+import { grantsOf } from '../common/cluster/grants.js'
 import { keyspaceChange, keyspaceIdOf, keyspaceOfEntry, keyspacesOf } from '../common/cluster/keyspaces.js'
 import { Registry } from '../common/cluster/registry.js'
 import type { RegistryChange } from '../common/cluster/registry.js'
@@ -54,13 +55,28 @@ export class RegistryRestore {
    */
   async check(hasLog: boolean): Promise<void> {
     await this.#send(this.#names, true)
-    for (const { id, name, state } of keyspacesOf(await fetchRegistry(this.#link)).closed.values()) {
+    const target = await fetchRegistry(this.#link)
+    this.#checkTenants(target)
+    for (const { id, name, state } of keyspacesOf(target).closed.values()) {
       const isRetired = state === 'tombstone' || state === 'removed'
       if (!isRetired || this.#known.has(id) || !(hasLog || this.#used.has(id))) continue
       throw new BackupError(
         'TargetMismatch',
         `${this.#used.has(id) ? 'the backup has' : 'the log may have'} rows in keyspace ${id}, which the target refuses for good, ` +
           `because it was that of the removed keyspace "${name}". Nothing was written. Restore into a new cluster`,
+      )
+    }
+  }
+
+  /** The target may have given a number to a tenant's keyspace, which has nothing to do with the backup's rows of that number. */
+  #checkTenants(target: Registry): void {
+    for (const id of this.#used) {
+      const keyspace = id === 0 || this.#known.has(id) ? undefined : keyspacesOf(target).byId(id)
+      if (keyspace === undefined || grantsOf(target).accessTo(id) === undefined) continue
+      throw new BackupError(
+        'TargetMismatch',
+        `the backup has rows in keyspace ${id}, which is "${keyspace.name}" in the target, where a tenant could read them. ` +
+          'Nothing was written. Remove its grants, or restore into a new cluster',
       )
     }
   }

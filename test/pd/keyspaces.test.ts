@@ -11,6 +11,9 @@ import {
   keyspaceRanges,
   keyspacesOverlapping,
 } from '../../src/common/cluster/keyspaces.js'
+import { grantChange } from '../../src/common/cluster/grants.js'
+import { Registry } from '../../src/common/cluster/registry.js'
+import type { RegistryChange } from '../../src/common/cluster/registry.js'
 import type { KeyspaceState } from '../../src/common/cluster/keyspaces.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
@@ -240,6 +243,18 @@ t.test('a restore is refused if its rows would stay unreachable, or if a partly 
     await check(['enabled'], [], true)
   }),
 )
+
+t.test("a restore does not put unnamed rows into a tenant's keyspace", async t => {
+  const shop = keyspaceChange({ ...defaultKeyspace, id: 1, name: 'shop' })
+  const check = (target: readonly RegistryChange[], inBackup: readonly RegistryChange[]): Promise<void> => {
+    const callPd = () => Promise.resolve({ registry: Registry.of(1, target).encode(), warnings: [] })
+    return new RegistryRestore({ callPd } as unknown as ClusterLink, inBackup, [utf8('x\0\0\x01')]).check(false)
+  }
+  const granted = [shop, grantChange('app', 1, 'read-only')]
+  await t.rejects(check(granted, []), /"shop" in the target, where a tenant could read them/)
+  await t.resolves(check(granted, [shop]))
+  await t.resolves(check([shop], []))
+})
 
 t.test('the event history says who disabled and removed a keyspace', t =>
   play(t, { ...small, hasEvents: true }, async c => {
