@@ -8,7 +8,7 @@ import { AdmissionQueue, backgroundShare, usualWeight } from '../../common/flow/
 import type { Priority } from '../../common/flow/priority.js'
 import type { Ticket } from '../../common/flow/waiting-share.js'
 import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -27,6 +27,12 @@ const startedMs = 100
 /** The newest timestamp is forgotten after this long, so that one from the future does not count for ever. */
 const newestForMs = 1_000
 const cancelled = err<ServerError>({ kind: 'DeadlineExceeded' })
+
+/** What a store knows and PD does not. */
+export interface AdmissionPorts {
+  readonly control?: () => ResourceControl
+  readonly leads?: (regionId: RegionId) => boolean
+}
 
 /** The fields by which requests of different kinds are admitted. */
 interface Admitted {
@@ -53,15 +59,15 @@ const timeoutOf = ({ context }: Admitted): number =>
  */
 export class RequestAdmission {
   readonly #env: Env
-  readonly #control: () => ResourceControl
+  readonly #ports: AdmissionPorts
   readonly #loop: AdmissionQueue
   readonly #queues: AdmissionQueue[]
   #newest = { physicalMs: 0, seenAtMs: -Infinity }
   #polled = { slowPeriods: 0, refused: 0 }
 
-  constructor(env: Env, control = (): ResourceControl => noResourceControl) {
+  constructor(env: Env, ports: AdmissionPorts = {}) {
     this.#env = env
-    this.#control = control
+    this.#ports = ports
     this.#loop = new AdmissionQueue(env)
     this.#queues = [this.#loop]
   }
@@ -76,7 +82,8 @@ export class RequestAdmission {
       keyField === undefined ? emptyBytes : keyAt(request, keyField)
     return (request, respond, rpc) => {
       const admitted = request as Admitted
-      if (loop.mayRun(rpc.arrivedAtMs, timeoutOf(admitted)) || passes(rpc)) return handler(request, respond, rpc)
+      if (loop.mayRun(rpc.arrivedAtMs, timeoutOf(admitted)) || this.#passes(admitted, rpc))
+        return handler(request, respond, rpc)
       loop.add(this.#ticket(row, admitted, keyOf(request), rpc, () => handler(request, respond, rpc), respond))
     }
   }
@@ -98,6 +105,7 @@ export class RequestAdmission {
       run: (request, done, rpc) => {
         if (rpc === undefined || (this.#loop.mayRun(rpc.arrivedAtMs, timeoutOf(request)) && isFree()))
           return start(request, done)
+        if (this.#isMisrouted(request)) return start(request, done)
         let stop: (() => void) | undefined
         let isOver = false
         const refuse = (refusal: Result<never, ServerError>): void => {
@@ -115,6 +123,17 @@ export class RequestAdmission {
     }
   }
 
+  /** Other nodes' requests pass, and so do the later requests of a gRPC command, whose earlier ones may have written. */
+  #passes(request: Admitted, { role, hints }: RpcHandlerContext): boolean {
+    return role !== 'client' || hints?.hasStarted === true || this.#isMisrouted(request)
+  }
+
+  /** A redirection is as cheap as a refusal, after which the client would only come back to the wrong store. */
+  #isMisrouted({ context }: Admitted): boolean {
+    const needsLeader = context !== undefined && (context.extras?.readMode ?? 'leader') === 'leader'
+    return needsLeader && this.#ports.leads?.(context.regionId) === false
+  }
+
   #ticket(
     kind: Kind,
     request: Admitted,
@@ -123,7 +142,7 @@ export class RequestAdmission {
     run: Ticket['run'],
     refuse: Ticket['refuse'],
   ): Ticket {
-    const control = this.#control()
+    const control = this.#ports.control?.() ?? noResourceControl
     // TiDB has an admin certificate. Any other client could multiply its share by inventing groups, or claim the highest priority.
     const hints = rpc.hints?.read(control.isEnforced && (rpc.identity?.role ?? 'admin') === 'admin')
     const group = hints?.group ?? ''
@@ -188,9 +207,6 @@ export class RequestAdmission {
     }
   }
 }
-
-/** Other nodes' requests pass, and so do the later requests of a gRPC command, whose earlier ones may have written. */
-const passes = ({ role, hints }: RpcHandlerContext): boolean => role !== 'client' || hints?.hasStarted === true
 
 /** Whether the request says that its transaction has been served before: a pessimistic one holds locks from its first request on. */
 const continues = ({ context, isFirstLock, mutations, forUpdateTs }: Admitted): boolean =>

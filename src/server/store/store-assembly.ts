@@ -173,7 +173,10 @@ export class StoreAssembly {
       () => this.hello().nodeId as StoreId,
       place.slowLog ?? defaultSlowLogSettings,
     )
-    this.admission = new RequestAdmission(containedEnv(place.env), () => this.resourceControl)
+    this.admission = new RequestAdmission(containedEnv(place.env), {
+      control: () => this.resourceControl,
+      leads: regionId => this.store?.leads(regionId) === true,
+    })
     this.#endpoint = new RpcEndpoint(servedBy('store'), (name, handler) => {
       const timed = this.latencies.timed(name, containedHandler(place.env, name, handler))
       return this.admission.admitted(name, place.metered?.(name, timed) ?? timed)

@@ -22,6 +22,8 @@ interface Load {
   readonly name?: RpcName
   readonly timeoutMs?: number
   readonly keyspace?: number
+  /** The server leads all regions but 9. */
+  readonly regionId?: number
   readonly extras?: Partial<RequestExtras>
   readonly fields?: () => object
   readonly rpc?: Partial<RpcHandlerContext>
@@ -52,7 +54,10 @@ class Server {
     const world = { scheduler, random, trace: new Trace(undefined), networkOf: () => ({}), onCrash }
     this.node = new SimNode(world as unknown as SimWorld, 'server')
     this.env = this.node.boot()
-    this.admission = new RequestAdmission(this.env, control && (() => control))
+    this.admission = new RequestAdmission(this.env, {
+      ...(control && { control: () => control }),
+      leads: regionId => regionId !== 9,
+    })
   }
 
   send(load: Load, done?: () => void): Call {
@@ -64,7 +69,7 @@ class Server {
       respond(ok({}))
     }
     const key = wireKey(keyspace, utf8('k'))
-    const context = { timeoutMs, extras: extras && { ...noExtras, ...extras } }
+    const context = { regionId: load.regionId ?? 1, timeoutMs, extras: extras && { ...noExtras, ...extras } }
     const request = { context, key, keys: [key], ...load.fields?.() } as unknown as Requests[RpcName]
     const read = (withGroup: boolean): ReadHints => ({
       ...{ isRetry: false, busyThresholdMs: 0, group: '', priority: 0, source: '', ...hints },
@@ -173,6 +178,7 @@ t.test('background work is refused first, then new transactions; other work pass
     'lock resolution': { name: 'KvCheckTxnStatus' },
     'health check': { name: 'Ping' },
     "a store's request": { rpc: { role: 'store' } },
+    'a request for another leader': { regionId: 9 },
     'second read': { name: 'KvGet', extras: { continues: true } },
     'second lock': { name: 'KvPessimisticLock', hints: {}, fields: () => ({ isFirstLock: false }) },
     'pessimistic prewrite': { name: 'KvPrewrite', fields: () => ({ mutations: [], forUpdateTs: 1n }) },
@@ -186,6 +192,7 @@ t.test('background work is refused first, then new transactions; other work pass
   const offered = (loads: Record<string, Load>, rate: number): [string, Call[]][] =>
     Object.entries(loads).map(([what, load]) => [what, server.offer(rate, 8_000, load)])
   const [passed, yielded] = [offered(passing, 5), offered(background, 50)]
+  const ofReplica = server.offer(10, 8_000, { regionId: 9, extras: { readMode: 'replica' }, timeoutMs: 100 })
   const retried = server.offer(20, 8_000, { ...passing["client-go's second read"], hints: { isRetry: true } })
   server.run()
   for (const [what, calls] of passed) t.same(failed(calls), [], what)
@@ -194,6 +201,7 @@ t.test('background work is refused first, then new transactions; other work pass
     'a ninth of the time is left to background work',
   )
   t.ok(rateOf(flood) > 100)
+  t.ok(failed(ofReplica).length > 40, 'a replica read is served here, so it waits')
   t.ok(failed(retried).length > 40, 'a retry is old without having been served')
 })
 
