@@ -71,15 +71,24 @@ const commands: readonly {
   },
 ]
 
+/** The headings of the help. Commander lists them in the order of their first commands. */
+const groups: Readonly<Record<string, readonly string[]>> = {
+  'Start a cluster:': ['playground', 'cluster'],
+  'Use and operate it:': ['kv', 'ctl', 'top', 'backup'],
+  'Run servers by hand:': ['pd', 'node', 'store', 'setup'],
+  'Measure and test:': ['bench', 'verify', 'sim'],
+}
+
 const examples = `
 Examples:
-  karst playground                          start PD and 3 stores; Ctrl-C stops them
-  karst kv put hello world                  write a key
-  karst kv get hello                        read it
-  karst kv scan --prefix user/ --limit 10   list keys in order
-  karst ctl region                          list regions and their leaders
-  karst ctl store --json                    list stores as JSON
-  karst store --config store.toml --config-check
+  karst playground                                start PD and 3 stores; Ctrl-C stops them
+  karst kv put hello world                        write a key
+  karst kv get hello                              read it
+  karst ctl status                                check the cluster's health
+  karst cluster init 10.0.0.1 10.0.0.2 10.0.0.3   write a topology file for three hosts
+  karst cluster deploy karst.deb                  install and start that cluster
+  karst backup create /backups --continuous       take a backup, and log every later change
+  karst backup restore /backups --to '10m ago'    restore that point into an empty cluster
 
 Every command accepts --help and --json. Arguments after -- are never options: karst kv get -- -5
 Exit codes: 0 success, 1 failed or not found, 2 usage error, 3 a write may or may not have been applied.`
@@ -134,6 +143,8 @@ export async function main(args: readonly string[]): Promise<number> {
       if (name === wanted?.name) (await load()).register(program)
       else program.command(name).description(about)
     }
+    for (const [heading, names] of Object.entries(groups))
+      for (const command of program.commands) if (names.includes(command.name())) command.helpGroup(heading)
     prepare(program, isJson)
     if (args.length === 0) {
       program.outputHelp()

@@ -13,6 +13,7 @@ import { addEncryption } from './ctl-encryption.js'
 import { addEvents } from './ctl-events.js'
 import { addGc } from './ctl-gc.js'
 import { addGrants } from './ctl-grant.js'
+import { addHelp } from './ctl-help.js'
 import { addOperators } from './ctl-operator.js'
 import { addMembers } from './ctl-member.js'
 import { addNodes } from './ctl-node.js'
@@ -31,66 +32,8 @@ import { addUnsafeRecover, adviseUnsafeRecovery } from './ctl-unsafe-recover.js'
 import { printJson, printLine, printTable } from '../output.js'
 import { timeoutHelp } from '../time-limit.js'
 
-const help = `
-Examples:
-  karst ctl status                                  check the cluster's health
-  karst ctl events --since 12h                      list failures, restarts, changes of settings, backups and repairs
-  karst ctl node                                    list nodes with their stores, load and disk space
-  karst ctl node maintenance db-2                   move all leaders off a node until it is safe to stop; undo it with --end
-  karst ctl node remove db-2 --wait                 drain all stores of a node
-  karst ctl store                                   list stores with their leader and region counts
-  karst ctl region                                  list regions, leaders and replicas
-  karst ctl region --key hello                      find the region of a key
-  karst ctl region show 4                           show the Raft state of each replica
-  karst ctl region check                            compare the replicas of every region
-  karst ctl region split --key m                    split a region at a key
-  karst ctl region split --key m --mode txn         split at a transactional key; also v1-raw and v1-txn
-  karst ctl region split --region 4                 split a region roughly in half
-  karst ctl region transfer-leader --region 4 --to-store 2
-  karst ctl region add-peer --region 4 --store 5
-  karst ctl region remove-peer --region 4 --store 2
-  karst ctl region move-peer --region 4 --store 2 --to 5
-  karst ctl region merge 4 7                        merge region 4 into the adjacent region 7
-  karst ctl operator add promote-learner --region 4 --store 5
-  karst ctl operator show                           list active operators; 'history' lists finished ones
-  karst ctl region scatter --split-at g m t         split at these keys and spread the new regions over the stores
-  karst ctl scheduler                               list schedulers and their last decisions
-  karst ctl scheduler add evict-leader 3            move all leaders off store 3; undo it with 'remove'
-  karst ctl scheduler pause all                     pause all scheduling, including repairs; undo it with 'resume'
-  karst ctl explain region 42                       explain PD's decisions; also: store 3, scheduler balance-region
-  karst ctl hot write                               list the regions with the most writes
-  karst ctl store progress                          show the progress of stores that are filling or draining
-  karst ctl store limit 3 60                        limit store 3 to 60 region moves per minute
-  karst ctl store remove 3 --wait                   drain store 3 and wait until it is safe to stop
-  karst ctl store offline 3                         start draining store 3; undo it with 'up'
-  karst ctl store tombstone 3                       remove an offline store permanently
-  karst ctl store label 3 zone=dc1                  set a label; zone= removes it
-  karst ctl placement                               list placement rules; 'set FILE' loads PD's JSON format
-  karst ctl placement check                         list regions that violate the rules
-  karst ctl member                                  list PD members
-  karst ctl member transfer-leader pd-2             make pd-2 the PD leader
-  karst ctl member remove pd-2                      remove a member; 'karst pd --join' adds one
-  karst ctl member replace pd-2                     replace a lost member with an empty one of the same name
-  karst ctl recover-pd --stores 10.0.0.2:20160      rebuild PD from the stores (dry run without --yes)
-  karst ctl unsafe-recover --stores 4,5             recover regions that lost quorum (dry run without --yes)
-  karst ctl declare-rewind                          fail all feeds and watches after a start from a copy (dry run without --yes)
-  karst ctl mvcc hello                              show the versions and the lock of a transactional key
-  karst ctl lock                                    list lock waits and locks
-  karst ctl slow --since 10m                        list the slowest requests with a time breakdown
-  karst ctl gc                                      show the GC safe point and what holds it back
-  karst ctl grant add shop-app shop                 limit the certificate shop-app to the keyspace shop; also 'list' and 'remove'
-  karst ctl keyspace                                list the named keyspaces; 'create', 'disable' and 'remove' change them
-  karst ctl resolved                                show each store's resolved timestamp
-  karst ctl feed                                    list the subscriptions of change feeds
-  karst ctl compact --store 3                       compact a store's files to reclaim the space of deleted data
-  karst ctl config set store log.level=debug        change a setting online; 'show' and 'reset' also exist
-  karst ctl tso                                     get a timestamp
-
-Commands that change PD's state need --cluster-secret-file, unless they reach the PD leader over loopback.
-Exit codes: 0 success, 1 rejected, not found or unhealthy (status), 2 usage error.`
-
 export function register(program: Command): void {
-  const ctl = program.command('ctl').description('inspect and manage a cluster').addHelpText('after', help)
+  const ctl = program.command('ctl').description('inspect and manage a cluster')
   addStatus(ctl)
   addEvents(ctl)
   addNodes(ctl)
@@ -116,6 +59,7 @@ export function register(program: Command): void {
   addDeclareRewind(ctl)
   addCommonOptions(ctl)
   addRecoverPd(ctl)
+  addHelp(ctl)
 }
 
 function addCommonOptions(command: Command): void {
