@@ -4,6 +4,7 @@ import { bulkParts } from './bulk/parts.js'
 import { feedParts } from './feed/parts.js'
 import { geoClients, geoRows } from './geo/rows.js'
 import { BenchError } from './harness/figures.js'
+import { JsonOutput } from './harness/json-output.js'
 import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
 import { missingForTikv } from './harness/tools.js'
@@ -240,6 +241,9 @@ Examples:
   karst bench shape gc import --mib 400         two rows of background work on a smaller store
   karst bench failover --vs etcd                kill the leader of each system five times`
 
+/** `--json` without a file is `true`. */
+type TypedOptions = Omit<BenchOptions, 'json'> & { readonly json?: string | true }
+
 /** `karst bench` */
 export function register(program: Command): void {
   program
@@ -318,11 +322,19 @@ export function register(program: Command): void {
       'targets: also run the client-go rows with the servers on this Node.js binary',
       parse.node,
     )
-    .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
+    .option(
+      '--json [file]',
+      'write all runs, the medians and a description of the machine to a file, or else to stdout',
+    )
     .option('--markdown', 'also print the result as Markdown')
     .addHelpText('after', help())
-    .action(async (names: readonly string[], options: BenchOptions, command: Command) => {
-      await main(names, options, command)
+    .action(async (names: readonly string[], options: TypedOptions, command: Command) => {
+      const output = options.json === true ? new JsonOutput() : undefined
+      try {
+        await main(names, (output ? { ...options, json: output.file } : options) as BenchOptions, command, output)
+      } finally {
+        output?.close()
+      }
     })
 }
 
@@ -340,7 +352,12 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['sql', sqlOf],
 ])
 
-async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
+async function main(
+  names: readonly string[],
+  options: BenchOptions,
+  command: Command,
+  output: JsonOutput | undefined,
+): Promise<void> {
   const special =
     options.vs === 'tikv' || options.tikvDir !== undefined
       ? tikvOf(names, options, command)
@@ -366,11 +383,13 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
     stop.abort()
   }
   process.on('SIGINT', onSignal).on('SIGTERM', onSignal)
+  let failure: string | undefined
   const context: RunContext = {
     command: typedCommand(),
     signal: stop.signal,
     print: text => {
-      process.stdout.write(`${text}\n`)
+      if (output) output.report(text)
+      else process.stdout.write(`${text}\n`)
     },
     isGiven: option => command.getOptionValueSource(option) !== 'default',
   }
@@ -383,11 +402,13 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   } catch (error) {
     // Whatever breaks while everything is being stopped is no news.
     if (!stop.signal.aborted && !(error instanceof BenchError)) throw error
-    if (!stop.signal.aborted) process.stderr.write(`karst: ${(error as Error).message}\n`)
+    failure = (error as Error).message
+    if (!stop.signal.aborted) process.stderr.write(`karst: ${failure}\n`)
     process.exitCode = stop.signal.aborted ? interrupted : 1
   } finally {
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal)
   }
+  output?.print(stop.signal.aborted ? 'interrupted' : failure)
 }
 
 function specialOf(names: readonly string[], options: BenchOptions, command: Command): Special | undefined {
