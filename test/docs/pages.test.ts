@@ -1,6 +1,6 @@
 /** Every Markdown page has working links and paths, and describes the current product in standard terms. */
 import { readdirSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import t from 'tap'
 import { anchors, codeSpans, exists, isIgnored, markdownPages, prose, read, root } from './markdown.js'
 
@@ -78,10 +78,15 @@ t.test('all pages', async t => {
   }
 })
 
-t.test('the README links to every page of the manual', async t => {
-  const readme = read('README.md')
+t.test('the README and the index link to every page of the manual', async t => {
+  const pages = markdownPages('docs').filter(page => dirname(page) === 'docs')
+  const [readme, index] = [read('README.md'), read('docs/README.md')]
   t.same(
-    markdownPages('docs').filter(page => dirname(page) === 'docs' && !readme.includes(`](${page})`)),
+    pages.filter(page => !readme.includes(`](${page})`)),
+    [],
+  )
+  t.same(
+    pages.filter(page => page !== 'docs/README.md' && !index.includes(`](${basename(page)})`)),
     [],
   )
 })
