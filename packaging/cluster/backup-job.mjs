@@ -8,7 +8,7 @@
 // The timer never starts a log. After `karst backup stop`, an unsafe recovery or the start of a clone, that is the operator's decision.
 // `karst cluster deploy` requests it with the file `start` in the state directory.
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -19,8 +19,10 @@ const job = read('job.json')
 /** @type {{ location: string, flags: string[], logFlags: string[], environment: Record<string, string> }} */
 const target = read('location.json')
 const stateFolder = process.env['STATE_DIRECTORY'] ?? folder
-const [startPath, donePath] = [join(stateFolder, 'start'), join(stateFolder, 'done')]
+const [startPath, donePath, missedPath] = [join(stateFolder, 'start'), join(stateFolder, 'done'), join(stateFolder, 'missed')]
 const dayMs = 86_400_000
+/** A backup that did not become a base, as beside a stalled log, is a full copy that nothing prunes. The next attempt waits this long. */
+const retryMs = 6 * 3_600_000
 /** A running backup renews its GC barrier to an hour every minute. */
 const renewedLeftMs = 57 * 60_000
 
@@ -48,11 +50,18 @@ function createBase(/** @type {boolean} */ startsLog) {
   console.log(`created the base ${name} in ${target.location}: ${rows} rows`)
 }
 
-/** @param {number} sinceMs */
-const hasBase = sinceMs =>
-  inLocation('list').backups.some(
-    (/** @type {{ status: string, ts: string, log?: string | null, isAheadOfLog?: true }} */ { status, ts, log, isAheadOfLog }) =>
-      status === 'complete' && typeof log === 'string' && !isAheadOfLog && Number(BigInt(ts) >> 18n) >= sinceMs,
+/**
+ * A mistyped location may have another cluster's bases, and must not be pruned. The command of 0.5.0 does not report `log`.
+ * @param {string} ownId @param {number} sinceMs @returns {{ log?: string } | undefined}
+ */
+const newestBase = (ownId, sinceMs) =>
+  inLocation('list').backups.findLast(
+    (/** @type {{ status: string, clusterId: string, ts: string, log?: string | null, isAheadOfLog?: true }} */ one) =>
+      one.status === 'complete' &&
+      one.clusterId === ownId &&
+      one.log !== null &&
+      !one.isAheadOfLog &&
+      Number(BigInt(one.ts) >> 18n) >= sinceMs,
   )
 
 async function start() {
@@ -60,18 +69,22 @@ async function start() {
   createBase(true)
 }
 
-/** During an upgrade, this host's command may be older than the files that a store writes, and would take them for missing. */
-function isOwnTurn() {
-  /** @type {{ members: { name: string, isLeader: boolean }[], problems: { kind: string }[] }} */
-  const { members, problems } = karst('ctl', 'status', ...job.connection)
-  if (!members.some(({ name, isLeader }) => isLeader && name === job.member)) return false
-  const isUpgrading = problems.some(({ kind }) => kind === 'versions')
-  if (isUpgrading) console.log('the stores run different releases, so bases and pruning wait for the end of the upgrade')
-  return !isUpgrading
+/**
+ * During an upgrade, this host's command may be older than the files that a store writes, and would take them for missing.
+ * @returns the cluster's id, if this host should act
+ */
+function ownTurn() {
+  /** @type {{ clusterId: string, members: { name: string, isLeader: boolean }[], problems: { kind: string }[] }} */
+  const { clusterId, members, problems } = karst('ctl', 'status', ...job.connection)
+  if (!members.some(({ name, isLeader }) => isLeader && name === job.member)) return undefined
+  if (!problems.some(({ kind }) => kind === 'versions')) return clusterId
+  console.log('the stores run different releases, so bases and pruning wait for the end of the upgrade')
+  return undefined
 }
 
 function tick() {
-  if (!isOwnTurn()) return
+  const clusterId = ownTurn()
+  if (clusterId === undefined) return
   const task = logTask()
   if (task === null || task.kind !== 'karst' || task.hasEnded)
     throw new Error('the continuous backup does not run: see `karst backup status`, and start it with `karst cluster deploy`')
@@ -80,13 +93,19 @@ function tick() {
   const mark = `${dueMs} ${target.location}`
   const mustResume = task.state === 'failed' || task.state === 'paused'
   if (!mustResume && existsSync(donePath) && readFileSync(donePath, 'utf8') === mark) return
-  if (mustResume || !hasBase(dueMs)) {
+  let base = mustResume ? undefined : newestBase(clusterId, dueMs)
+  const hasJustMissed = Math.abs(Date.now() - (statSync(missedPath, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < retryMs
+  if (mustResume || (base === undefined && !hasJustMissed)) {
     if (isAnotherRunning()) return console.log('another backup is running')
     createBase(mustResume)
-    if (!hasBase(dueMs)) throw new Error('the new backup is not a base of the log: see `karst backup status`')
+    base = newestBase(clusterId, dueMs)
+    if (base === undefined) writeFileSync(missedPath, '')
   }
-  if (!isOwnTurn()) return
-  console.log(`pruned ${inLocation('prune', '--keep', job.keep, '--yes').files} files that the last ${job.keep} do not need`)
+  if (base === undefined) throw new Error('the last backup is not a base of the log: see `karst backup status`')
+  if (ownTurn() === undefined) return
+  // The prune of 0.5.0 deletes too much after a clock jump, or beside the files of a later release.
+  if (base.log === undefined) console.log('warning: nothing is pruned until the cluster is upgraded from karst 0.5.0')
+  else console.log(`pruned ${inLocation('prune', '--keep', job.keep, '--yes').files} files that the last ${job.keep} do not need`)
   writeFileSync(donePath, mark)
 }
 

@@ -14,12 +14,14 @@ const hourMs = 3_600_000
 const at = new Date(Date.now() - 12 * hourMs).toISOString().substring(11, 16)
 const base = (hoursAgo: number, more = {}): unknown => ({
   status: 'complete',
+  clusterId: '7',
   log: 'log-1',
   ts: String(BigInt(Date.now() - hoursAgo * hourMs) << 18n),
   ...more,
 })
 const running = { kind: 'karst', state: 'running', hasEnded: false }
 const status = (leader: string, ...kinds: string[]): unknown => ({
+  clusterId: '7',
   members: [{ name: leader, isLeader: true }],
   problems: kinds.map(kind => ({ kind })),
 })
@@ -86,6 +88,20 @@ t.test('it does not prune without the base, or with a command that may be too ol
   t.equal(run({ 'ctl-status': status('pd-db-1', 'versions') }), '0')
   t.equal(run({ 'ctl-status.next': status('pd-db-1', 'versions') }), '0; create')
 })
+
+t.test(
+  "it prunes neither another cluster's location nor with 0.5.0, and does not repeat a backup that is no base",
+  async t => {
+    const refusal = { error: { message: 'the location belongs to another cluster' } }
+    t.equal(run({ 'backup-list': { backups: [base(1, { clusterId: '8' })] }, 'backup-create': refusal }), '1; create')
+    t.equal(run({ 'backup-list': { backups: [base(1, { log: undefined })] } }), '0')
+    t.equal(run({ 'backup-list.next': { backups: [base(0, { log: undefined })] } }), '0; create')
+    t.equal(run({ 'backup-list.next': { backups: [base(0, { isAheadOfLog: true })] } }), '1; create')
+    t.ok(existsSync(join(root, String(runs - 1), 'missed')))
+    t.equal(run({ missed: '' }), '1')
+    t.equal(run({ missed: '', 'backup-list': { backups: [base(1)] } }), `0; ${prune}`)
+  },
+)
 
 t.test('it resumes a log, and starts one only for deploy', async t => {
   t.equal(run({ 'backup-status': { task: { ...running, state: 'failed' } } }), `0; create --continuous; ${prune}`)
