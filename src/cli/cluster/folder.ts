@@ -33,7 +33,8 @@ export function createFolder(folder: string, addresses: readonly string[]): void
   const [path, text] = [topologyPath(folder), topologyTemplate(addresses)]
   if (existsSync(path)) throw usageError(`${path} exists: edit it, or choose another folder with --cluster`)
   parseTopology(path, text)
-  writeFiles(folder, [{ path: 'topology.toml', text }])
+  // It may get S3 keys, and others may be able to enter a folder that existed.
+  writeFiles(folder, [{ path: 'topology.toml', text, isPrivate: true }])
 }
 
 function isRunning(pid: number): boolean {

@@ -38,7 +38,7 @@ t.test('with TLS, each port lists its clients, and a removed host leaves every l
   t.notOk(file(3, '/etc/karst-prometheus/clients.pem').includes(pem('ca')))
   const [ca, copy] = [pem('ca'), expiredCopiesOf(pem('ca'))].map(text => new X509Certificate(text))
   t.same([copy!.subject, new Date(copy!.validTo).getUTCFullYear()], [ca!.subject, 1999])
-  t.equal(statSync(join(model.path, 'mysql.cnf')).mode & 0o777, 0o600)
+  for (const name of ['mysql.cnf', 'topology.toml']) t.equal(statSync(join(model.path, name)).mode & 0o777, 0o600)
 
   model.edit(text => text.replace(/\[\[host]]\naddress = "10\.0\.0\.9"[^]*/, ''))
   await redeploy(model)
@@ -109,6 +109,7 @@ t.test('what cannot work is refused before any change', async t => {
       /exporter needs port 9100.*monitor\.exporter-port/,
       model => model.host(3).facts.push('listener 0: 00000000:238C'),
     ],
+    [/karst-tidb of another cluster/, model => model.host(1).files.set('/etc/systemd/system/karst-tidb.service', '')],
     [/is not a Linux program for amd64/, model => writeFileSync(join(model.path, 'tidb-server'), '#!/bin/sh')],
     [/cannot read tidb\.program/, model => model.edit(text => text.replace('"tidb-server"', '"none"'))],
     [/\/mnt\/nfs is not a directory/, model => model.edit(text => text.replace('s3://bucket/karst', '/mnt/nfs'))],
@@ -132,6 +133,7 @@ t.test('what cannot work is refused before any change', async t => {
     'backup.location = "/mnt/a/backups"': /is in a data folder/,
     [`${withLocation}keep = "6m"`]: /at least a day/,
     [`${withLocation}keep = "1y6m"`]: /at least a day/,
+    [`${withLocation}s3-secret-access-key = "a b"`]: /access-key must be a string without spaces$/m,
     [`${withLocation}at = "24:00"`]: /time of day/,
     [`${withLocation}s3-access-key-id = "a"`]: /needs both/,
   }))

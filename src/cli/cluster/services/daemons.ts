@@ -1,10 +1,11 @@
 /** Plans the steps of TiDB, Prometheus and the node exporter for each command, and reports their status. */
 import { join } from 'node:path'
 import { readFileIfThere } from '../../../server/data/files.js'
+import { sha256Of } from '../checks.js'
 import { forAll, messageOf } from '../executor.js'
 import type { StepContext } from '../executor.js'
 import type { Extension, ExtensionInput, ExtensionPlan, ServiceStatus, StatusInput } from '../extension.js'
-import { addonNames } from '../layout.js'
+import { addonNames, hostPaths } from '../layout.js'
 import type { Facts } from '../probe.js'
 import type { State } from '../state.js'
 import type { Surveyed, Task } from '../steps.js'
@@ -72,6 +73,18 @@ function checkPorts({ topology, found }: Planning, daemon: Daemon, { host, facts
         `${daemon.title} needs port ${port}, which is in use: see \`ss -ltnp\` there, and ${advice}`,
       )
   }
+}
+
+/** Another cluster may still use the host. And its TiDB has a port that is open already, so this database would never be secured. */
+function checkLeftovers({ folder, found }: Planning, { host, facts }: Surveyed): void {
+  const left = daemons.filter(daemon => has(facts, daemon)).map(({ kind }) => addonNames[kind])
+  if (left.length === 0 || facts.hashes.get(hostPaths.secret) === sha256Of(folder.credentials.secret)) return
+  const paths = left.flatMap(name => [`/etc/${name}`, unitPathOf(name)])
+  found.refuse(
+    host.address,
+    `it has ${left.join(', ')} of another cluster. Check --cluster. To reuse the host, run there: ` +
+      `systemctl disable --now ${left.join(' ')}; rm -r ${paths.join(' ')}`,
+  )
 }
 
 /** The step that brings one daemon up to date, if it needs one. @param program  a tidb-server that the host gets */
@@ -226,6 +239,7 @@ async function plan(input: ExtensionInput): Promise<ExtensionPlan> {
   const planning = { ...input, topology: command === 'deploy' ? folder.topology : deployedPart(folder.topology, state) }
   for (const daemon of command === 'deploy' ? daemons : [])
     for (const one of hostsOf(planning, daemon)) checkPorts(planning, daemon, one)
+  for (const one of command === 'deploy' ? input.survey.hosts : []) checkLeftovers(planning, one)
   const sql = await tidbStages(planning)
   const [exporters = [], monitors = []] = [exporter, prometheus].map(daemon =>
     hostsOf(planning, daemon).flatMap(one => stepOf(planning, daemon, one)),

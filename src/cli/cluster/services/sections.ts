@@ -90,7 +90,10 @@ export function readBackup(reader: Reader): BackupSection | undefined {
   const time = text('a time of day in UTC, such as "02:00"', value => /^([01]\d|2[0-3]):[0-5]\d$/.test(value))
   const word = text('a string without spaces', value => /^[!-~]+$/.test(value))
   const location = reader.take('backup.location', place)
-  const [id, secret] = [reader.take('backup.s3-access-key-id', word), reader.take('backup.s3-secret-access-key', word)]
+  const id = reader.take('backup.s3-access-key-id', word)
+  // The reader's message would show the value.
+  const secret = reader.take('backup.s3-secret-access-key', expected.label)
+  if (secret !== undefined && !word[1](secret)) reader.report(`s3-secret-access-key must be ${word[0]}`)
   const section = {
     keep: reader.take('backup.keep', period) ?? '14d',
     at: reader.take('backup.at', time) ?? '02:00',
