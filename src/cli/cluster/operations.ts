@@ -107,7 +107,8 @@ export async function stop(
   skipped: readonly string[],
 ): Promise<boolean> {
   const input = await rollingInput(session, othersThan(session, addresses, skipped))
-  const isWhole = input.skipped.every(address => skipped.includes(address))
+  // Hosts that are named beside skipped ones, which may be running, must be safe to stop.
+  const isWhole = addresses.length === 0 || input.skipped.length === 0
   return await carryOut(session, planStop(input, isWhole), input.survey, {
     request: { command: 'stop' },
     awaitsHealth: false,

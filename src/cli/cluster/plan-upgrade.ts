@@ -37,9 +37,12 @@ const has = ({ host }: Surveyed, service: Service): boolean => host.services.inc
 function isDown({ state, survey, skipped }: RollingInput): boolean {
   const running = (service: Service): number => survey.hosts.filter(one => runningOf(one).includes(service)).length
   const lacksPd = survey.live === undefined && 2 * running('pd') <= addressesOf(state, 'pd').length
+  // A PD that serves can be upgraded one member at a time, so that a release which does not start leaves it its quorum.
+  const canRollPd = survey.live !== undefined && addressesOf(state, 'pd').length >= redundantMin
   // With enough nodes, those that run can be upgraded safely once PD is back.
   return (
-    skipped.length === 0 && (running('node') === 0 || (lacksPd && addressesOf(state, 'node').length < redundantMin))
+    skipped.length === 0 &&
+    ((running('node') === 0 && !canRollPd) || (lacksPd && addressesOf(state, 'node').length < redundantMin))
   )
 }
 

@@ -78,10 +78,13 @@ export function stopObstacles(
   const [stopsPd, stopsNode] = [services.includes('pd'), services.includes('node')]
   const [member, stores] = [instanceOf(address, 'pd'), storeIdsOn(nodes, address)]
   const isOwn = (one: Problem): boolean => stores.includes(storeOf(one))
-  // Then the replicas here are of no more use to a quorum than those there. A store is behind only in some of its regions.
+  // Then the replicas here are of no more use to a quorum than those there. That must hold for each store of this node, because a
+  // healthy one may complete a quorum. A store is behind only in some of its regions.
   const isShared = ({ kind, subject }: Problem): boolean =>
-    kind !== 'store-behind' &&
-    details.some(one => one.kind === kind && isOwn(one) && (kind !== 'region-cannot-apply' || one.subject === subject))
+    kind === 'region-cannot-apply'
+      ? details.some(one => one.kind === kind && one.subject === subject && isOwn(one))
+      : kind !== 'store-behind' &&
+        stores.every(id => details.some(one => one.subject === id && [kind, ...deadStoreKinds].includes(one.kind)))
   const isObstacle = (one: Problem): boolean => {
     const { kind, subject, text } = one
     if (lastingKinds.includes(kind) || repairedKinds.includes(kind)) return false

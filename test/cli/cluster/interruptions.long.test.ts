@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { deploy, reload, start, stop, upgrade } from '../../../src/cli/cluster/operations.js'
 import { folder } from '../kit.js'
-import { assertSettled, interruptEverywhere, runningCount, set, texts } from './model-checks.js'
+import { assertSettled, interruptEverywhere, runningCount, set, stopAll, texts } from './model-checks.js'
 import { Model, release } from './model.js'
 
 const root = folder(t)
@@ -23,7 +23,7 @@ async function deployed(count = 3): Promise<Model> {
 t.test('these commands continue after an interruption at any point', async t => {
   const stopped = async (): Promise<Model> => {
     const model = await deployed()
-    await stop(model.session, [], [])
+    await stopAll(model)
     return model
   }
   const settled = (model: Model): Promise<void> => assertSettled(model, old.version)
@@ -47,7 +47,7 @@ t.test('these commands continue after an interruption at any point', async t => 
     for (const host of model.hosts.values()) assert.match(host.running.get('node')!.config, /warn/)
   }
   const effects = [
-    await interruptEverywhere(deployed, model => stop(model.session, [], []), isStopped(0)),
+    await interruptEverywhere(deployed, stopAll, isStopped(0)),
     await interruptEverywhere(deployed, model => stop(model.session, ['10.0.0.2'], []), isStopped(4)),
     await interruptEverywhere(stopped, model => start(model.session, [], []), settled),
     await interruptEverywhere(stopped, model => upgrade(model.session, next), upgraded),

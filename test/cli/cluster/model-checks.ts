@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { configPathOf } from '../../../src/cli/cluster/layout.js'
 import type { Service } from '../../../src/cli/cluster/layout.js'
-import { status } from '../../../src/cli/cluster/operations.js'
+import { status, stop } from '../../../src/cli/cluster/operations.js'
 import type { Model } from './model.js'
 
 /** Every service runs the given version on its current settings, and no work is left. */
@@ -45,3 +45,12 @@ export const set = (model: Model, service: Service, ...lines: string[]): void =>
 export const runningCount = (model: Model): number =>
   [...model.hosts.values()].reduce((sum, host) => sum + host.running.size, 0)
 export const texts = (model: Model): string[] => [...model.history.values()].map(event => event.text)
+
+export async function stopAll(model: Model): Promise<boolean> {
+  model.allowsOutage = true
+  try {
+    return await stop(model.session, [], [])
+  } finally {
+    model.allowsOutage = false
+  }
+}

@@ -71,6 +71,8 @@ export class Model {
   isBroken: (service: Service, version: string, config: string) => boolean = () => false
   force = false
   needsMaintenance = true
+  /** The operator stops the whole cluster. */
+  allowsOutage = false
   holdsLocks = true
   nowMs = Date.now()
 
@@ -140,6 +142,7 @@ export class Model {
       for (const [, action, name] of script.matchAll(/^systemctl (stop|reload) karst-(pd|node)@/gm)) {
         const [service, started] = [name as Service, host.running.get(name as Service)]
         host.crashing.delete(service)
+        if (action === 'stop' && !this.allowsOutage) this.#assertSafeToStop(host, service)
         if (action === 'stop') host.running.delete(service)
         else host.running.set(service, { ...started!, config: host.files.get(configPathOf(host.address, service))! })
       }
@@ -166,17 +169,21 @@ export class Model {
     return ''
   }
 
+  /** Nothing is safe while PD has no quorum, so then only its own members may stop, and nodes that are too few to take turns. */
+  #assertSafeToStop(host: ModelHost, service: Service): void {
+    if (!host.running.has(service) || this.force) return
+    if (!this.#hasMajority('pd') && (service === 'pd' || this.#having('node').length < 3)) return
+    assert.ok(
+      service === 'pd' || host.isInMaintenance || !this.needsMaintenance,
+      `${host.address} stops outside maintenance`,
+    )
+    const down = this.#having(service).filter(other => !other.running.has(service))
+    const spare = service === 'pd' ? Math.ceil(this.#having('pd').length / 2) - 2 : 0
+    assert.ok(down.length <= Math.max(0, spare), `${host.address} stops while ${down[0]?.address} is down`)
+  }
+
   #start(host: ModelHost, service: Service): void {
-    const others = [...this.hosts.values()].filter(other => other !== host)
-    if (host.running.has(service) && !this.force && this.#hasMajority('node')) {
-      assert.ok(
-        service === 'pd' || host.isInMaintenance || !this.needsMaintenance,
-        `${host.address} stops outside maintenance`,
-      )
-      const down = others.filter(other => other.joined.has(service) && !other.running.has(service))
-      const spare = service === 'pd' ? Math.ceil(this.#having('pd').length / 2) - 2 : 0
-      assert.ok(down.length <= Math.max(0, spare), `${host.address} stops while ${down[0]?.address} is down`)
-    }
+    this.#assertSafeToStop(host, service)
     host.crashing.delete(service)
     const version = (service === 'pd' && host.stagedPd) || host.version
     const config = host.files.get(configPathOf(host.address, service))

@@ -9,7 +9,7 @@ import type { Problem } from '../../../src/cli/cluster/live-cluster.js'
 import { deploy, reload, restart, start, stop, upgrade } from '../../../src/cli/cluster/operations.js'
 import { isDead, outstanding, stopObstacles } from '../../../src/cli/cluster/restart-safety.js'
 import { folder } from '../kit.js'
-import { assertSettled, runningCount, set, texts } from './model-checks.js'
+import { assertSettled, runningCount, set, stopAll, texts } from './model-checks.js'
 import { Model, release } from './model.js'
 
 const root = folder(t)
@@ -64,6 +64,14 @@ t.test('what holds up a stop', async t => {
     const cases = [[1], [2], [1, 2]].map(ids => held(ids.map(id => problem(kind, id))))
     t.same(cases, ['', 'node', ''], `${kind}: here, elsewhere, and both`)
   }
+  const twoDisks = [{ ...nodes[0]!, stores: [1, 4].map(id => ({ ...nodes[0]!.stores[0]!, id })) }, ...nodes.slice(1)]
+  const besideHung = (...ids: number[]): string[] =>
+    stopObstacles(healthOf({ members: [], problems: ids.map(id => problem('store-disk-hangs', id)) }), twoDisks, {
+      address: 'h1',
+      services: ['node'],
+      restarted: new Set(),
+    })
+  t.same([besideHung(1, 2), besideHung(1, 4, 2)], [['store-disk-hangs 2'], []], 'a healthy store completes quorums')
   t.equal(held([problem('store-behind', 1), problem('store-behind', 2)]), 'node')
   const stalled = (region: number, store: number): Problem =>
     problem('region-cannot-apply', region, `region ${region} cannot apply entry 5 of 9 on store ${store}, for 40 s now`)
@@ -191,7 +199,7 @@ t.test('a service that could not start stops none, and changes no file', async t
     await t.rejects(command(), /10\.0\.0\.1: the key file cannot be read/)
   t.same([model.starts, runningCount(model), [...model.host(2).files], texts(model)], [[], 6, before, []])
   model.force = true
-  await stop(model.session, [], [])
+  await stopAll(model)
   t.equal(runningCount(model), 0)
 })
 
@@ -203,11 +211,12 @@ t.test('stop and start', async t => {
     /10\.0\.0\.3 is not safe to stop.*PD would lose its quorum/,
   )
   t.same([runningCount(model), model.host(2).isInMaintenance], [4, false])
+  await t.rejects(stop(model.session, ['10.0.0.3'], ['10.0.0.1', '10.0.0.2']), /10\.0\.0\.3 is not safe to stop/)
   await start(model.session, ['10.0.0.2'], [])
   model.problems = [problem('master-key-lost', 10)]
   await t.rejects(stop(model.session, [], []), /nothing was changed:\n {2}master-key-lost 10/)
   model.problems = []
-  await stop(model.session, [], [])
+  await stopAll(model)
   t.same(
     model.plan.slice(3).map(line => line.replace(/.*stop /, '')),
     ['the node', 'the node', 'the node', 'PD', 'PD', 'PD'],
@@ -253,11 +262,19 @@ t.test('a cluster that is down or crashing is upgraded, and nothing starts on th
   }
   const model = await deployed()
   await t.rejects(upgrade(model.session, next, ['10.0.0.3']), /its PD member runs/)
-  await stop(model.session, [], [])
+  await stopAll(model)
   model.isBroken = (service, version) => service === 'node' && version === next.version
   await t.rejects(upgrade(model.session, next), /10\.0\.0\.1: it exited/)
   await upgrade(model.session, old)
   await assertSettled(model, old.version)
+})
+
+t.test('a release that does not start leaves PD its quorum, also while all nodes are down', async t => {
+  const model = await deployed()
+  for (const host of model.hosts.values()) host.running.delete('node')
+  model.isBroken = (_, version) => version === next.version
+  await t.rejects(upgrade(model.session, next), /it exited/)
+  t.equal(runningCount(model), 2)
 })
 
 t.test('a first deployment that has halted on its release is finished by an upgrade', async () => {
