@@ -273,6 +273,25 @@ t.test('backups stay bases after a new PD leader, beyond the limit of the list, 
   }),
 )
 
+t.test('a failed write of a checkpoint that arrives late takes no point away', t =>
+  withMounts(t, oneStore, async (c, mounts) => {
+    const { log } = mounts
+    await log.start(c)
+    const late = log.bucket.writes.findLast(write => write.path.endsWith('.json'))!
+    mounts.beforeWrite = path => {
+      if (path !== late.path) return
+      mounts.beforeWrite = undefined
+      log.bucket.downUntilMs = c.now + 1
+    }
+    await put(c, 'k')
+    await log.catchUp(c)
+    await c.sleep(100)
+    const { checkpointTs } = log.checkpoint!
+    log.bucket.files.set(late.path, late.bytes)
+    t.same([log.checkpoint!.checkpointTs, await log.rows()], [checkpointTs, { k: 'v' }])
+  }),
+)
+
 t.test('restarts, new PD leaders and writes that arrive late are not taken for a copy', t =>
   withMounts(t, { members: 3 }, async (c, { log }) => {
     await log.start(c)

@@ -57,6 +57,8 @@ interface Expected {
 
 /** The number of its own checkpoint files that a run recognizes. It takes all before them for its own. */
 const attemptsMax = 16
+/** After a failure, this many checkpoints also go to a spare file. Each failure moves on to the next of these files. */
+const spares = { writes: 64, files: 4 } as const
 
 const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
 
@@ -70,6 +72,8 @@ export class LocationGuard {
   readonly #attempts: (LogFile & { readonly ts: Ts })[] = []
   #head: string
   #hasSeenMarker = false
+  #spare = 0
+  #sparesLeft = 0
   /** It stays while checks fail, so that a file system which caches for a long time can catch up with it. */
   #neededTs: Ts | undefined
   /** The newest checkpoint that was in the location at the first check, or that this run has written. */
@@ -97,14 +101,31 @@ export class LocationGuard {
 
   /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
   async writeCheckpoint(task: LogTask): Promise<void> {
-    const { layout, directory, write } = this.#ports
+    const { layout, directory } = this.#ports
     const file = layout.checkpointFile(task)
     await this.#check({ heads: task.heads })
     if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
-    await write(file)
+    await this.#writeWithSpare(file)
     if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
     this.storedTs = task.checkpointTs
+  }
+
+  /**
+   * A write that has failed can still arrive, and replace a later checkpoint. So for a while each checkpoint first goes to a spare file.
+   * Readers take the newest of all files.
+   */
+  async #writeWithSpare(file: LogFile): Promise<void> {
+    const { write } = this.#ports
+    try {
+      if (this.#sparesLeft > 0) await write({ ...file, path: file.path.replace(/(?=\.\w+$)/, `-${this.#spare}`) })
+      await write(file)
+      this.#sparesLeft = Math.max(0, this.#sparesLeft - 1)
+    } catch (error) {
+      this.#spare = (this.#spare + 1) % spares.files
+      this.#sparesLeft = spares.writes
+      throw error
+    }
   }
 
   async #check({ storedTs = tsZero, heads = [], paths = [] }: Partial<Expected>): Promise<void> {
