@@ -64,7 +64,7 @@ export interface TxnPorts {
   readonly leaderLocks?: LeaderLockLimits
   /** The memory for watches. Absent: the default. */
   readonly watchBytes?: number | undefined
-  /** The interval at which followers get new safe timestamps. */
+  /** The interval at which changes get new safe timestamps. */
   readonly advanceMs?: () => number
 }
 
@@ -110,20 +110,12 @@ export function openTxns(ports: TxnPorts): Txns {
     subscriptions.onLateCommits(led, late)
     recorder.recordLate(led, late, () => subscriptions.onLateCommits(led, late, 'feed'))
   })
-  const hub = new WatchHub({ ...leaders, safe, followed, memoryBytes: watchBytes })
+  const changes = { ...leaders, safe, followed }
+  const hub = new WatchHub({ ...changes, memoryBytes: watchBytes })
   const rounds = new SafeTsRounds({ env, storeId, timestamps, resolved, safe, channelTo, advanceMs })
   const calls = new LeaderCalls({ env, store, storeId, channelTo, findRoute, handlers: () => handlers })
   const recordedSince = (): Ts => recorder.recordedSince
-  const subscriptions = new Subscriptions({
-    ...leaders,
-    safe,
-    followed,
-    rounds,
-    calls,
-    isSaturated,
-    recordedSince,
-    isGranted,
-  })
+  const subscriptions = new Subscriptions({ ...changes, rounds, calls, isSaturated, recordedSince, isGranted })
   const recorder = new IngestRecorder({
     ...leaders,
     historySinceMs,

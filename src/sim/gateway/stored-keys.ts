@@ -23,7 +23,7 @@ export const rawKeyOf = (plan: ClusterPlan, text: string): Uint8Array => wireKey
 export const txnEngineKeyOf = (plan: ClusterPlan, text: string): Uint8Array =>
   hasV1Txns(plan) ? encodeBytes(concatBytes(sharedSpace, encodeBytes(utf8(text)))) : engineKeyOf(text)
 
-/** An engine key shortly after a region's start. Transactional V1 clients can decode it, as they can every key that PD lets them split at. */
+/** An engine key shortly after a region's start. Transactional V1 clients can decode it, as PD requires of a split key. */
 export function splitKeyAfter(plan: ClusterPlan, startKey: Uint8Array): Uint8Array {
   const key = userKey(startKey)
   if (hasV1Txns(plan) && isInSharedSpace(key))

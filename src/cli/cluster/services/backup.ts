@@ -141,7 +141,8 @@ const isTimerOn = ({ facts }: Surveyed): boolean => unitStateOf(facts, timer) ==
  */
 function startLogScript(directory: string | undefined): string {
   const request = `/var/lib/${name}/start`
-  const adopt = `[ -z "$(find ${shellWord(directory ?? '')}/ -maxdepth 0 -empty -user root)" ] || chown karst: ${shellWord(directory ?? '')}/`
+  const folder = `${shellWord(directory ?? '')}/`
+  const adopt = `[ -z "$(find ${folder} -maxdepth 0 -empty -user root)" ] || chown karst: ${folder}`
   return `${directory === undefined ? '' : adopt}
 systemctl daemon-reload
 install -d -o karst -g karst /var/lib/${name}

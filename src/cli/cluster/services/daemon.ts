@@ -163,7 +163,8 @@ const getProgram = `const [url, folder] = process.argv.slice(1), pem = name => f
 const options = url.startsWith("https") ? { ca: pem("ca"), cert: pem("cert"), key: pem("key") } : {}
 const fail = text => { console.log(url + ": " + text); process.exit(1) }
 const onResponse = response => response.statusCode === 200 ? response.pipe(process.stdout) : fail("status " + response.statusCode)
-require(url.split(":")[0]).get(url, { ...options, signal: AbortSignal.timeout(10000) }, onResponse).on("error", error => fail(error.message))`
+require(url.split(":")[0]).get(url, { ...options, signal: AbortSignal.timeout(10000) }, onResponse)
+  .on("error", error => fail(error.message))`
 
 /** Prints the body of a URL, or fails. It runs on the host, so the operator's machine need not reach the port. */
 export const getCommand = (kind: AddonCertificateKind, url: string): string =>

@@ -76,7 +76,8 @@ export async function chooseProgram(
   if (named !== undefined || command === 'upgrade') hosts = different
   else if (lacking.length > 0 && different.length > lacking.length)
     found.problems.push(
-      'the other TiDB servers do not run the version that this karst pins: set tidb.program to theirs, or run `karst cluster upgrade` first',
+      'the other TiDB servers do not run the version that this karst pins: ' +
+        'set tidb.program to theirs, or run `karst cluster upgrade` first',
     )
   if (hosts.length === 0) return undefined
   const what = named === undefined ? 'a tidb-server that this machine builds' : `tidb.program ${named}`

@@ -80,7 +80,8 @@ const settingsOf = (host: Host, topology: Topology, credentials: Credentials): S
 const service = `Environment=SQL_HOST=127.0.0.1
 EnvironmentFile=${tidbPaths.seeds}
 EnvironmentFile=-${tidbPaths.open}
-ExecStart=${tidbPaths.program} --config ${tidbPaths.config} --host \${SQL_HOST} -P ${tidbPorts.sql} --status ${tidbPorts.status} --path \${PD}
+ExecStart=${tidbPaths.program} --config ${tidbPaths.config} --host \${SQL_HOST} -P ${tidbPorts.sql} --status ${tidbPorts.status} \
+--path \${PD}
 ExecReload=${adminCommand} reload-tls
 WorkingDirectory=/var/lib/${name}
 RuntimeDirectory=${name}
