@@ -94,7 +94,11 @@ export async function removeHost(): Promise<void> {
   await assertWell()
   assert.deepEqual(await scrapes(), allScraped(remaining))
   await ok('removing the host is refused until ctl has drained it, its data stays, and Prometheus follows')
-  await first.must(`timeout 5 systemctl kill --signal KILL 'karst-*' || true; systemctl stop 'karst-*'`)
+  // Without the cluster, they would take a minute to stop.
+  await first.must(
+    `systemctl kill --signal KILL 'karst-*' || true\n${advice.match(/systemctl disable .*/g)!.join('\n')}`,
+  )
+  assert.deepEqual(await openPorts(first), [])
   first.connect(true)
   await checkPorts()
 }

@@ -167,6 +167,10 @@ async function planDeployment({ folder, survey, world, found }: ExtensionInput):
       )
     return { after: [removals] }
   }
+  for (const address of addressesOf(folder.state ?? topology, 'pd').filter(
+    old => !topology.hosts.some(host => host.address === old),
+  ))
+    found.warn(address, `it is no longer in the topology. On the host, run: systemctl disable --now ${timer}`)
   const directory = backupDirectoryOf(topology)
   for (const { host, facts } of directory === undefined ? [] : survey.hosts) {
     if (host.services.length > 0 && facts.lines('backup-directory').length === 0)
