@@ -7,7 +7,7 @@ import { checkRawRows } from '../../releases/upgrade-load.js'
 /** The check has regions that start at these keys. */
 export const prefixes = ['load/a', 'load/b', 'load/c', 'load/d']
 const counters = ['left', 'right']
-const pauseMs = 100
+const pauseMs = 1_000
 const numberOf = (bytes: Uint8Array | undefined): number => Number(Buffer.from(bytes ?? []).toString())
 
 export class Load {

@@ -100,20 +100,28 @@ export async function removeHost(): Promise<void> {
   )
   assert.deepEqual(await openPorts(first), [])
   first.connect(true)
-  await checkPorts()
+  await checkPortsRefuse(keptCredentials(Object.keys(removedCertificates)), 'every certificate of the removed host')
 }
 
 const credentialOf = (name: string): Credential => ({ cert: pemOf(name), key: pemOf(`${name}-key`) })
 
-/** A port must serve the right credential, or else the probes would prove nothing about it. */
-export async function checkPorts(): Promise<void> {
-  const refused: Record<string, Credential> = {
+const keptCredentials = (names: readonly string[]): Record<string, Credential> =>
+  Object.fromEntries(names.map(name => [name, JSON.parse(operator.read(`${keptPath}/${name}.json`)) as Credential]))
+
+export function checkPorts(): Promise<void> {
+  const refused = {
     plaintext: undefined,
     'no certificate': {},
-    exporter: credentialOf('exporter-10.0.0.4'),
+    'a certificate without a role': credentialOf('exporter-10.0.0.4'),
   }
-  for (const name of await operator.must(`ls ${keptPath}`).then(text => text.split('\n')))
-    refused[name] = JSON.parse(operator.read(`${keptPath}/${name}`)) as Credential
+  return checkPortsRefuse(
+    { ...refused, ...keptCredentials(['lost-admin', 'node']) },
+    'plaintext, a client without a credential, and the old CA',
+  )
+}
+
+/** A port must serve the right credential, or else the probes would prove nothing about it. */
+async function checkPortsRefuse(refused: Record<string, Credential>, what: string): Promise<void> {
   let count = 0
   for (const host of remaining) {
     const ports = await openPorts(host)
@@ -130,13 +138,13 @@ export async function checkPorts(): Promise<void> {
       const others = { ...refused, ...(port === 10080 && { 'read-only': credentialOf('monitor') }) }
       for (const [name, credential] of Object.entries(others)) {
         // An exporter accepts its own certificate, for the check of its readiness.
-        if (name === 'exporter' && port === 9100 && host === fourth) continue
+        if (name === 'a certificate without a role' && port === 9100 && host === fourth) continue
         const served = await servedTo(credential, host, port)
         assert.deepEqual(served, [], `${host.address}:${port} responds to ${name} with ${served.join()}`)
       }
     }
   }
-  await ok(`all ${count} listening ports refuse plaintext, a client without a credential, and the removed host`)
+  await ok(`all ${count} listening ports refuse ${what}`)
 }
 
 export async function recoverFolder(): Promise<void> {

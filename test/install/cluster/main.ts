@@ -1,5 +1,5 @@
 /**
- * Usage, as root: npm run check:cluster [-- FOLDER [TIDB-SERVER] [--from STEP] [--to STEP]]
+ * Usage, as root: npm run check:cluster [-- FOLDER [TIDB-SERVER] [--from STEP] [--to STEP] [--without STEP,…]]
  *
  * Prepares a Debian system, TiDB and the packages of 0.5.0 and of this tree, then runs scenario.ts in namespaces of its own.
  * FOLDER keeps the system and the packages for the next run: delete its new.deb after a change. It also keeps the machines of a
@@ -44,7 +44,7 @@ function bootstrap(base: string, packages: readonly string[]): void {
   ]
   const script = `export DEBIAN_FRONTEND=noninteractive; apt-get update; apt-get satisfy -y --no-install-recommends "$0"
     apt-get install -y --download-only --no-install-recommends prometheus prometheus-node-exporter
-    systemctl mask apt-daily.timer apt-daily-upgrade.timer; rm /etc/ssh/ssh_host_*`
+    systemctl mask apt-daily.timer apt-daily-upgrade.timer; echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/check; rm /etc/ssh/ssh_host_*`
   run('chroot', part, 'sh', '-ec', script, needed.join(', '))
   renameSync(part, base)
 }
@@ -55,7 +55,7 @@ if (process.getuid?.() !== 0 || !['debootstrap', 'systemd-nspawn', 'ip'].every(h
 }
 const { positionals, values } = parseArgs({
   allowPositionals: true,
-  options: { from: { type: 'string' }, to: { type: 'string' } },
+  options: { from: { type: 'string' }, to: { type: 'string' }, without: { type: 'string' } },
 })
 const [kept, tidb] = positionals.map(path => resolve(process.env['INIT_CWD'] ?? '.', path))
 const temporary = mkdtempSync(join(tmpdir(), 'karst-check-cluster-'))
@@ -73,10 +73,11 @@ try {
     await tidbProgram(tidb),
     values.from ?? '',
     values.to ?? '',
+    values.without ?? '',
   ]
   process.exitCode =
     spawnSync('unshare', ['--net', '--mount', process.execPath, ...scenario], { stdio: 'inherit' }).status ?? 1
-  if (process.exitCode === 0 && values.to === undefined) removeMachines()
+  if (process.exitCode === 0 && values.to === undefined && values.without === undefined) removeMachines()
 } finally {
   rmSync(temporary, { recursive: true, force: true })
 }

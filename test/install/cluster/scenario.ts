@@ -34,7 +34,7 @@ import {
 
 type Step = () => Promise<void>
 
-const [firstStep, lastStep] = process.argv.slice(4) as [string, string]
+const [firstStep, lastStep, without] = process.argv.slice(4) as [string, string, string]
 const underBothLoads = [rollBack, upgrade, loseHost, addHost, removeHost, addDisk, restart, renew, reinstall]
 /** A full disk fails requests of the key-value client, and its certificate ends with the lost CA. */
 const underSqlLoad = [...underBothLoads, takeBackSettings, recoverFolder]
@@ -81,7 +81,8 @@ async function take(step: Step, isLast: boolean): Promise<void> {
   console.log(`# ${step.name}`)
   const own = spans.filter(({ during }) => during.includes(step))
   for (const span of own) loads.add((span.load ??= await span.start()))
-  await step()
+  if (without.split(',').includes(step.name)) console.log('skipped')
+  else await step()
   for (const { load } of own.filter(({ during }) => isLast || step === during.at(-1))) {
     loads.delete(load!)
     await ok(`no acknowledged write is lost: ${await load!.finish()}`)

@@ -8,7 +8,7 @@ import type { Connection, RowDataPacket } from 'mysql2/promise'
 import { patienceMs, sleep, waitFor } from '../../../src/verify/waiting.js'
 
 export const account = { user: 'shop', password: 'choose a password', database: 'shop', port: 4000 }
-const pauseMs = 250
+const pauseMs = 1_000
 const timeout = 20_000
 
 export class SqlLoad {
