@@ -189,6 +189,9 @@ export async function restoreIntoOldCluster(): Promise<void> {
   await type(`karst cluster deploy --force --cluster ${target}`)
   assert.equal(await sql(summary, target), rows)
   await assertWell(target)
+  // The listing of 0.5.0 has fewer fields, and the job must still recognise its base.
+  await first.must('systemctl start karst-backup')
+  assert.equal(await first.must("ls /mnt/backups | grep -c '^[0-9]'"), '1')
   assert.match(await first.must('karst backup verify /mnt/backups'), /log-\S+ is intact/)
   await ok('the backup restores every row into a cluster of 0.5.0, which gets TiDB, Prometheus and a backup by an edit')
 }

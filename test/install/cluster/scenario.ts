@@ -91,12 +91,16 @@ async function take(step: Step, isLast: boolean): Promise<void> {
 
 const saveBucket = await serveBucket()
 
-async function destroy(): Promise<void> {
+async function killMachines(): Promise<void> {
   const seconds = machines.reduce((sum, machine) => sum + machine.cpuSeconds, 0)
   await Promise.all(machines.map(machine => machine.kill()))
   saveBucket()
   console.log(`the machines have used ${Math.round(seconds)} CPU s`)
 }
+
+/** A signal makes the running step fail, so both ask for it. */
+let killed: Promise<void> | undefined
+const destroy = (): Promise<void> => (killed ??= killMachines())
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void destroy().finally(() => process.exit(1)))
 const indexOf = (name: string): number => steps.findIndex(step => step.name === name)
