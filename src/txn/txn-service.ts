@@ -64,7 +64,7 @@ export interface TxnPorts {
   readonly leaderLocks?: LeaderLockLimits
   /** The memory for watches. Absent: the default. */
   readonly watchBytes?: number | undefined
-  /** The interval at which changes get new safe timestamps. */
+  /** The interval at which followers get new safe timestamps. */
   readonly advanceMs?: () => number
 }
 
