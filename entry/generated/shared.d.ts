@@ -58,8 +58,18 @@ declare class UndeterminedError$1 extends KarstError {
 declare class TimeoutError extends KarstError {
     readonly timeoutMs: number;
     readonly waitedFor: string;
-    readonly name = "TimeoutError";
+    readonly name: 'TimeoutError' | 'OverloadedError';
     constructor(timeoutMs: number, waitedFor: string);
+}
+/**
+ * A store or PD has more work than it can do, so the call could not finish within its time limit. It usually fails long before that
+ * limit, and nothing was written. Retrying at once prolongs the overload. It is a TimeoutError, and has that class's `code`.
+ */
+declare class OverloadedError extends TimeoutError {
+    readonly server: string;
+    readonly name = "OverloadedError";
+    /** @param server  such as `store 4`, or `PD` */
+    constructor(timeoutMs: number, server: string, waitedFor: string);
 }
 /** A time limit. `givenMs` is the limit that the caller set, if `timeoutMs` is only a part of it or is cut short by it. */
 interface TimeLimit {
@@ -307,7 +317,7 @@ type KeyRangeInput<K extends Bytes = Bytes> = {
     readonly end?: undefined;
 };
 /** A store delays `low` writes at half the load at which it delays other writes. It treats `high` as `normal`. */
-type Priority = 'low' | 'normal' | 'high';
+type Priority$1 = 'low' | 'normal' | 'high';
 /**
  * The replica that serves transactional reads. All choices return the same data. `follower` tries a replica other than the leader
  * first. `nearest` tries the replica whose store shares the most labels with the client. Raw reads always go to the leader.
@@ -329,33 +339,215 @@ interface Knobs {
     of(knob: Knob): number;
 }
 
+declare const brand: unique symbol;
+type Branded<Name extends string> = number & {
+    readonly [brand]: Name;
+};
+/** All ids, terms and indexes are integers in [0, 2^53). 0 means none. */
+type RegionId = Branded<'RegionId'>;
+type PeerId = Branded<'PeerId'>;
+type StoreId = Branded<'StoreId'>;
+type Term = Branded<'Term'>;
+type LogIndex = Branded<'LogIndex'>;
+/** A timestamp from PD: physical milliseconds << 18 | logical counter. It is too large for a `number`. */
+type Ts = bigint & {
+    readonly [brand]: 'Ts';
+};
+
+/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
+interface LockInfo {
+    readonly primaryLock: Uint8Array;
+    /** The start timestamp of the transaction that holds the lock. */
+    readonly lockVersion: Ts;
+    readonly key: Uint8Array;
+    /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
+    readonly lockTtl: bigint;
+    readonly txnSize: bigint;
+    readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock';
+    readonly lockForUpdateTs: Ts;
+    readonly useAsyncCommit: boolean;
+    readonly minCommitTs: Ts;
+    readonly secondaries: readonly Uint8Array[];
+}
+type WriteConflictReason = 'Optimistic' | 'PessimisticRetry' | 'SelfRolledBack' | 'RcCheckTs' | 'LazyUniquenessCheck';
+type Assertion = 'None' | 'Exist' | 'NotExist';
+/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
+type AbortReason = 
+/** The pessimistic lock that the prewrite relies on is missing or was replaced. */
+'PessimisticLockNotFound'
+/** The transaction was rolled back before it requested this lock. */
+ | 'PessimisticLockRolledBack'
+/** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
+ | 'LockTypeNotMatch'
+/** The commit timestamp is not above the start timestamp. */
+ | 'InvalidTxnTso'
+/** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
+ | 'InvalidMaxTsUpdate' | 'InvalidRequest';
+/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
+interface WaitForEntry {
+    readonly txn: Ts;
+    readonly waitForTxn: Ts;
+    readonly key: Uint8Array;
+    /** The `resource_group_tag` of a waiter that came through gRPC. TiDB puts the digest of its statement there. */
+    readonly tag?: Uint8Array | undefined;
+}
 /**
- * The roles of certificates under TLS. The role that each request needs is a column of its table: wire/requests.ts, gateway/methods.ts or
- * server/http/route-table.ts.
+ * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
+ * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
  */
+type KeyError = {
+    readonly kind: 'Locked';
+    readonly lock: LockInfo;
+} | {
+    readonly kind: 'WriteConflict';
+    readonly startTs: Ts;
+    readonly conflictTs: Ts;
+    readonly conflictCommitTs: Ts;
+    readonly key: Uint8Array;
+    readonly primary: Uint8Array;
+    readonly reason: WriteConflictReason;
+} | {
+    readonly kind: 'AlreadyExist';
+    readonly key: Uint8Array;
+} | {
+    readonly kind: 'CommitTsExpired';
+    readonly startTs: Ts;
+    readonly attemptedCommitTs: Ts;
+    readonly key: Uint8Array;
+    readonly minCommitTs: Ts;
+} | {
+    readonly kind: 'TxnNotFound';
+    readonly startTs: Ts;
+    readonly primaryKey: Uint8Array;
+}
+/** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
+ | {
+    readonly kind: 'TxnLockNotFound';
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+    readonly key: Uint8Array;
+}
+/** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
+ | {
+    readonly kind: 'Committed';
+    readonly startTs: Ts;
+    readonly commitTs: Ts;
+    readonly key: Uint8Array;
+} | {
+    readonly kind: 'AssertionFailed';
+    readonly startTs: Ts;
+    readonly key: Uint8Array;
+    readonly assertion: Assertion;
+    readonly existingStartTs: Ts;
+    readonly existingCommitTs: Ts;
+} | {
+    readonly kind: 'PrimaryMismatch';
+    readonly lock: LockInfo;
+}
+/** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
+ | {
+    readonly kind: 'Deadlock';
+    readonly startTs: Ts;
+    readonly lock: LockInfo;
+    readonly waitChain: readonly WaitForEntry[];
+} | {
+    readonly kind: 'Abort';
+    readonly reason: AbortReason;
+    readonly startTs: Ts;
+    readonly key: Uint8Array;
+    readonly detail: string;
+};
+
+/** [start, end) in engine keys. Neither bound is empty. The range holds nothing if `start` is not below `end`. */
+interface EngineRange$1 {
+    readonly start: Uint8Array;
+    readonly end: Uint8Array;
+}
+
+type GrantAccess = 'read-only' | 'read-write';
+/** The first byte of an API v2 key. A grant covers both parts of its keyspace. */
+declare const keyModes: {
+    readonly raw: 114;
+    readonly txn: 120;
+};
+type KeyMode = keyof typeof keyModes;
+interface GrantedSpace extends EngineRange$1 {
+    readonly mode: KeyMode;
+    readonly keyspace: number;
+}
+interface Bounds {
+    readonly startKey: Uint8Array;
+    readonly endKey: Uint8Array;
+}
+/** The grants of one certificate name at one time. */
+declare class Tenant {
+    #private;
+    readonly name: string;
+    readonly keyspaces: ReadonlyMap<number, GrantAccess>;
+    constructor(name: string, keyspaces: ReadonlyMap<number, GrantAccess>);
+    /** @param keyspace  undefined: the key has none @returns why the tenant may not use the keyspace in this way */
+    lacks(keyspace: number | undefined, needs: GrantAccess): string | undefined;
+    /** Whether it has every right that `earlier` had. */
+    includes(earlier: Tenant): boolean;
+    /** Whether it may see an API v2 key. */
+    sees(key: Uint8Array): boolean;
+    /** The first of its spaces that contains the engine key or lies above it. */
+    spaceFrom(engineKey: Uint8Array): GrantedSpace | undefined;
+    spaceAt(engineKey: Uint8Array): GrantedSpace | undefined;
+    /** The space that contains the greatest key below the engine key. */
+    spaceBefore(engineKey: Uint8Array): GrantedSpace | undefined;
+    /**
+     * Checks a range of engine keys. An empty end becomes the end of the keyspace.
+     * @param mode  absent: either
+     * @returns the range to use, or why it is refused
+     */
+    range(start: Uint8Array, end: Uint8Array, mode?: KeyMode): EngineRange$1 | string;
+    /**
+     * A region as the tenant sees it. A boundary is often a key of its keyspace, so one that lies among the keys of others is moved inwards
+     * to the edge of the tenant's own. The region still has the same keys of the tenant, so its clients route as before.
+     * @returns undefined if the region has none of its keys
+     */
+    region<Region extends Partial<Record<keyof Bounds, Uint8Array | undefined>>>(region: Region): (Region & Bounds) | undefined;
+    /** Whether a GC barrier is one of its own. */
+    ownsBarrier(owner: string): boolean;
+}
+/** Finds the current grants of a name. One without grants is a tenant without keyspaces. */
+type TenantOf = (name: string) => Tenant;
+
 /** The roles in ascending order: each includes the ones before it. */
 declare const roles: readonly ["read-only", "read-write", "admin"];
 type Role = (typeof roles)[number];
 interface Denial {
     readonly commonName: string;
-    readonly role: Role;
+    readonly role: Role | 'tenant';
     readonly route: string;
-    readonly needs: Role;
+    /** The role that would be enough, or what a tenant lacks. */
+    readonly needs: string;
 }
 /** A client whose certificate was verified. */
 declare class Identity {
     #private;
     readonly commonName: string;
+    readonly standing: Role | 'tenant';
+    /** A tenant counts as read-only for quotas, but no role check admits it: only a tenant rule does. */
     readonly role: Role;
-    constructor(commonName: string, role: Role, onDenied: (denial: Denial) => void);
+    /** @param standing  its role, or that it is a tenant. A node that forwards its calls passes this on. */
+    constructor(commonName: string, standing: Role | 'tenant', onDenied: (denial: Denial) => void, tenantOf?: TenantOf);
+    /** Its grants as they are now; undefined if it has a role. */
+    get tenant(): Tenant | undefined;
     allows(needs: Role): boolean;
+    /** Logs that a tenant was refused. @param why  absent: the request is not for tenants @returns the message */
+    tenantDenial(requested: string, why?: string): string;
     /** @param needs  the role in the route's row. Without a row it needs admin. @returns why the client may not use it; that is logged */
     denial(requested: string, needs?: Role): string | undefined;
     barrierDenial(ttlMs: number): string | undefined;
     /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
     barrierOwner(owner: string): string;
-    /** The identity for a forwarded call: the original client's if the forwarder is an admin, and otherwise the forwarder's own. */
-    actingFor(commonName: string, role: Role): Identity;
+    /**
+     * The identity for a forwarded call: the original client's if the forwarder is an admin, and otherwise the forwarder's own.
+     * @param claimed  the client's `standing`
+     */
+    actingFor(commonName: string, claimed: string): Identity;
 }
 
 /**
@@ -463,21 +655,6 @@ interface ConnectionHandler {
     onClose(reason: string): void;
 }
 
-declare const brand: unique symbol;
-type Branded<Name extends string> = number & {
-    readonly [brand]: Name;
-};
-/** All ids, terms and indexes are integers in [0, 2^53). 0 means none. */
-type RegionId = Branded<'RegionId'>;
-type PeerId = Branded<'PeerId'>;
-type StoreId = Branded<'StoreId'>;
-type Term = Branded<'Term'>;
-type LogIndex = Branded<'LogIndex'>;
-/** A timestamp from PD: physical milliseconds << 18 | logical counter. It is too large for a `number`. */
-type Ts = bigint & {
-    readonly [brand]: 'Ts';
-};
-
 /** The role of a replica. `incomingVoter` and `demotingVoter` exist only in a joint configuration. */
 type PeerRole = 'voter' | 'learner' | 'incomingVoter' | 'demotingVoter';
 interface PeerRef {
@@ -523,6 +700,8 @@ type RegionError = {
     readonly kind: 'ServerIsBusy';
     readonly reason: string;
     readonly backoffMs: number;
+    /** Set only if the server is overloaded: how long requests like this one are waiting there. */
+    readonly estimatedWaitMs?: number;
 } | {
     readonly kind: 'StaleCommand';
 } | {
@@ -785,114 +964,14 @@ interface RequestExtras {
     readonly readMode: 'leader' | 'replica' | 'stale';
     /** Include the waterfall in responses that are `Explainable`. */
     readonly explain: boolean;
+    /** An earlier request of this transaction or scan has been served, so an overloaded store runs this one before new work. */
+    readonly continues: boolean;
+    /** From an admin's tool, such as a backup: the store serves it in a keyspace that is not enabled. */
+    readonly isMaintenance?: boolean | undefined;
 }
 interface Explainable {
     readonly waterfall?: Waterfall | undefined;
 }
-
-/** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
-interface LockInfo {
-    readonly primaryLock: Uint8Array;
-    /** The start timestamp of the transaction that holds the lock. */
-    readonly lockVersion: Ts;
-    readonly key: Uint8Array;
-    /** Milliseconds from the physical part of `lockVersion`. 0: any client may resolve the lock immediately. */
-    readonly lockTtl: bigint;
-    readonly txnSize: bigint;
-    readonly lockType: 'Put' | 'Del' | 'Lock' | 'PessimisticLock';
-    readonly lockForUpdateTs: Ts;
-    readonly useAsyncCommit: boolean;
-    readonly minCommitTs: Ts;
-    readonly secondaries: readonly Uint8Array[];
-}
-type WriteConflictReason = 'Optimistic' | 'PessimisticRetry' | 'SelfRolledBack' | 'RcCheckTs' | 'LazyUniquenessCheck';
-type Assertion = 'None' | 'Exist' | 'NotExist';
-/** Errors for which a retry of the same request will not help. TiKV's protocol carries them as text in `abort`. */
-type AbortReason = 
-/** The pessimistic lock that the prewrite relies on is missing or was replaced. */
-'PessimisticLockNotFound'
-/** The transaction was rolled back before it requested this lock. */
- | 'PessimisticLockRolledBack'
-/** An optimistic prewrite found a pessimistic lock of its own transaction, or the reverse. */
- | 'LockTypeNotMatch'
-/** The commit timestamp is not above the start timestamp. */
- | 'InvalidTxnTso'
-/** The timestamp is ahead of PD's. Recording it would push other transactions' commit timestamps into the future. */
- | 'InvalidMaxTsUpdate' | 'InvalidRequest';
-/** An edge of the wait-for graph: `txn` waits for `waitForTxn`, which holds `key`. */
-interface WaitForEntry {
-    readonly txn: Ts;
-    readonly waitForTxn: Ts;
-    readonly key: Uint8Array;
-    /** The `resource_group_tag` of a waiter that came through gRPC. TiDB puts the digest of its statement there. */
-    readonly tag?: Uint8Array | undefined;
-}
-/**
- * Why a transactional request was rejected because of the locks or versions of its keys. Kinds and fields are TiKV's
- * (kvrpcpb.KeyError), so the gRPC gateway translates them one to one.
- */
-type KeyError = {
-    readonly kind: 'Locked';
-    readonly lock: LockInfo;
-} | {
-    readonly kind: 'WriteConflict';
-    readonly startTs: Ts;
-    readonly conflictTs: Ts;
-    readonly conflictCommitTs: Ts;
-    readonly key: Uint8Array;
-    readonly primary: Uint8Array;
-    readonly reason: WriteConflictReason;
-} | {
-    readonly kind: 'AlreadyExist';
-    readonly key: Uint8Array;
-} | {
-    readonly kind: 'CommitTsExpired';
-    readonly startTs: Ts;
-    readonly attemptedCommitTs: Ts;
-    readonly key: Uint8Array;
-    readonly minCommitTs: Ts;
-} | {
-    readonly kind: 'TxnNotFound';
-    readonly startTs: Ts;
-    readonly primaryKey: Uint8Array;
-}
-/** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
- | {
-    readonly kind: 'TxnLockNotFound';
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-    readonly key: Uint8Array;
-}
-/** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
- | {
-    readonly kind: 'Committed';
-    readonly startTs: Ts;
-    readonly commitTs: Ts;
-    readonly key: Uint8Array;
-} | {
-    readonly kind: 'AssertionFailed';
-    readonly startTs: Ts;
-    readonly key: Uint8Array;
-    readonly assertion: Assertion;
-    readonly existingStartTs: Ts;
-    readonly existingCommitTs: Ts;
-} | {
-    readonly kind: 'PrimaryMismatch';
-    readonly lock: LockInfo;
-}
-/** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
- | {
-    readonly kind: 'Deadlock';
-    readonly startTs: Ts;
-    readonly lock: LockInfo;
-    readonly waitChain: readonly WaitForEntry[];
-} | {
-    readonly kind: 'Abort';
-    readonly reason: AbortReason;
-    readonly startTs: Ts;
-    readonly key: Uint8Array;
-    readonly detail: string;
-};
 
 /** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
 
@@ -1074,6 +1153,8 @@ interface ReadStatistics {
     readonly processedVersionsSize: number;
     /** The number of commit records examined. A seek skips those newer than ts, so they do not count. */
     readonly totalVersions: number;
+    /** The time that a get spent reading on the event loop, without any wait. It stays in the store's process, for the gateway. */
+    readonly processMs?: number;
 }
 
 /** Scheduling requests to PD, and the load that stores report for it. Later versions may add values to the `string` fields. */
@@ -1524,11 +1605,16 @@ interface SchemaRequests {
     GetEvents: GetEventsRequest;
     ReportEvents: ReportEventsRequest;
     ListSubscriptions: ListSubscriptionsRequest;
+    SetGrants: SetGrantsRequest;
+    CheckGrants: CheckGrantsRequest;
     StageRows: StageRowsRequest;
     IngestFiles: IngestFilesRequest;
     PrepareIngest: PrepareIngestRequest;
     ReadStagedFile: ReadStagedFileRequest;
     RequestSnapshot: RequestSnapshotRequest;
+    ListKeyspaces: ListKeyspacesRequest;
+    ChangeKeyspace: ChangeKeyspaceRequest;
+    SurveyKeyspaces: SurveyKeyspacesRequest;
     RawGet: RawGetRequest;
     RawPut: RawPutRequest;
     RawDelete: RawDeleteRequest;
@@ -1544,6 +1630,7 @@ interface SchemaRequests {
     ListPeers: ListPeersRequest;
     SyncLogBackup: SyncLogBackupRequest;
     ControlLogBackup: ControlLogBackupRequest;
+    AcquireTokens: AcquireTokensRequest;
     PollOperators: Empty;
     GetMembers: Empty;
     IsBootstrapped: Empty;
@@ -1580,6 +1667,9 @@ interface SchemaRequests {
     SyncRegions: SyncRegionsRequest;
     SyncHeat: SyncHeatRequest;
     Query: QueryRequest;
+    GetRegistry: Empty;
+    RestoreRegistry: RestoreRegistryRequest;
+    SyncRegistry: SyncRegistryRequest;
     GetScheduling: Empty;
     ChangeScheduling: ChangeSchedulingRequest;
     GetOperators: GetOperatorsRequest;
@@ -1638,11 +1728,16 @@ interface SchemaResponses {
     GetEvents: GetEventsResponse;
     ReportEvents: Empty;
     ListSubscriptions: ListSubscriptionsResponse;
+    SetGrants: SetGrantsResponse;
+    CheckGrants: Empty;
     StageRows: Empty;
     IngestFiles: Empty;
     PrepareIngest: Empty;
     ReadStagedFile: ReadStagedFileResponse;
     RequestSnapshot: Empty;
+    ListKeyspaces: ListKeyspacesResponse;
+    ChangeKeyspace: ChangeKeyspaceResponse;
+    SurveyKeyspaces: SurveyKeyspacesResponse;
     RawGet: RawGetResponse;
     RawPut: RawPutResponse;
     RawDelete: Empty;
@@ -1658,6 +1753,7 @@ interface SchemaResponses {
     ListPeers: ListPeersResponse;
     SyncLogBackup: SyncLogBackupResponse;
     ControlLogBackup: ControlLogBackupResponse;
+    AcquireTokens: AcquireTokensResponse;
     PollOperators: PollOperatorsResponse;
     GetMembers: GetMembersResponse;
     IsBootstrapped: BootstrappedResponse;
@@ -1694,6 +1790,9 @@ interface SchemaResponses {
     SyncRegions: SyncRegionsResponse;
     SyncHeat: SyncHeatResponse;
     Query: QueryResponse;
+    GetRegistry: GetRegistryResponse;
+    RestoreRegistry: RestoreRegistryResponse;
+    SyncRegistry: Empty;
     GetScheduling: SchedulingResponse;
     ChangeScheduling: Empty;
     GetOperators: OperatorsResponse;
@@ -1835,6 +1934,20 @@ interface ListSubscriptionsResponse {
     readonly count: number;
     readonly subscriptions: readonly (Responses['ListSubscriptions']['subscriptions'][number])[];
 }
+interface GrantChange {
+    readonly name: string;
+    readonly keyspace: number;
+    readonly access: string;
+}
+interface SetGrantsRequest {
+    readonly changes: readonly (GrantChange)[];
+}
+interface SetGrantsResponse {
+    readonly unconfirmed: readonly number[];
+}
+interface CheckGrantsRequest {
+    readonly names: readonly string[];
+}
 interface StageRowsRequest {
     readonly context: RequestContext;
     readonly fileId: Uint8Array;
@@ -1868,6 +1981,43 @@ interface RequestSnapshotRequest {
     readonly peerId: number;
     readonly lastIndex: number;
     readonly isPaused: boolean;
+}
+interface KeyspaceInfo$1 {
+    readonly id: number;
+    readonly name: string;
+    readonly state: string;
+    readonly createdAt: number;
+    readonly stateChangedAt: number;
+    readonly config: Readonly<Record<string, string>>;
+}
+interface ListKeyspacesRequest {
+    readonly name?: string | undefined;
+    readonly startId: number;
+    readonly limit: number;
+}
+interface ListKeyspacesResponse {
+    readonly keyspaces: readonly (KeyspaceInfo$1)[];
+    readonly nextId?: number | undefined;
+}
+interface ChangeKeyspaceRequest {
+    readonly action: string;
+    readonly name: string;
+    readonly id?: number | undefined;
+    readonly config: Readonly<Record<string, string>>;
+    readonly deletedSettings: readonly string[];
+}
+interface ChangeKeyspaceResponse {
+    readonly keyspace: KeyspaceInfo$1;
+    readonly unconfirmedStoreIds: readonly number[];
+}
+interface SurveyKeyspacesRequest {
+    readonly ids: readonly number[];
+    readonly subject: string;
+}
+interface SurveyKeyspacesResponse {
+    readonly sizes: readonly number[];
+    readonly usedIds: readonly number[];
+    readonly feeds: readonly string[];
 }
 interface RawGetRequest {
     readonly context: RequestContext;
@@ -1987,6 +2137,7 @@ interface ControlLogBackupRequest {
     readonly info: Uint8Array;
     readonly startTs: bigint;
     readonly wantedTs: bigint;
+    readonly baseTs?: string | undefined;
 }
 interface ControlLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -1995,6 +2146,14 @@ interface ControlLogBackupResponse {
     readonly recoveredMs?: number | undefined;
     readonly tsoGapsMs?: readonly number[] | undefined;
     readonly rewoundMs?: number | undefined;
+}
+interface BackgroundJobs$1 {
+    readonly group: string;
+    readonly jobTypes: readonly string[];
+}
+interface ResourceControl$1 {
+    readonly isEnforced: boolean;
+    readonly background: readonly (BackgroundJobs$1)[];
 }
 interface ReportedCondition {
     readonly kind: string;
@@ -2050,6 +2209,8 @@ interface StoreHeartbeatResponse {
     readonly hasEndedLogTask?: boolean | undefined;
     readonly slowScore?: number | undefined;
     readonly rewoundMs?: number | undefined;
+    readonly registry?: Uint8Array | undefined;
+    readonly resourceControl?: ResourceControl$1 | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -2060,6 +2221,7 @@ interface StoreHeartbeatRequest {
     readonly incarnation: number;
     readonly tsoBoundMs: number;
     readonly position?: NonNullable<Requests['PutStore']['position']> | undefined;
+    readonly registryRevision?: number | undefined;
 }
 interface RegionHeartbeatRequest {
     readonly beats: readonly (RegionBeat)[];
@@ -2187,6 +2349,24 @@ interface SetStoreLabelsRequest {
     readonly storeId: number;
     readonly labels: Readonly<Record<string, string>>;
 }
+interface TokenDemand {
+    readonly group: string;
+    readonly wanted: number;
+    readonly consumed: number;
+}
+interface AcquireTokensRequest {
+    readonly client: string;
+    readonly demands: readonly (TokenDemand)[];
+}
+interface TokenGrant {
+    readonly group: string;
+    readonly tokens: number;
+    readonly trickleMs: number;
+    readonly burst: number;
+}
+interface AcquireTokensResponse {
+    readonly grants: readonly (TokenGrant)[];
+}
 interface AddMemberRequest {
     readonly name: string;
 }
@@ -2212,6 +2392,7 @@ interface GreetMemberResponse {
     readonly conditions?: readonly (ReportedCondition)[] | undefined;
     readonly syncMs?: number | undefined;
     readonly loopDelayMs?: number | undefined;
+    readonly recentRttMs?: number | undefined;
 }
 interface SyncRegionsRequest {
     readonly term: number;
@@ -2259,6 +2440,19 @@ interface QueryResponse {
     readonly errors: readonly (KeyError)[];
     readonly result: Uint8Array;
     readonly resume?: Uint8Array | undefined;
+}
+interface GetRegistryResponse {
+    readonly registry: Uint8Array;
+}
+interface RestoreRegistryRequest {
+    readonly registry: Uint8Array;
+    readonly isCheck: boolean;
+}
+interface RestoreRegistryResponse {
+    readonly warnings: readonly string[];
+}
+interface SyncRegistryRequest {
+    readonly revision: number;
 }
 interface SchedulingResponse {
     readonly isPaused: boolean;
@@ -2355,6 +2549,7 @@ interface SurveyStoreResponse {
     readonly hadLogTask?: boolean | undefined;
     readonly tsoBoundMs?: number | undefined;
     readonly rewoundMs?: number | undefined;
+    readonly registry?: Uint8Array | undefined;
 }
 interface KvGetRequest {
     readonly context: RequestContext;
@@ -2772,6 +2967,8 @@ interface MemberResponses {
         /** How long the responder's log syncs take, and how late its event loop runs. */
         readonly syncMs?: number | undefined;
         readonly loopDelayMs?: number | undefined;
+        /** The responder's round-trip time to a majority in the last seconds. */
+        readonly recentRttMs?: number | undefined;
         readonly machineNames?: readonly string[] | undefined;
         readonly conditions?: readonly ReportedCondition$1[] | undefined;
     };
@@ -3190,6 +3387,21 @@ interface BulkResponses extends IngestResponses {
     };
 }
 
+/**
+ * What a store needs to know about TiDB's resource groups. PD sends it in each heartbeat response. A group's priority is not part of it,
+ * because TiDB sends that with every request.
+ */
+interface BackgroundJobs {
+    readonly group: string;
+    /** TiDB's task types, such as `ddl` or `stats`. */
+    readonly jobTypes: readonly string[];
+}
+interface ResourceControl {
+    readonly isEnforced: boolean;
+    /** The groups that have `BACKGROUND` settings. */
+    readonly background: readonly BackgroundJobs[];
+}
+
 /** [start, end). An empty end is unbounded. */
 interface KeySpan {
     readonly start: Uint8Array;
@@ -3219,6 +3431,8 @@ interface LogTask {
     readonly heads: readonly string[];
     /** Why the task has ended for good. It is then paused too, and stores do not get it. */
     readonly endReason?: string | undefined;
+    /** The timestamps of this cluster's backups beside the log, oldest first, in decimal. The list is complete after its first entry. */
+    readonly bases?: readonly string[] | undefined;
 }
 interface LogBackupRequests {
     /** A store reports its progress, and gets the task. */
@@ -3255,6 +3469,8 @@ interface LogBackupRequests {
         readonly info: Uint8Array;
         readonly startTs: Ts;
         readonly wantedTs: Ts;
+        /** Adds a backup's timestamp to the task's `bases`, if the task still has this revision. */
+        readonly baseTs?: string | undefined;
     };
 }
 interface LogBackupResponses {
@@ -3720,6 +3936,8 @@ interface StoreSurvey {
     readonly rewoundMs?: number | undefined;
     readonly hadLogTask?: boolean | undefined;
     readonly tsoBoundMs?: number | undefined;
+    /** Its copy of the registry, in the first page. */
+    readonly registry?: Uint8Array | undefined;
 }
 /** The requests whose types say more than their schemas can, such as that a number is a region's id. */
 interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests, SnapshotRequests {
@@ -3807,6 +4025,7 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly incarnation: number;
         readonly tsoBoundMs: number;
         readonly position?: PdPosition | undefined;
+        readonly registryRevision?: number | undefined;
     };
     /** `led` is set when, with these beats, the store has reported all regions that it leads. */
     RegionHeartbeat: {
@@ -3975,9 +4194,13 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly tsoGapsMs?: readonly number[] | undefined;
         /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
         readonly rewoundMs?: number | undefined;
+        /** Absent: resource groups are not enforced. */
+        readonly resourceControl?: ResourceControl | undefined;
         /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
         readonly historySinceMs?: number | undefined;
         readonly position?: PdPosition | undefined;
+        /** An update for the store's copy of the registry (common/cluster/registry.ts). Absent: the copy is current. */
+        readonly registry?: Uint8Array | undefined;
         /** Some store has reported transactional data in the V1 key view. */
         readonly hasV1Transactions?: boolean;
     };
@@ -4073,6 +4296,8 @@ interface RpcChannel {
     readonly isConnected: boolean;
     /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
     readonly isSilent?: boolean;
+    /** When the server last confirmed a segment of a large request, in monotonic time. */
+    readonly bulkAtMs?: number;
     /** Called once a second while `isSilent` is true. */
     onSilent?: (() => void) | undefined;
     /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
@@ -4099,10 +4324,36 @@ interface GcBarrierRequest {
     /** A reason that is shown to operators who check what holds back garbage collection. */
     readonly reason: string;
 }
+/** A named keyspace. */
+interface KeyspaceInfo {
+    readonly id: number;
+    readonly name: string;
+    /** `enabled`, `disabled`, `archived` or `tombstone`. Stores serve only an enabled keyspace. */
+    readonly state: string;
+    /** Unix times in seconds. */
+    readonly createdAt: number;
+    readonly stateChangedAt: number;
+    readonly config: Readonly<Record<string, string>>;
+}
+interface KeyspaceQuery {
+    /** Only the keyspace of this name. */
+    readonly name?: string | undefined;
+    /** The lowest number. Default 0. */
+    readonly startId?: number | undefined;
+}
+interface KeyspaceChange {
+    /** `create`, or the state to enter. */
+    readonly action: string;
+    readonly name: string;
+    /** With `create`, the number to take even if it has data. Otherwise the number that the keyspace must have. */
+    readonly id?: number | undefined;
+}
 /** What a client knows about its network path to the PD leader. */
 interface PdPath {
     /** The round-trip time to the leader; undefined until it has been measured. */
     readonly roundTripMs: number | undefined;
+    /** Why the leader has refused a request for overload in the last seconds; undefined if it has not. */
+    readonly overload?: string | undefined;
     /** How many requests went through another member. */
     readonly forwardedRequests: number;
     /** The stores according to any member that responds, with or without a leader. Never rejects. */
@@ -4134,13 +4385,15 @@ interface PdClient {
      * @param tsoBoundMs  the highest bound from earlier heartbeat responses
      * @returns all stores except tombstones, and the ids of those whose disks are full
      */
-    storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition): Promise<Responses['StoreHeartbeat']>;
+    storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition, registryRevision?: number): Promise<Responses['StoreHeartbeat']>;
     /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
     regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>;
     /** Reports the calling store's progress with the log backup task, and gets that task. */
     syncLogBackup(report: Requests['SyncLogBackup']): Promise<Responses['SyncLogBackup']>;
     /** Shows or changes the log backup task. */
     controlLogBackup(request: Partial<Requests['ControlLogBackup']>): Promise<Responses['ControlLogBackup']>;
+    /** Requests tokens of resource groups for a TiDB server. It needs the rights of an administrator. */
+    acquireTokens(request: Requests['AcquireTokens']): Promise<Responses['AcquireTokens']>;
     /** Fetches the operators for the regions that the calling store leads. */
     pollOperators(): Promise<Responses['PollOperators']>;
     askSplit(region: Region, count: number): Promise<readonly SplitIds[]>;
@@ -4199,6 +4452,16 @@ interface PdClient {
     resetGcAge(): Promise<GcStatus>;
     /** Makes the leader move its timestamps above `afterTs`, by at most 24 hours. A new leader may not know of that. */
     advanceTso(afterTs: Ts): Promise<void>;
+    /** Up to 1,000 named keyspaces, in the order of their numbers. `nextId` is the `startId` of the next page. */
+    listKeyspaces(query?: KeyspaceQuery): Promise<{
+        readonly keyspaces: readonly KeyspaceInfo[];
+        readonly nextId?: number | undefined;
+    }>;
+    /** Creates a keyspace or changes its state. The stores in `unconfirmedStoreIds` may not enforce that yet. */
+    changeKeyspace(change: KeyspaceChange): Promise<{
+        readonly keyspace: KeyspaceInfo;
+        readonly unconfirmedStoreIds: readonly number[];
+    }>;
     /** Changes PD's settings for all members. @param changes  a JSON object of keys and values; `{}` only reads */
     configure(changes: string): Promise<Responses['Configure']>;
     /** @returns all placement rule groups, in PD's JSON format */
@@ -4209,6 +4472,10 @@ interface PdClient {
     checkPlacement(): Promise<PlacementReport>;
     /** @param labels  an empty value removes a label; labels that are not listed stay unchanged */
     setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>;
+    /** @returns the stores that have not confirmed the change */
+    setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]>;
+    /** The encoded registry (common/cluster/registry.ts), which has the keyspaces and the grants. */
+    getRegistry(): Promise<Uint8Array>;
     close(): void;
 }
 
@@ -4240,6 +4507,8 @@ declare class Route {
     #private;
     readonly region: Region;
     isCurrent: boolean;
+    /** PD reported this route, but it is not cached, because the cache has a newer epoch for a part of it. */
+    isContradicted: boolean;
     /** The number of consecutive attempts that found no leader. */
     misses: number;
     /** The number of responses in which a store had an older epoch of the region. */
@@ -4288,6 +4557,11 @@ declare class RegionCache {
      * @returns the region's current route, or undefined if the cache already has newer information
      */
     insert(region: Region, leader: PeerRef | undefined): Route | undefined;
+    /**
+     * Caches a route that the cache contradicts, but that PD has reported and its leader has served. The newer epochs are then gone,
+     * because the cluster was started from an older copy of its folders. If the response was merely late, the next one corrects the cache.
+     */
+    confirm(route: Route): void;
     /** Drops a route. Does nothing if the route was already replaced. */
     invalidate(route: Route): void;
     /**
@@ -4333,13 +4607,153 @@ declare class RouteFinder {
 }
 
 /**
+ * What it costs to lose a request, which decides the order in which an overloaded server runs and refuses them (admission-queue.ts).
+ * It is a column of the tables of requests and gRPC methods. A request's context can move it between the first three.
+ */
+type Priority = 
+/** Bulk work that nobody is waiting for. It is refused first. */
+'background'
+/** A read or write that may be the first of its transaction, so that nothing is wasted if it is refused. */
+ | 'new'
+/** A later step of a transaction. Refusing it wastes the earlier steps. */
+ | 'continuing'
+/** It finishes or unblocks a transaction. It never waits, and is never refused for the load. */
+ | 'finishing'
+/** Traffic between nodes, health checks and an operator's commands. Like `finishing`, it always passes. */
+ | 'exempt';
+
+/**
+ * How far a transaction, a scan or a batch has come. Its requests share one `Progress`, so that an overloaded store is given those
+ * first whose failure would waste the most work.
+ */
+interface Progress {
+    /** `admitted`: a request has been sent. `served`: one has succeeded. */
+    stage: 'new' | 'admitted' | 'served';
+    /** Set while its first request is queued in the client. Its other requests wait for that one, since they are wasted if it fails. */
+    first: FirstCall | undefined;
+}
+interface FirstCall {
+    readonly storeId: StoreId;
+    readonly deadlineMs: number;
+    /** Called when the first call is sent or has ended. */
+    readonly followers: ((isRefused: boolean) => void)[];
+}
+/** The order in which queued calls are sent: the highest first. */
+declare const Rank: {
+    readonly low: 0;
+    readonly new: 1;
+    readonly admitted: 2;
+    readonly served: 3;
+    readonly committing: 4;
+};
+type Rank = (typeof Rank)[keyof typeof Rank];
+
+/** A call that waits for a place in a window. */
+interface QueuedCall {
+    readonly rank: Rank;
+    /** The time limit that the caller set. */
+    readonly limitMs: number;
+    readonly deadlineMs: number;
+    /** How many response times it must have left to be worth sending. */
+    readonly steps: number;
+    /** Called once, unless the call is removed first: with true if it may be sent, and with false if it is too late for that. */
+    readonly resume: (isInTime: boolean) => void;
+}
+interface QueueEntry {
+    readonly call: QueuedCall;
+    readonly sinceMs: number;
+    previous: QueueEntry | undefined;
+    next: QueueEntry | undefined;
+}
+
+/**
+ * The quick retries of requests that a store has refused for overload: one for every ten successes, and ten a second. Without a budget,
+ * retries would multiply the load exactly when the store can least take it.
+ */
+declare class RetryBudget {
+    #private;
+    addSuccess(): void;
+    /** @returns false if the budget is used up */
+    take(nowMs: number): boolean;
+}
+
+/**
+ * How many requests a client may have in flight to one server, so that responses take about a target time.
+ *
+ * Delay is the signal, because it comes before any loss, and because servers of 0.5.0 give no other. A request that had `ahead` requests
+ * in flight with it and took `tookMs` shows a rate of ahead ÷ tookMs, so by Little's law a window of that rate times the target would
+ * have met the target. Each round moves the limit towards that figure, as FAST TCP does. It adds twice the square root, so that
+ * clients that share a server converge on equal windows, and one that needs little is not squeezed by the delay of the others.
+ *
+ * Distance, a slow disk or clients without a window also cause delay, and sending less does not shorten that. If halving the requests
+ * in flight leaves the delay as it was, the window accepts that delay as its base for a while.
+ *
+ * The limit stays at `most` until responses are late, so a server below its capacity never sees the window.
+ */
+declare class WindowSize {
+    #private;
+    readonly least: number;
+    limit: number;
+    /** The mean response time of the last round. */
+    responseMs: number;
+    constructor(most: number, knobs: Knobs | undefined);
+    /** The server has been late or has refused a request, and the window has not grown back since. */
+    get isNarrowed(): boolean;
+    /** @param isLoss  the request was refused or got no response */
+    observe(nowMs: number, ahead: number, tookMs: number, targetMs: number, isLoss: boolean): void;
+    /** The server has refused a request for overload. The refusals of one round count once. */
+    cut(nowMs: number, inFlight: number): void;
+    /** The server has sent no response for a long time. More requests would only add to its backlog, with an unknown outcome each. */
+    hold(inFlight: number): void;
+}
+
+/**
+ * The window and the queue for one kind of work at one store. Refusing a request costs a store almost as much as serving it, so the
+ * excess of an overload has to stay in the client.
+ *
+ * A queued call normally waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause
+ * look like an overload at first. Only a call that was too late proves one. The lane then sheds load: it refuses a new call at once if
+ * the queue would take a quarter of its time, so that the admitted calls have time to finish. After some seconds it allows a third, and
+ * only a refusal at that length prolongs the shedding. A closed loop, whose queue does not grow, therefore stops failing.
+ */
+declare class Lane {
+    #private;
+    readonly size: WindowSize;
+    readonly retries: RetryBudget;
+    inFlight: number;
+    /** When the store last responded to a watched request, or when the lane began to watch. */
+    movedAtMs: number;
+    constructor(env: Env, inFlightMax: number, targetMsMax: number);
+    get isFull(): boolean;
+    /** Whether the response time of a request that is sent now could change the window. */
+    get isWatching(): boolean;
+    targetMsOf(limitMs: number): number;
+    /** @returns undefined if the call is refused */
+    enqueue(call: QueuedCall): QueueEntry | undefined;
+    /** Removes a call that has ended while it was queued. */
+    withdraw(entry: QueueEntry, hasExpired: boolean): void;
+    /** Counts a call that is sent while the window is narrowed. */
+    countSent(rank: Rank, nowMs: number): void;
+    /** Frees a place after `ms`, or earlier when the returned function is called. */
+    leaveWithin(ms: number): () => void;
+    leave(): void;
+}
+
+/**
  * Limits the requests in flight to one store. Further calls wait in order, each until its own deadline. If they retried with a
  * back-off instead, the retries of a large burst would keep the event loop from reading the responses.
+ *
+ * Reads and writes first pass a lane, whose window adapts to the store's load. Push-down queries have their own, because they queue
+ * for the store's workers and may take seconds, which must not hold up a get.
  */
 declare class StoreWindow {
     #private;
+    constructor(env: Env);
     get inFlight(): number;
     get isFull(): boolean;
+    /** @returns undefined for watches, bulk work and an operator's commands, whose response time says nothing about the load */
+    laneOf(name: RpcName, priority: Priority): Lane | undefined;
+    overloadedError(nowMs: number, ...fields: ConstructorParameters<typeof OverloadedError>): OverloadedError;
     /** @param resume  called when a slot is free; it need not use the slot */
     wait(resume: () => void): void;
     enter(): void;
@@ -4386,6 +4800,8 @@ declare class StorePool {
      * established connection, so a dead address never causes an unknown outcome.
      */
     connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
+    /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
+    nameRefusalOf(storeId: StoreId): string | undefined;
     /** Records that the connection broke or that the store does not respond. */
     lost(storeId: StoreId): void;
     /** Records that a connected store is slow to serve a replica read, perhaps because it cannot reach the leader. */
@@ -4490,9 +4906,11 @@ interface CallSettings extends TimeLimit {
     readonly waitMs?: number | undefined;
     /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
     readonly readFrom?: ReadSource | undefined;
-    readonly priority?: Priority | undefined;
+    readonly priority?: Priority$1 | undefined;
     /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
     readonly responseTime?: ResponseTime | undefined;
+    /** Shared by the requests of one transaction, scan or batch. */
+    readonly progress?: Progress | undefined;
 }
 /** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
 type Build<N extends RpcName> = (context: RequestContext, route: Route) => Requests[N] | undefined;
@@ -4519,6 +4937,7 @@ interface CallParts {
     readonly retries: RetryPauses;
     readonly counts: Counts;
     readonly tracing?: Tracing | undefined;
+    readonly isMaintenance?: boolean | undefined;
 }
 
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
@@ -4864,7 +5283,9 @@ interface Deadline {
     readonly givenMs?: number | undefined;
     readonly signal: AbortSignal | undefined;
     /** The priority of all requests of the operation. */
-    readonly priority?: Priority | undefined;
+    readonly priority?: Priority$1 | undefined;
+    /** That of the transaction or scan. */
+    readonly progress?: Progress | undefined;
 }
 interface TxnParts {
     readonly env: Env;
@@ -4897,7 +5318,7 @@ declare class TxnCalls {
     /** An estimate of PD's time, based on a timestamp that is at most a second old. */
     recent(deadline: Deadline): Promise<Ts>;
     /** @param whole  the deadline of the whole transaction */
-    deadline(timeoutMs: number, signal?: AbortSignal, whole?: Deadline, priority?: Priority): Deadline;
+    deadline(timeoutMs: number, signal?: AbortSignal, whole?: Deadline, priority?: Priority$1, progress?: Progress): Deadline;
     /** The deadline of a wait after which a request must still have time to decide a commit. */
     beforeCommit(deadline: Deadline): Deadline;
     /** @throws AbortedError, TimeoutError */
@@ -5008,6 +5429,7 @@ interface LockHolder {
     readonly startedAtMs: number;
     readonly ttlMs: number;
     readonly user: LockUser;
+    readonly progress?: Progress;
 }
 /** Sends heartbeats for transactions that hold locks, and rolls back idle ones. One timer serves all of them. */
 declare class Keeper {
@@ -5067,8 +5489,15 @@ declare class LockResolver {
     clear(locks: readonly LockInfo[], deadline: Deadline, backoff: Backoff): Promise<void>;
     /** Removes the locks of finished and expired transactions. @returns a lock that remains */
     clearDead(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo | undefined>;
-    /** For GC: checks every transaction, whether or not its locks have expired. @returns a lock of each that still has any */
-    clearAll(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo[]>;
+    /**
+     * For GC: checks every transaction, whether or not its locks have expired.
+     *
+     * A client that breaks the protocol can leave a lock that no outcome fits: its primary names yet another primary, or another key has
+     * committed at a timestamp that the lock rules out. Such a lock would stop GC for ever.
+     * @param mayDiscard  whether to roll back such a lock
+     * @returns a lock of each transaction that still has any
+     */
+    clearAll(locks: readonly LockInfo[], deadline: Deadline, mayDiscard?: (lock: LockInfo) => boolean): Promise<LockInfo[]>;
     /**
      * For watches: the outcome of a prewritten lock's transaction (`commitTs` 0: rolled back), or else the lowest timestamp at which it
      * can still commit (0: unknown). That one is pushed above `readTs` where the transaction allows it.
@@ -5337,7 +5766,7 @@ interface TxnOptions extends FenceOption {
      */
     readonly causal?: boolean;
     /** Default `normal`. The cleanup after a commit always runs at `normal`, because other transactions wait for it. */
-    readonly priority?: Priority;
+    readonly priority?: Priority$1;
     /** The timeout of operations that do not set their own. Default: the client's timeout. */
     readonly timeoutMs?: number;
     /** The time limit from `begin` to the end of `commit`. Default: none. */
@@ -6065,5 +6494,5 @@ declare class KarstClient {
     [Symbol.asyncDispose](): Promise<void>;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, ObserveOptions, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, EngineRange, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

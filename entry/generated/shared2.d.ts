@@ -98,8 +98,8 @@ interface ConnectOptions {
     readonly pd: string | readonly string[];
     /** The timeout of `connect`, and of operations that do not set their own. Default 10 s. */
     readonly timeoutMs?: number;
-    /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */
-    readonly keyspace?: number;
+    /** The keyspace to use, by name or number. Keyspaces share a cluster, and their keys are separate. Default 0. */
+    readonly keyspace?: number | string;
     /** Opens keyspace 16777214 even if it holds the keys of TiDB or another client of TiKV's API V1. Default false. */
     readonly allowV1Keys?: boolean;
     /** The default replica for reads of transactions and snapshots. Default `leader`. */
@@ -114,7 +114,7 @@ interface ConnectOptions {
 /**
  * Connects to a cluster. The client serves concurrent requests, so one per process is enough.
  * Rejects with PdUnreachableError if no PD member responds in time or TLS fails, and with InvalidArgumentError if an address is
- * malformed, the TLS files cannot be used, or the keyspace holds the keys of API V1 clients.
+ * malformed, the TLS files cannot be used, or the keyspace does not exist, is not enabled or holds the keys of API V1 clients.
  * @param pd  the same as the option `pd`
  */
 declare function connect(pd: ConnectOptions['pd'], options?: Omit<ConnectOptions, 'pd'>): Promise<KarstClient>;
