@@ -89,9 +89,9 @@ export class KeyspaceGate {
   /** All ranges of a query lie in the keyspace of its codec. */
   coprocessor(inner: Coprocessor): Coprocessor {
     return {
-      run: (request, done) => {
+      run: (request, done, rpc) => {
         const keyspace = this.#closed?.get(keyspaceIdOf(request.codec.layout.prefix) ?? 0)
-        if (keyspace === undefined) return inner.run(request, done)
+        if (keyspace === undefined) return inner.run(request, done, rpc)
         done(err(refusalOf(keyspace)))
         return () => undefined
       },

@@ -377,7 +377,7 @@ export class StoreNode implements StorePageSource {
       reads: () => assembly.txns,
     })
     this.#closers.add(() => coprocessor.close())
-    const scans = assembly.gate.coprocessor(assembly.admission.scans(coprocessor, () => coprocessor.isBacklogged))
+    const scans = assembly.admission.scans(assembly.gate.coprocessor(coprocessor), () => coprocessor.isBacklogged)
     assembly.latencies.load = () => ({
       process: processLoad(),
       coprocessor: coprocessorLoad(coprocessor.metrics()),
