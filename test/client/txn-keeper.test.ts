@@ -4,7 +4,7 @@ import { committing, Keeper } from '../../src/client/txn/keeper.js'
 import { ts } from '../../src/common/ids.js'
 
 t.test('a transaction has one heartbeat in flight, however slow its primary key is', async t => {
-  const responders: (() => void)[] = []
+  const responders: ((errors?: object[]) => void)[] = []
   let onTimer = (): void => {}
   const calls = {
     nowMs: 0,
@@ -12,7 +12,7 @@ t.test('a transaction has one heartbeat in flight, however slow its primary key 
     deadline: () => undefined,
     ask: () =>
       new Promise(resolve => {
-        responders.push(() => resolve({ errors: [] }))
+        responders.push((errors = []) => resolve({ errors }))
       }),
   }
   const passSeconds = async (count: number): Promise<void> => {
@@ -29,4 +29,7 @@ t.test('a transaction has one heartbeat in flight, however slow its primary key 
   responders[0]!()
   await passSeconds(1)
   t.equal(responders.length, 2)
+  responders[1]!([{ kind: 'TxnNotFound' }])
+  await passSeconds(1)
+  t.equal(responders.length, 3, 'a commit goes on sending them, because its prewrite may still be queued')
 })

@@ -105,7 +105,8 @@ export class Keeper {
       context => ({ context, primary, startTs, adviseLockTtl, minCommitTs: 0n as Ts }),
       this.#calls.deadline(ttlMs),
     )
-    if (errors.length > 0 && this.#kept.delete(txn)) txn.user.onLost()
+    // A heartbeat can overtake the prewrite of its primary key, which may still be queued in the client or at the store.
+    if (errors.length > 0 && txn.user !== committing && this.#kept.delete(txn)) txn.user.onLost()
   }
 
   close(): void {
