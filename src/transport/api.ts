@@ -70,6 +70,10 @@ export interface RpcHandlerContext {
   readonly isForwarded?: boolean
   /** When the request arrived, on the monotonic clock. */
   readonly arrivedAtMs: number
+  /** A later time, if a large read has waited until then for its client to consume earlier responses. That wait is no sign of load. */
+  readonly readyAtMs?: number
+  /** Whether the request's connection has closed. */
+  readonly isClosed?: () => boolean
   /** `respond` encodes the response before it returns, so the handler may reuse the response's memory afterwards. */
   readonly isWrittenAtOnce?: boolean
   /**

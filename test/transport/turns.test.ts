@@ -3,7 +3,7 @@ import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
-import type { RpcHandlers } from '../../src/transport/api.js'
+import type { RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
 import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { turnUnits, frameUnits } from '../../src/transport/incoming/turns.js'
@@ -197,9 +197,11 @@ t.test('raft of stores does not wait for clients', async t => {
 
 t.test('a large read starts when there is memory for its response; all are served, and none is refused', async t => {
   const page = new Uint8Array(4 * mib - 1_000)
+  let last: RpcHandlerContext | undefined
   const s = await new Setup().serve({
-    RawScan: (request, respond) => {
+    RawScan: (request, respond, rpc) => {
       s.count('scan')
+      last = rpc
       respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
     },
   })
@@ -221,6 +223,11 @@ t.test('a large read starts when there is memory for its response; all are serve
   t.equal(slow.heard.filter(word => word.startsWith('RawScan')).length, reads)
   t.equal(s.metric('transport_answer_bytes'), 0)
   t.equal(s.metric('transport_request_bytes'), 0)
+  t.ok(last!.readyAtMs! - last!.arrivedAtMs >= 40, 'admission does not count the wait for the client')
+  t.equal(last!.isClosed!(), false)
+  slow.end.close('enough')
+  s.world.run(5)
+  t.equal(last!.isClosed!(), true)
 })
 
 t.test('however many clients do not read, the next one gets memory, and all stay within one budget', async t => {

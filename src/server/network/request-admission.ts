@@ -53,6 +53,8 @@ interface Kind {
 const timeoutOf = ({ context }: Admitted): number =>
   context === undefined || context.timeoutMs === 0 ? timeoutMsDefault : context.timeoutMs
 
+const readyAtOf = (rpc: RpcHandlerContext): number => rpc.readyAtMs ?? rpc.arrivedAtMs
+
 /**
  * Puts a server's requests through admission (common/flow/admission-queue.ts), by the priority in their rows. It wraps the handlers,
  * which both protocols call, and works out a request's priority and share only if it has to wait.
@@ -82,9 +84,11 @@ export class RequestAdmission {
       keyField === undefined ? emptyBytes : keyAt(request, keyField)
     return (request, respond, rpc) => {
       const admitted = request as Admitted
-      if (loop.mayRun(rpc.arrivedAtMs, timeoutOf(admitted)) || this.#passes(admitted, rpc))
+      if (loop.mayRun(readyAtOf(rpc), timeoutOf(admitted)) || this.#passes(admitted, rpc))
         return handler(request, respond, rpc)
-      loop.add(this.#ticket(row, admitted, keyOf(request), rpc, () => handler(request, respond, rpc), respond))
+      // A write of a closed connection would otherwise replace what its client has written since, on a new one.
+      const run = (): void => (rpc.isClosed?.() === true ? respond(cancelled) : handler(request, respond, rpc))
+      loop.add(this.#ticket(row, admitted, keyOf(request), rpc, run, respond))
     }
   }
 
@@ -103,7 +107,7 @@ export class RequestAdmission {
       })
     return {
       run: (request, done, rpc) => {
-        if (rpc === undefined || (this.#loop.mayRun(rpc.arrivedAtMs, timeoutOf(request)) && isFree()))
+        if (rpc === undefined || (this.#loop.mayRun(readyAtOf(rpc), timeoutOf(request)) && isFree()))
           return start(request, done)
         if (this.#isMisrouted(request)) return start(request, done)
         let stop: (() => void) | undefined
@@ -159,7 +163,7 @@ export class RequestAdmission {
       share: isLow ? backgroundShare.share : group === '' ? keyspace : `${keyspace} ${group}`,
       weight: isLow ? backgroundShare.weight : hints === undefined ? usualWeight : weightOf(control, hints.priority),
       client: rpc.remote,
-      arrivedAtMs: rpc.arrivedAtMs,
+      arrivedAtMs: readyAtOf(rpc),
       timeoutMs,
       patienceMs: Math.min(timeoutMs / 4, rpc.protocol === 'kvproto' ? kvprotoPatienceMs : Infinity),
       waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,

@@ -24,7 +24,7 @@ import type { Schedulable } from './turns.js'
 import { WaitingReads } from '../memory/waiting-reads.js'
 import type { Outbox } from './outbox.js'
 
-type Parts = Pick<ServerParts<never>, 'counters' | 'decoder' | 'handlers' | 'turns'>
+type Parts = Pick<ServerParts<never>, 'counters' | 'decoder' | 'env' | 'handlers' | 'turns'>
 type Output = Pick<Outbox<never>, 'writer' | 'unsentBytes' | 'markDirty' | 'flushIfFull'>
 
 /** The connection whose requests are dispatched. */
@@ -58,6 +58,10 @@ export class RequestDispatcher {
   #cost = 0
   #inFlight = 0
   #isClosed = false
+  readonly #hasClosed = (): boolean => this.#isClosed
+  /** Whether the large reads wait for the client to consume responses, and when such a wait last ended. */
+  #awaitsClient = false
+  #resumedAtMs = -Infinity
 
   constructor(parts: Parts, ports: DispatcherPorts) {
     this.#parts = parts
@@ -150,7 +154,12 @@ export class RequestDispatcher {
   beginLarge(): 'begun' | 'noRoom' | 'none' {
     const read = this.#large.first()
     if (read === undefined || this.#isClosed) return 'none'
-    if (!this.#memory.reserve(read.reserveBytes)) return 'noRoom'
+    if (!this.#memory.reserve(read.reserveBytes)) {
+      this.#awaitsClient ||= this.#memory.unreadBytes > 0
+      return 'noRoom'
+    }
+    if (this.#awaitsClient) this.#resumedAtMs = this.#parts.env.clock.monotonicMs()
+    this.#awaitsClient = false
     this.#large.delete(read.id)
     this.#inFlight++
     // Use a new reader, because the inbox's may be in the middle of a message.
@@ -166,7 +175,7 @@ export class RequestDispatcher {
         decoded.value.request,
         read.frame.length,
         read.reserveBytes,
-        this.#contextAt(read.arrivedAtMs),
+        this.#contextAt(read.arrivedAtMs, Math.max(read.arrivedAtMs, this.#resumedAtMs)),
       )
     }
     return 'begun'
@@ -255,10 +264,21 @@ export class RequestDispatcher {
   }
 
   /** Creates the context that all requests of one message share. */
-  #contextAt(arrivedAtMs: number): RpcHandlerContext {
+  #contextAt(arrivedAtMs: number, readyAtMs = arrivedAtMs): RpcHandlerContext {
     const [{ role, nodeId, features, forwardedFor }, { remote, identity }] = [this.#peer, this.#caller]
     const isForwarded = forwardedFor !== undefined
-    return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true, isForwarded }
+    return {
+      remote,
+      identity,
+      role,
+      nodeId,
+      features: features ?? 0n,
+      arrivedAtMs,
+      readyAtMs,
+      isClosed: this.#hasClosed,
+      isWrittenAtOnce: true,
+      isForwarded,
+    }
   }
 
   #respond(row: NamedRow, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {

@@ -1,5 +1,6 @@
 // Admission by waiting time, on a simulated machine whose requests cost CPU time.
 import t from 'tap'
+import { Registry } from '../../../src/common/cluster/registry.js'
 import type { ResourceControl } from '../../../src/common/cluster/resource-control.js'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../../src/common/errors.js'
@@ -9,6 +10,7 @@ import type { Identity } from '../../../src/common/roles.js'
 import type { CoprocessorRequest, CoprocessorResult } from '../../../src/coprocessor/api.js'
 import { wireKey } from '../../../src/rawkv/codec.js'
 import { RequestAdmission } from '../../../src/server/network/request-admission.js'
+import { KeyspaceGate } from '../../../src/server/store/keyspace-gate.js'
 import { SimRandom } from '../../../src/sim/random.js'
 import { Scheduler } from '../../../src/sim/scheduler.js'
 import { SimNode } from '../../../src/sim/sim-env.js'
@@ -275,7 +277,8 @@ t.test('push-down requests wait for the workers, and can be cancelled meanwhile'
       return () => undefined
     },
   }
-  const scans = server.admission.scans(service, () => running.length > 0)
+  const gate = new KeyspaceGate({ registry: Registry.of(1, []), onRegistryChange: () => () => undefined })
+  const scans = gate.coprocessor(server.admission.scans(service, () => running.length > 0))
   const request = { context: { timeoutMs: 1_000 }, codec: KeyCodec.keyspace(0) } as CoprocessorRequest
   const ends: string[] = []
   const cancels = ['first', 'cancelled', 'second', 'late'].map(name =>
@@ -286,4 +289,30 @@ t.test('push-down requests wait for the workers, and can be cancelled meanwhile'
   running.pop()!(ok({ kind: 'cacheHit', dataVersion: 1 }))
   server.run()
   t.same([running.length, ends], [1, ['cancelled DeadlineExceeded', 'first ok', 'late ServerIsBusy']])
+})
+
+t.test('reads that have waited for a slow client are no sign of overload', async t => {
+  const server = new Server()
+  const rpc = {
+    arrivedAtMs: server.env.clock.monotonicMs() - 2_500,
+    get readyAtMs(): number {
+      return server.env.clock.monotonicMs()
+    },
+  }
+  const calls = server.offer(20, 4_000, { name: 'KvScan', fields: () => ({ start: wireKey(0, utf8('k')) }), rpc })
+  server.run()
+  t.same([calls.length, failed(calls).length, server.admission.poll()], [80, 0, []])
+})
+
+t.test('the waiting writes of a closed connection do not run', async t => {
+  const server = new Server()
+  let isClosed = false
+  const calls = server.offer(10_000, 20, { name: 'RawPut', rpc: { isClosed: () => isClosed } })
+  server.run(500)
+  isClosed = true
+  const ran = calls.filter(({ hasRun }) => hasRun).length
+  server.run()
+  t.ok(ran < calls.length)
+  t.equal(calls.filter(({ hasRun }) => hasRun).length, ran)
+  t.equal(failed(calls).length, calls.length - ran, 'each is answered, which frees its memory')
 })
