@@ -39,8 +39,11 @@ export function readEncryption(reader: Reader): EncryptionSection {
       reader.report(`[encryption] replaces the keys security.encryption of [${table}]: move them there`)
   // A location keeps its key for good, so it cannot follow the master key when that changes.
   const isChanging =
-    values.has('previous-master-key.path') || values.get('data-encryption-method')?.value === 'plaintext'
-  if (isChanging && chosen === undefined && values.has('master-key.path') && reader.keysUnder('backup').length > 0)
+    values.has('previous-master-key.path') ||
+    (values.has('master-key.path') &&
+      (values.get('previous-master-key.type')?.value === 'kms' ||
+        values.get('data-encryption-method')?.value === 'plaintext'))
+  if (isChanging && chosen === undefined && reader.keysUnder('backup').length > 0)
     reader.report(
       "the backups keep their key when the data's encryption changes: set encryption.backup-key to that file, or to false",
     )

@@ -51,6 +51,8 @@ t.test('mistakes', async t => {
   t.throws(() => parse('master-kye = "/m"'), /master-kye/)
   t.throws(() => parse('data-encryption-method = "aes128-ctr"'), /needs a master key/)
   t.throws(() => parse('master-key = "/n"\nprevious-master-key = "/m"'), /the backups keep their key/)
+  t.throws(() => parse(`${kms}\nprevious-master-key = "/m"`), /the backups keep their key/)
+  t.throws(() => parse(`previous-${kms}\nmaster-key = "/m"`), /the backups keep their key/)
   t.throws(() => parse(kms, '[pd]\nsecurity.encryption.data-encryption-method = "plaintext"\n'), /replaces the keys/)
 })
 
