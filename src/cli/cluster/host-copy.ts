@@ -1,4 +1,4 @@
-/** The copy of the topology that `deploy` leaves on the PD hosts, for `karst cluster recover`. It has no key of the CA or of a client. */
+/** The copy of the topology that `deploy` and `reload` leave on the PD hosts, for `recover`. It has no key of the CA or of a client. */
 import { readText } from '../../server/data/text-file.js'
 import { sha256Of } from './checks.js'
 import { forAll } from './executor.js'
@@ -21,7 +21,7 @@ export interface HostCopy extends Pick<State, 'founders' | 'hosts'> {
 export const copyExtension: Extension = {
   probe: () => `sha256sum ${copyPaths.content} | each hash`,
   plan: ({ command, folder, state: { founders, hosts }, survey }) => {
-    if (command !== 'deploy') return {}
+    if (command !== 'deploy' && command !== 'reload') return {}
     // Without a member `joins` means nothing, and must not make the copy look outdated.
     const records = hosts.map(host => ({ ...host, joins: host.joins && host.services.includes('pd') }))
     const copy: HostCopy = { topology: readText(topologyPath(folder.path)), founders, hosts: records }

@@ -27,7 +27,7 @@ import type { Host } from './topology.js'
 export interface ReadHost extends DeployedHost {
   readonly serial: number
   readonly hasPdData: boolean
-  /** Its secret, TLS files and copy of the topology, by path. */
+  /** Its secret, TLS files, copy of the topology and `serviceMarks`, by path. */
   readonly files: ReadonlyMap<string, string>
 }
 
@@ -45,7 +45,15 @@ export interface Discovery {
 /** The stores' hosts and the members' names. */
 type Membership = Readonly<Record<'stores' | 'members', readonly string[]>>
 
+/** A host has one of these files while it has the service. */
+export const serviceMarks = {
+  tidb: '/etc/karst-tidb/tidb.toml',
+  monitor: '/etc/karst-prometheus/prometheus.yml',
+  backup: '/etc/karst-backup/job.json',
+} as const
+
 const wantedFiles = [
+  ...Object.values(serviceMarks),
   ...[hostPaths.secret, hostPaths.ca, hostPaths.cert, hostPaths.key, hostPaths.access, ...Object.values(copyPaths)],
   ...(['tidb', 'monitor', 'exporter'] as const).map(addonCertificatePaths).flatMap(({ cert, key }) => [cert, key]),
 ]

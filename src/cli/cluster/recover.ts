@@ -15,10 +15,10 @@ import { certificatesIn, writing } from './certificates.js'
 import { sha256Of } from './checks.js'
 import { topologyPath, writeFiles } from './folder.js'
 import { addonCertificatePaths, addonCertificates, dataPathOf, hostPaths } from './layout.js'
-import { discover } from './recover-survey.js'
+import { discover, serviceMarks } from './recover-survey.js'
 import type { Discovery, ReadHost } from './recover-survey.js'
-import { foundersOf, hostSection, namesOf, recordOf, topologyOf, usesTls } from './recovered-topology.js'
-import { certificateOf } from './render.js'
+import { foundersOf, hostSection, namesOf, recordOf, settingLines, topologyOf, usesTls } from './recovered-topology.js'
+import { certificateOf, toml } from './render.js'
 import type { RenderedFile } from './render.js'
 import { refused } from './session.js'
 import type { Remote } from './ssh.js'
@@ -151,6 +151,20 @@ function topologyText({ path, ssh }: RecoveryInput, { copy, hosts }: Discovery, 
   )
 }
 
+/** `deploy` writes the copy last, so after a halt a host has more than the copy says. */
+function lackedBy(topology: Topology, { address, configs, files }: ReadHost): string[] {
+  const host = topology.hosts.find(one => one.address === address)!
+  const keys = host.services.flatMap(service => {
+    const wanted = settingLines(toml(host.settings[service]))
+    return settingLines(configs[service]).flatMap(line =>
+      wanted.includes(line) ? [] : `${service}.${line.split(' = ')[0]!}`,
+    )
+  })
+  const listed: readonly string[] = [...host.addons, ...(topology.backup === undefined ? [] : ['backup'])]
+  const unlisted = Object.entries(serviceMarks).filter(([name, path]) => files.has(path) && !listed.includes(name))
+  return [...unlisted.map(([name]) => `the service ${name}`), ...keys]
+}
+
 /** The topology may name a file that was in the lost folder. */
 function sshConfigFile({ path, ssh }: RecoveryInput, { ssh: { config } }: Topology): RenderedFile[] {
   if (config === undefined || existsSync(resolve(path, config))) return []
@@ -216,6 +230,13 @@ export async function planRecovery(input: RecoveryInput): Promise<Recovery> {
             "the hosts have no copy of the topology, so it is derived from their files. Add tidb.hosts and each host's ssh again",
           ]
         : []),
+      ...hosts.flatMap(host => {
+        const lacked = state.hosts.some(({ address }) => address === host.address) ? lackedBy(topology, host) : []
+        return lacked.length === 0
+          ? []
+          : `${host.address}: the topology lacks or differs in ${lacked.join(', ')}. ` +
+              'Correct it before `deploy` or `replace-ca --finish`'
+      }),
       ...(topology.hosts.some(host => host.addons.includes('tidb'))
         ? ["no host has root's SQL password. If it is lost too, run `karst cluster reset-sql-password`"]
         : []),

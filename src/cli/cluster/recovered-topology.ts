@@ -51,7 +51,7 @@ export const recordOf = ({ address, configs }: DeployedHost): HostRecord => ({
 })
 
 /** The files have one line for each key. */
-const settingLines = (config: string | undefined): string[] =>
+export const settingLines = (config: string | undefined): string[] =>
   (config ?? '').split('\n').filter(line => /^[^#].* = /.test(line) && !derivedKey.test(line.split(' = ')[0]!))
 
 const assignment = (key: string, value: unknown): string[] =>

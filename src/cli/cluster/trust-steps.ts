@@ -11,10 +11,11 @@ import { forAll } from './executor.js'
 import type { StepContext } from './executor.js'
 import type { Extension, ExtensionInput } from './extension.js'
 import type { ClusterFolder } from './folder.js'
-import { hostPaths } from './layout.js'
+import { addonCertificates, hostPaths } from './layout.js'
 import { runningOf } from './plan-rolling.js'
 import { parseFacts, probeScript } from './probe.js'
 import { certificateFiles, certificateOf } from './render.js'
+import type { State } from './state.js'
 import { serviceNames } from './steps.js'
 import type { Surveyed, Task } from './steps.js'
 import type { Host } from './topology.js'
@@ -130,6 +131,31 @@ function warnOfRemovals({ folder: { state, topology, certificates }, found }: Ex
   }
 }
 
+/**
+ * The names of hosts and addons that a deployment has removed, but not withdrawn: it has halted, or the hosts ran release 0.5.0. The access
+ * list admits these names by their beginning, so they stay administrators until they are withdrawn.
+ */
+function removedNames({ certificates }: ClusterFolder, state: State): string[] {
+  const deployed = [
+    ...state.hosts.map(({ address }) => certificateOf(address)),
+    ...addonCertificates(state).map(({ name }) => name),
+  ]
+  return certificates.leftOver
+    .filter(({ name, commonName }) => /^node-|@/.test(commonName) && !deployed.includes(name))
+    .map(one => one.commonName)
+}
+
+/** A reinstalled host gets the certificates that its address had. */
+function warnOfReuse({ folder: { state }, survey, found }: ExtensionInput): void {
+  for (const { host, facts } of state?.isFounded ? survey.hosts : []) {
+    if (!facts.hashes.has(hostPaths.cert) && state?.hosts.some(({ address }) => address === host.address))
+      found.warn(
+        host.address,
+        `it gets the keys that this address had. If an old disk may still have them, run \`karst cluster withdraw ${host.address}\` next`,
+      )
+  }
+}
+
 function planWithdrawals(input: ExtensionInput): Task[] {
   const { command, release, folder, state, survey, found } = input
   const { certificates } = folder
@@ -152,7 +178,8 @@ function planWithdrawals(input: ExtensionInput): Task[] {
   const endsSharing = skipped.length === 0 && (sharesName || Object.hasOwn(pending, sharedName))
   const isOwn = (name: string): boolean => name !== sharedName
   // Only `deploy` has confirmed that the topology's edits are wanted.
-  const leftOver = command === 'deploy' ? certificates.leftOver.map(one => one.commonName).filter(isOwn) : []
+  const leftOver =
+    command === 'deploy' ? certificates.leftOver.map(one => one.commonName).filter(isOwn) : removedNames(folder, state)
   const names = [...new Set([...leftOver, ...Object.keys(pending).filter(isOwn)])]
   const texts = [
     ...(endsSharing
@@ -181,14 +208,21 @@ export const trustExtension: Extension = {
       for (const { host } of survey.hosts.filter(({ facts }) => !facts.hashes.has(hostPaths.cert)))
         found.warn(host.address, 'its certificate is from the new CA, so only clients with the new ca.pem can reach it')
     }
+    if (command === 'deploy') warnOfReuse(input)
     return { after: planWithdrawals(input).map(task => [task]) }
   },
-  status: ({ folder: { topology, certificates }, hosts, found }) => {
+  status: ({ folder, state, hosts, found }) => {
+    const { topology, certificates } = folder
     if (!topology.tls) return Promise.resolve([])
     const { caPhase, pending, sharesName } = certificates.trust
     const names = Object.keys(pending).filter(name => name !== sharedName)
     if (names.length > 0)
       found.problems.push(`the withdrawal of ${names.join(', ')} is unfinished: run the command again`)
+    const removed = sharesName ? [] : removedNames(folder, state).filter(name => !names.includes(name))
+    if (removed.length > 0)
+      found.warnings.push(
+        `the certificates of ${removed.join(', ')} are not withdrawn yet: run \`karst cluster deploy\``,
+      )
     if (
       Object.hasOwn(pending, sharedName) ||
       (sharesName && hosts.length > 0 && hosts.every(({ facts }) => hasAccessList(facts.version)))

@@ -7,7 +7,7 @@ import t from 'tap'
 import { certificatesIn } from '../../../src/cli/cluster/certificates.js'
 import { copyPaths } from '../../../src/cli/cluster/host-copy.js'
 import { hostPaths, instanceOf } from '../../../src/cli/cluster/layout.js'
-import { deploy, renewCertificates, status, upgrade } from '../../../src/cli/cluster/operations.js'
+import { deploy, reload, renewCertificates, status, upgrade } from '../../../src/cli/cluster/operations.js'
 import { planRecovery } from '../../../src/cli/cluster/recover.js'
 import type { Session } from '../../../src/cli/cluster/session.js'
 import type { Remote } from '../../../src/cli/cluster/ssh.js'
@@ -15,6 +15,7 @@ import { readState } from '../../../src/cli/cluster/state.js'
 import { hasAccessList } from '../../../src/cli/cluster/trust.js'
 import { beginNewCa, finishNewCa, withdraw } from '../../../src/cli/cluster/trust-operations.js'
 import { listedRoleOf, parseAccessList, withdrawalOf } from '../../../src/server/network/access-list.js'
+import { CertificateAuthority } from '../../../src/server/network/certificate-authority.js'
 import { commonNameOf } from '../../../src/transport/tls/credentials.js'
 import { isLong } from '../../long.js'
 import { folder } from '../kit.js'
@@ -211,6 +212,40 @@ t.test('a cluster of 0.5.0 gets its own names with the upgrade, and the shared o
   t.equal(model.acceptedBy(model.certificateOn(3)), 2, 'a skipped host keeps the shared name valid')
 })
 
+t.test('an upgrade withdraws the TiDB of a host that was removed under 0.5.0', async t => {
+  const model = legacy.copy()
+  const authority = new CertificateAuthority(join(model.path, 'tls'))
+  authority.issue('tidb-10.0.0.9', { commonName: 'tidb@10.0.0.9' })
+  const removed = model.pem('tidb-10.0.0.9')
+  t.equal(model.acceptedBy(removed), 0)
+  await upgrade(model.checked, current)
+  t.equal(model.acceptedBy(removed), 0)
+  await model.assertSettled()
+  // As after a deployment that has halted before its withdrawal.
+  authority.issue('node-10.0.0.8')
+  t.match((await status(model.session.folder, model.session.world)).notes, [/node-10\.0\.0\.8 are not withdrawn yet/])
+})
+
+t.test('a host without the keys of its address gets a warning', async t => {
+  const model = fresh.copy()
+  model.host(4).files.delete(hostPaths.cert)
+  await deploy(model.session, undefined, [])
+  t.match(model.warnings.join(), /karst cluster withdraw 10\.0\.0\.4/)
+})
+
+t.test('recovery keeps reloaded settings, and names what its topology lacks', async t => {
+  const model = fresh.copy()
+  const early = model.host(1).files.get(copyPaths.content)!
+  model.edit(text => text.replace('# stores = 4', 'log.level = "warn" #'))
+  await reload(model.session, [])
+  t.same(await model.recover(1), [])
+  t.match(readFileSync(join(model.path, 'topology.toml'), 'utf8'), 'log.level = "warn"')
+  // As after a deployment that has halted before it wrote the copy.
+  for (const { files } of model.hosts.values()) files.set(copyPaths.content, early)
+  model.host(1).files.set('/etc/karst-tidb/tidb.toml', 'store = "tikv"')
+  t.match(await model.recover(1), [/10\.0\.0\.1: the topology lacks or differs in the service tidb, node\.log\.level/])
+})
+
 t.test('withdraw replaces the certificates of a client or a host', async t => {
   const model = fresh.copy()
   const before = [model.pem('app'), model.pem('admin'), model.certificateOn(2)]
@@ -271,6 +306,7 @@ t.test('a lost folder is rebuilt from any one host', async t => {
     const [admin, topology] = [model.pem('admin'), readFileSync(join(model.path, 'topology.toml'), 'utf8')]
     const warnings = await model.recover(4)
     t.match(warnings, start === legacy ? [/derived from their files/] : { length: 0 })
+    t.notMatch(warnings.join(), 'lacks or differs')
     t.same(model.state, start.state)
     if (start === fresh) t.equal(readFileSync(join(model.path, 'topology.toml'), 'utf8'), topology)
     await beginNewCa(model.checked, [])
