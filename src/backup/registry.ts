@@ -56,7 +56,7 @@ export class RegistryRestore {
   async check(hasLog: boolean): Promise<void> {
     await this.#send(this.#names, true)
     const target = await fetchRegistry(this.#link)
-    this.#checkTenants(target)
+    this.#checkTenants(target, hasLog)
     for (const { id, name, state } of keyspacesOf(target).closed.values()) {
       const isRetired = state === 'tombstone' || state === 'removed'
       if (!isRetired || this.#known.has(id) || !(hasLog || this.#used.has(id))) continue
@@ -69,14 +69,14 @@ export class RegistryRestore {
   }
 
   /** The target may have given a number to a tenant's keyspace, which has nothing to do with the backup's rows of that number. */
-  #checkTenants(target: Registry): void {
-    for (const id of this.#used) {
-      const keyspace = id === 0 || this.#known.has(id) ? undefined : keyspacesOf(target).byId(id)
-      if (keyspace === undefined || grantsOf(target).accessTo(id) === undefined) continue
+  #checkTenants(target: Registry, hasLog: boolean): void {
+    for (const { id, name } of keyspacesOf(target).all) {
+      const isUnnamed = id !== 0 && !this.#known.has(id) && (hasLog || this.#used.has(id))
+      if (!isUnnamed || grantsOf(target).accessTo(id) === undefined) continue
       throw new BackupError(
         'TargetMismatch',
-        `the backup has rows in keyspace ${id}, which is "${keyspace.name}" in the target, where a tenant could read them. ` +
-          'Nothing was written. Remove its grants, or restore into a new cluster',
+        `${this.#used.has(id) ? 'the backup has' : 'the log may have'} rows in keyspace ${id}, which is "${name}" in the target, ` +
+          'where a tenant could read them. Nothing was written. Remove its grants, or restore into a new cluster',
       )
     }
   }

@@ -246,12 +246,19 @@ t.test('a restore is refused if its rows would stay unreachable, or if a partly 
 
 t.test("a restore does not put unnamed rows into a tenant's keyspace", async t => {
   const shop = keyspaceChange({ ...defaultKeyspace, id: 1, name: 'shop' })
-  const check = (target: readonly RegistryChange[], inBackup: readonly RegistryChange[]): Promise<void> => {
+  const check = (
+    target: readonly RegistryChange[],
+    inBackup: readonly RegistryChange[],
+    hasLog = false,
+  ): Promise<void> => {
     const callPd = () => Promise.resolve({ registry: Registry.of(1, target).encode(), warnings: [] })
-    return new RegistryRestore({ callPd } as unknown as ClusterLink, inBackup, [utf8('x\0\0\x01')]).check(false)
+    return new RegistryRestore({ callPd } as unknown as ClusterLink, inBackup, hasLog ? [] : [utf8('x\0\0\x01')]).check(
+      hasLog,
+    )
   }
   const granted = [shop, grantChange('app', 1, 'read-only')]
   await t.rejects(check(granted, []), /"shop" in the target, where a tenant could read them/)
+  await t.rejects(check(granted, [], true), /the log may have rows in keyspace 1/)
   await t.resolves(check(granted, [shop]))
   await t.resolves(check([shop], []))
 })
