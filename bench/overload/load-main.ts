@@ -16,7 +16,15 @@ const { address, row, keyspace, records, valueBytes, scanRows, timeoutMs, slotMs
   process.argv[2]!,
 ) as LoadPlan
 const fillKeys = 200
-const { client } = openConnection({ name: 'bench', log: noLog, pdAddresses: [address], keyspace, tls: commandTls() })
+// The client's own time limit applies only to the fill.
+const { client } = openConnection({
+  timeoutMs: 120_000,
+  name: 'bench',
+  log: noLog,
+  pdAddresses: [address],
+  keyspace,
+  tls: commandTls(),
+})
 const makeValue = valueMaker(valueBytes, 'overload', 1)
 const rng = new Rng(process.pid)
 const keys = Array.from({ length: records }, (_, at) => Buffer.from(keyOf(at)))

@@ -49,13 +49,16 @@ export interface Account {
 
 const typescriptProgram = fileURLToPath(new URL('./load-main.js', import.meta.url))
 
+/** Collections are rare, and do not wait for helper threads, which get a core late on a busy machine. */
+const gcFlags = ['--min-semi-space-size=64', '--single-threaded-gc']
+
 export class Loader {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>
   readonly #lines: AsyncIterator<string, undefined>
 
   /** @param goProgram  undefined: karst's client */
   constructor(plan: LoadPlan, goProgram?: string) {
-    const args = goProgram === undefined ? [...process.execArgv, '--min-semi-space-size=64', typescriptProgram] : []
+    const args = goProgram === undefined ? [...process.execArgv, ...gcFlags, typescriptProgram] : []
     this.#child = spawn(goProgram ?? process.execPath, [...args, JSON.stringify(plan)], {
       stdio: ['pipe', 'pipe', 'inherit'],
     })

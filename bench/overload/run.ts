@@ -1,4 +1,6 @@
 /** `karst bench overload --open-loop`: capped stores under four times their capacity. docs/benchmarks.md describes the method. */
+import { once } from 'node:events'
+import { connect } from 'node:http2'
 import { join, resolve } from 'node:path'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { BenchError } from '../harness/figures.js'
@@ -84,6 +86,7 @@ export async function runOpenLoop(
     await cluster.connection.pd.changeScheduling({ action: 'pause', scheduler: 'balance-hot-region' })
     await cluster.splitTxns(boundariesOf(records))
     pinToCores(storePids, 0)
+    if (go.program !== undefined) await loadGateways(cluster)
     for (const row of rows) {
       for (const client of clients) {
         const result: RowResult = { row: row.name, client, rounds: [] }
@@ -106,6 +109,17 @@ export async function runOpenLoop(
     caps.close()
   }
   if (results.some(result => missesOf(result).length > 0)) process.exitCode = 1
+}
+
+/** A store loads its gRPC services at the first call. client-go calls a follower only under overload, when the cap makes that take 10 s. */
+async function loadGateways({ connection: { pd } }: KarstCluster): Promise<void> {
+  for (const { labels } of await pd.getStores()) {
+    const session = connect(`http://${labels['karst-grpc']}`)
+    const headers = { ':method': 'POST', ':path': '/grpc.health.v1.Health/Check', 'content-type': 'application/grpc' }
+    const emptyMessage = new Uint8Array(5)
+    await once(session.request(headers).end(emptyMessage).resume(), 'close')
+    session.close()
+  }
 }
 
 function loaderOf({ cluster, options, go }: Rig, row: OverloadRow, client: ClientName, keyspace: number): Loader {

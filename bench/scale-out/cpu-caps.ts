@@ -99,6 +99,8 @@ function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
           mkdirSync(folderOf(pid))
           created.add(folderOf(pid))
           if (v1 !== undefined) write('cpu.cfs_period_us', periodUs)
+          // With a high weight the process gets its share also on a busy machine.
+          write(v1 === undefined ? 'cpu.weight' : 'cpu.shares', v1 === undefined ? 5_000 : 50_000)
         }
         if (share !== undefined) write(isLoopOnly && v1 !== undefined ? 'tasks' : 'cgroup.procs', pid)
         if (v1 !== undefined) write('cpu.cfs_quota_us', quotaUs ?? -1)

@@ -39,6 +39,7 @@ import type { Lane } from './lane.js'
 import type { LocalStores } from './local-stores.js'
 import { Rank } from './progress.js'
 import type { FirstCall, Progress } from './progress.js'
+import type { Refusals } from './refusals.js'
 import type { RegionCache, Route } from './region-cache.js'
 import { reactTo } from './region-errors.js'
 import type { Reaction } from './region-errors.js'
@@ -102,6 +103,7 @@ export interface CallParts {
   readonly aborts: AbortWatch
   readonly localStores: LocalStores
   readonly retries: RetryPauses
+  readonly refusals: Refusals
   readonly counts: Counts
   readonly tracing?: Tracing | undefined
   readonly isMaintenance?: boolean | undefined
@@ -136,8 +138,8 @@ const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['k
 const slowReplicaMs = 500
 /** The most consecutive retries without a back-off. More would spin between stores that redirect to each other. */
 const hopsMax = 4
-/** A refused call fails after this pause, so that a program that retries in a loop leaves its event loop time for the responses. */
-const refusalMs = 10
+/** The deadlines of requests that were made together differ by less than this. */
+const sameDeadlineMs = 10
 /** Once the retry budget is used up, a refused request waits at least this long, and only a patient call can afford that. */
 const unbudgetedRetryMs = 1_000
 const queueIsLong = 'too many calls are queued in the client'
@@ -377,14 +379,15 @@ export class RegionCall<N extends RpcName> {
       steps: isNew ? 4 : kind === 'read' ? 1.25 : 2,
       resume,
     })
+    if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
+    if (entry === undefined) {
+      return this.#parts.refusals.add(() => {
+        if (!this.#isFinished) this.#overloaded(storeId, queueIsLong)
+      })
+    }
+    this.#queued = { lane, entry, storeId }
     this.#obstacle = `too many requests to store ${storeId} are in flight`
     this.#arm()
-    if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
-    if (entry !== undefined) this.#queued = { lane, entry, storeId }
-    else
-      this.#pause = this.#parts.env.setTimer(refusalMs, () => {
-        this.#overloaded(storeId, queueIsLong)
-      })
   }
 
   /** Waits until the first request of the same transaction or batch is sent, and fails with it unless this call has more time. */
@@ -395,7 +398,7 @@ export class RegionCall<N extends RpcName> {
     followers.push(isRefused => {
       if (this.#isFinished) return
       this.#refusedBy = undefined
-      if (isRefused && this.#deadlineMs < deadlineMs + refusalMs) this.#overloaded(storeId, queueIsLong)
+      if (isRefused && this.#deadlineMs < deadlineMs + sameDeadlineMs) this.#overloaded(storeId, queueIsLong)
       else this.#resume(route, peer)
     })
   }

@@ -12,6 +12,7 @@ import { AbortedError, ClosedError, givenMsOf, KarstError, PdUnreachableError, T
 import { pdDenial, RegionCall } from './region-call.js'
 import type { Build, CallParts, CallSettings, Outcome } from './region-call.js'
 import { Backoff } from './backoff.js'
+import { Refusals } from './refusals.js'
 import { RegionCache } from './region-cache.js'
 import type { Route } from './region-cache.js'
 import { RetryPauses } from './retry-pauses.js'
@@ -67,6 +68,7 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
       tracing,
       isMaintenance,
       retries: new RetryPauses(),
+      refusals: new Refusals(env, pool.onClose),
     }),
   }
 }

@@ -126,6 +126,18 @@ t.test('a store that stops responding is not buried in writes with an unknown ou
   t.ok(sent < 300, `${sent} of 600 were sent`)
 })
 
+t.test('closing the client ends the calls that are queued or refused', async t => {
+  const cluster = clusterOf(25)
+  const client = cluster.client()
+  const outcomes = cluster.offer(200, 0, 6_000, () => client.raw.get('k'))
+  await cluster.advance(5_996)
+  const ended = outcomes.length
+  client.close()
+  await cluster.advance(0)
+  t.ok(outcomes.slice(ended).some(({ error }) => error?.code === 'Closed'))
+  t.ok(outcomes.some(({ dueMs }) => dueMs === 5_995))
+})
+
 t.test('a delay that is not caused by load costs little throughput', async t => {
   const cluster = clusterOf(0)
   cluster.stores[0].delayMs = () => 800
