@@ -203,7 +203,7 @@ export class Machine {
       this.#cgroups.filter(existsSync).forEach(removeCgroup)
       return true
     }
-    await waitFor('the cgroups are empty', 10_000, removed, 100)
+    await waitFor('the cgroups are empty', patienceMs, removed, 100)
     this.#usedSeconds = usedSeconds
     run('umount', '--lazy', this.root)
   }

@@ -44,7 +44,8 @@ function bootstrap(base: string, packages: readonly string[]): void {
   ]
   const script = `export DEBIAN_FRONTEND=noninteractive; apt-get update; apt-get satisfy -y --no-install-recommends "$0"
     apt-get install -y --download-only --no-install-recommends prometheus prometheus-node-exporter
-    systemctl mask apt-daily.timer apt-daily-upgrade.timer; echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/check; rm /etc/ssh/ssh_host_*`
+    systemctl mask apt-daily.timer apt-daily-upgrade.timer; echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/check; rm /etc/ssh/ssh_host_*
+    : > /etc/resolv.conf`
   run('chroot', part, 'sh', '-ec', script, needed.join(', '))
   renameSync(part, base)
 }

@@ -15,7 +15,8 @@ import { account } from './sql-load.js'
 export type Credential = { readonly cert?: string; readonly key?: string } | undefined
 
 const paths = ['/', '/metrics', '/status', '/pd/api/v1/stores']
-const methods = ['/pdpb.PD/GetMembers', '/tikvpb.Tikv/RawGet', '/tikvpb.Tikv/Coprocessor']
+/** Not Coprocessor: an empty request from a client that TiDB's status port accepts makes TiDB exit. */
+const methods = ['/pdpb.PD/GetMembers', '/tikvpb.Tikv/RawGet']
 /** Go responds to plaintext on a TLS port with 400. */
 const refusals = ['400', '401', '403', 'grpc 7', 'grpc 16']
 const patienceMs = 20_000

@@ -1,6 +1,6 @@
 /** Follows docs/deployment.md on four hosts and an operator's machine. main.ts starts it in a network and mount namespace of its own. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from '../../../src/index.js'
 import { boot, deployFirst, prepare, useServices } from './first-steps.js'
@@ -77,10 +77,15 @@ const spans: {
   { during: underSqlLoad, start: startSqlLoad },
 ]
 
+const topologyPath = join(operator.root, clusterPath, 'topology.toml')
+/** A step that fails gets it back, so that it can be taken again. */
+let topologyBefore: string | undefined
+
 async function take(step: Step, isLast: boolean): Promise<void> {
   console.log(`# ${step.name}`)
   const own = spans.filter(({ during }) => during.includes(step))
   for (const span of own) loads.add((span.load ??= await span.start()))
+  topologyBefore = existsSync(topologyPath) ? readFileSync(topologyPath, 'utf8') : undefined
   if (without.split(',').includes(step.name)) console.log('skipped')
   else await step()
   for (const { load } of own.filter(({ during }) => isLast || step === during.at(-1))) {
@@ -112,6 +117,7 @@ try {
   for (const step of steps.slice(from, to + 1)) await take(step, step === steps[to])
 } catch (error) {
   process.exitCode = 1
+  if (topologyBefore !== undefined && existsSync(topologyPath)) writeFileSync(topologyPath, topologyBefore)
   for (const host of machines.slice(0, 4)) {
     const journal = await host
       .shell('journalctl --no-pager --lines 15 --unit "karst-*" | cut -c 1-400')

@@ -110,8 +110,8 @@ export async function takeBackSettings(): Promise<void> {
   await withSetting('pd.replication.max-replicas = 5', () =>
     mustRefuse('karst cluster deploy', /nothing was changed[^]*max-replicas/),
   )
-  await withSetting('tidb.config.log.levle = "warn"', () =>
-    mustRefuse('karst cluster deploy', /TiDB does not accept[^]*log\.levle/),
+  await withSetting('tidb.config.log.levell = "warn"', () =>
+    mustRefuse('karst cluster deploy', /TiDB does not accept[^]*log\.levell/),
   )
   assert.deepEqual(await allPids(), before)
   await ok('a setting that can never work, and one that TiDB does not know, stop no service')
@@ -122,7 +122,7 @@ export async function takeBackSettings(): Promise<void> {
   assert.equal((await tidbPids())[1], before.at(-1))
   await ok('a setting with which TiDB does not start reaches only one server')
   await withSetting('node.storage.reserve-space = "1TiB"', () =>
-    mustRefuse('karst cluster deploy --timeout 90s', /is not safe to stop.*full disk/),
+    mustRefuse('karst cluster deploy --timeout 1m', /is not safe to stop.*full disk/),
   )
   await ok('a setting that fills the disk reaches only one node')
   await type('karst cluster deploy')

@@ -104,7 +104,8 @@ export async function uploadProgram({ world }: StepContext, host: Host, program:
 }
 
 /**
- * Lets the program that will run check the configuration that it will get, and then puts the program in place.
+ * Lets the program that will run check the configuration that it will get, and then puts the program in place. With
+ * `--config-check`, TiDB accepts unknown keys and wrong types. `-V` reports them before it prints the version.
  * @param program  one that was uploaded
  */
 export function checkScript(
@@ -117,7 +118,7 @@ export function checkScript(
     `${tidbPaths.program}${program ? '.new' : ''}`,
     `${tidbPaths.config}${hasNewConfig ? '.new' : ''}`,
   ]
-  const check = `result=$(cd / && runuser -u ${user} -- ${server} --config ${config} --config-check --config-strict 2>&1) ||
+  const check = `result=$(cd / && runuser -u ${user} -- ${server} --config ${config} --config-strict -V 2>&1) ||
   { echo "TiDB does not accept its configuration: $(echo "$result" | head -n 3 | cut -c 1-400)" >&2; exit 1; }`
   if (program === undefined) return hasNewConfig ? check : ''
   return `${check}\ntouch ${marker}\nmv ${server} ${tidbPaths.program}\necho ${shellWord(program.origin)} > ${tidbPaths.origin}`
