@@ -5,6 +5,7 @@ import { forAll } from './executor.js'
 import type { Extension } from './extension.js'
 import { topologyPath } from './folder.js'
 import type { State } from './state.js'
+import { tenantsOf } from './topology-grants.js'
 import { clusterTask } from './trust-steps.js'
 
 export const copyPaths = {
@@ -14,17 +15,20 @@ export const copyPaths = {
   serial: '/etc/karst/cluster-copy-serial',
 } as const
 
-export interface HostCopy extends Pick<State, 'founders' | 'hosts'> {
+export interface HostCopy extends Pick<State, 'founders' | 'hosts' | 'tenants'> {
   readonly topology: string
 }
 
 export const copyExtension: Extension = {
   probe: () => `sha256sum ${copyPaths.content} | each hash`,
-  plan: ({ command, folder, state: { founders, hosts }, survey }) => {
+  plan: ({ command, folder, state: { founders, hosts, tenants: earlier = [] }, survey }) => {
     if (command !== 'deploy' && command !== 'reload') return {}
     // Without a member `joins` means nothing, and must not make the copy look outdated.
     const records = hosts.map(host => ({ ...host, joins: host.joins && host.services.includes('pd') }))
-    const copy: HostCopy = { topology: readText(topologyPath(folder.path)), founders, hosts: records }
+    // `reload` does not change grants, so a name that has left the topology still has them.
+    const tenants = command === 'deploy' ? tenantsOf(folder.topology.grants) : earlier
+    const topology = readText(topologyPath(folder.path))
+    const copy: HostCopy = { topology, founders, hosts: records, ...(tenants.length > 0 && { tenants }) }
     const text = `${JSON.stringify(copy)}\n`
     const outdated = survey.hosts.filter(
       ({ host, facts }) => host.services.includes('pd') && facts.hashes.get(copyPaths.content) !== sha256Of(text),

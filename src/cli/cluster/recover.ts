@@ -26,6 +26,7 @@ import { secretPath, statePath, tlsFolder } from './state.js'
 import type { HostRecord, State } from './state.js'
 import { parseTopology } from './topology.js'
 import type { Topology } from './topology.js'
+import { tenantsOf } from './topology-grants.js'
 import { forever, initialTrust, sharedName } from './trust.js'
 import type { Trust } from './trust.js'
 
@@ -208,12 +209,14 @@ export async function planRecovery(input: RecoveryInput): Promise<Recovery> {
     ...(hasKey && !keepsCa ? [tlsFolder(path)] : []),
     ...([undefined, secrets[0]].includes(readFileIfThere(secretPath(path))) ? [] : [secretPath(path)]),
   ]
+  // `deploy` withdraws the grants of these names once they leave the topology. A halted one may have made grants that the copy lacks.
+  const tenants = [...new Set([...(copy?.tenants ?? []), ...tenantsOf(topology.grants)])]
   const files: RenderedFile[] = [
     { path: 'topology.toml', text, isPrivate: true },
     ...sshConfigFile(input, topology),
     { path: 'cluster-secret', text: secrets[0]!, isPrivate: true },
     ...(state.tls ? tlsFiles(hosts, topology) : []),
-    { path: basename(statePath(path)), text: json(state) },
+    { path: basename(statePath(path)), text: json({ ...state, ...(tenants.length > 0 && { tenants }) }) },
   ]
   const isDerived = own === undefined && copy === undefined
   return {

@@ -246,6 +246,23 @@ t.test('recovery keeps reloaded settings, and names what its topology lacks', as
   t.match(await model.recover(1), [/10\.0\.0\.1: the topology lacks or differs in the service tidb, node\.log\.level/])
 })
 
+t.test('a tenant that leaves the topology before or after a recovery loses its grant', async t => {
+  const model = fresh.copy()
+  const setGrants = (lines: string): void => {
+    model.edit(text => text.replace(/^(\[grants].*\n).*\n/m, `$1${lines}\n`))
+  }
+  setGrants('early = { read-write = [7] }\nlate = { read-write = [8] }')
+  await deploy(model.session, undefined, [])
+  t.same([...model.grants.keys()], ['early 7', 'late 8'])
+  model.edit(text => text.replace(/^early = .*\n/m, ''))
+  await reload(model.session, [])
+  await model.recover(1)
+  await beginNewCa(model.session, [])
+  setGrants('')
+  await deploy(model.session, undefined, [])
+  t.same([...model.grants.keys()], [])
+})
+
 t.test('withdraw replaces the certificates of a client or a host', async t => {
   const model = fresh.copy()
   const before = [model.pem('app'), model.pem('admin'), model.certificateOn(2)]
