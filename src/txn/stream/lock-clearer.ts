@@ -211,7 +211,10 @@ export class LockClearer {
   }
 
   #resolve(led: LedRegion): void {
-    const batch = this.#fates.get(led)!.splice(0, fatesMax)
+    const waiting = this.#fates.get(led)!
+    // A transaction that a failure would pass goes alone, so that the failure is its own.
+    const aloneAt = waiting.slice(0, fatesMax).findIndex(one => this.#mayPass(one))
+    const batch = waiting.splice(0, aloneAt === -1 ? fatesMax : Math.max(1, aloneAt))
     if (batch.length === 0) return void this.#fates.delete(led)
     const fates: Fate[] = batch.map(({ startTs, commitTs }) => ({ startTs, commitTs }))
     this.#calls.call(
