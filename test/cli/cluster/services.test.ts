@@ -39,6 +39,7 @@ t.test('with TLS, each port lists its clients, and a removed host leaves every l
   const [ca, copy] = [pem('ca'), expiredCopiesOf(pem('ca'))].map(text => new X509Certificate(text))
   t.same([copy!.subject, new Date(copy!.validTo).getUTCFullYear()], [ca!.subject, 1999])
   for (const name of ['mysql.cnf', 'topology.toml']) t.equal(statSync(join(model.path, name)).mode & 0o777, 0o600)
+  t.match(readFileSync(join(model.path, 'mysql.cnf'), 'utf8'), /ssl-mode=VERIFY_IDENTITY\n/)
 
   model.edit(text => text.replace(/\[\[host]]\naddress = "10\.0\.0\.9"[^]*/, ''))
   await redeploy(model)

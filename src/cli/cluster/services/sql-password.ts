@@ -39,7 +39,7 @@ function unconfirmedPassword(folder: string): string {
   return password
 }
 
-/** The options of MySQL's and MariaDB's client, or undefined without TiDB. MySQL's verifies the CA as soon as it has one. */
+/** The options of MySQL's and MariaDB's client, or undefined without TiDB. Without `ssl-mode`, MySQL's accepts any name of the CA. */
 export function optionFileText(folder: string, topology: Topology): string | undefined {
   const [server] = hostsWith(topology, 'tidb')
   if (server === undefined) return undefined
@@ -52,7 +52,7 @@ export function optionFileText(folder: string, topology: Topology): string | und
     `port=${tidbPorts.sql}`,
     'user=root',
     ...(password === undefined ? [] : [`password=${quoted(password)}`]),
-    ...(topology.tls ? [`ssl-ca=${quoted(resolve(adminFiles(folder).caPath))}`] : []),
+    ...(topology.tls ? [`ssl-ca=${quoted(resolve(adminFiles(folder).caPath))}`, 'loose-ssl-mode=VERIFY_IDENTITY'] : []),
     '[client-mariadb]',
     'ssl',
     `${topology.tls ? '' : 'skip-'}ssl-verify-server-cert`,
