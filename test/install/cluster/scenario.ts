@@ -22,6 +22,7 @@ import {
 import { SqlLoad } from './sql-load.js'
 import {
   addDisk,
+  deployWrongSettings,
   expire,
   reinstall,
   renew,
@@ -37,7 +38,7 @@ type Step = () => Promise<void>
 const [firstStep, lastStep, without] = process.argv.slice(4) as [string, string, string]
 const underBothLoads = [rollBack, upgrade, loseHost, addHost, removeHost, addDisk, restart, renew, reinstall]
 /** A full disk fails requests of the key-value client, and its certificate ends with the lost CA. */
-const underSqlLoad = [...underBothLoads, takeBackSettings, recoverFolder]
+const underSqlLoad = [...underBothLoads, deployWrongSettings, takeBackSettings, recoverFolder]
 const steps = [
   prepare,
   deployFirst,

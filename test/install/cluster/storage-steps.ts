@@ -100,7 +100,7 @@ export async function addDisk(): Promise<void> {
   await ok('a disk with shell characters in its name gets a store, and lowering the count is refused')
 }
 
-export async function takeBackSettings(): Promise<void> {
+export async function deployWrongSettings(): Promise<void> {
   const before = await allPids()
   const withSetting = async (line: string, attempt: () => Promise<unknown>): Promise<void> => {
     editTopology(text => `${line}\n${text}`)
@@ -116,15 +116,22 @@ export async function takeBackSettings(): Promise<void> {
   assert.deepEqual(await allPids(), before)
   await ok('a setting that can never work, and one that TiDB does not know, stop no service')
 
-  await withSetting('tidb.config.log.file.filename = "/usr/tidb.log"', () =>
+  await withSetting('tidb.config.tmp-storage-path = "/usr/spill"', () =>
     mustRefuse('karst cluster deploy', /TiDB exited[^]*Halted/),
   )
   assert.equal((await tidbPids())[1], before.at(-1))
   await ok('a setting with which TiDB does not start reaches only one server')
   await withSetting('node.storage.reserve-space = "1TiB"', () =>
-    mustRefuse('karst cluster deploy --timeout 1m', /is not safe to stop.*full disk/),
+    mustRefuse('karst cluster deploy --timeout 1m', /the node is not ready after 60 s.*1048576 MiB reserved/),
+  )
+  assert.equal(
+    remaining.filter(host => host.read(`/etc/karst/node-${host.address}.toml`).includes('reserve-space')).length,
+    1,
   )
   await ok('a setting that fills the disk reaches only one node')
+}
+
+export async function takeBackSettings(): Promise<void> {
   await type('karst cluster deploy')
   await assertWell()
   assert.match(await type('karst ctl events --kind config'), /storage\.reserve-space = .* by admin \(root@/)

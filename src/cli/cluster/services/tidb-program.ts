@@ -118,8 +118,9 @@ export function checkScript(
     `${tidbPaths.program}${program ? '.new' : ''}`,
     `${tidbPaths.config}${hasNewConfig ? '.new' : ''}`,
   ]
+  const withoutStack = String.raw`head -n 3 | sed 's/.*\[error="//; s/"] \[stack=.*//' | cut -c 1-400`
   const check = `result=$(cd / && runuser -u ${user} -- ${server} --config ${config} --config-strict -V 2>&1) ||
-  { echo "TiDB does not accept its configuration: $(echo "$result" | head -n 3 | cut -c 1-400)" >&2; exit 1; }`
+  { echo 'TiDB does not accept its configuration:'; printf '%s\\n' "$result" | ${withoutStack}; exit 1; } >&2`
   if (program === undefined) return hasNewConfig ? check : ''
   return `${check}\ntouch ${marker}\nmv ${server} ${tidbPaths.program}\necho ${shellWord(program.origin)} > ${tidbPaths.origin}`
 }
