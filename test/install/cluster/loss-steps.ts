@@ -148,9 +148,10 @@ async function checkPortsRefuse(refused: Record<string, Credential>, what: strin
 }
 
 export async function recoverFolder(): Promise<void> {
-  operator.write(`${keptPath}/lost-admin.json`, JSON.stringify(credentialOf('admin')))
+  if ((await operator.shell(`test -e ${keptPath}/lost-admin.json`)).code !== 0)
+    operator.write(`${keptPath}/lost-admin.json`, JSON.stringify(credentialOf('admin')))
   const before = await pidsOf(remaining)
-  await type('rm -r karst-cluster copy; karst cluster recover 10.0.0.2 --yes')
+  await type('rm -rf karst-cluster copy; karst cluster recover 10.0.0.2 --yes')
   await type('karst cluster reset-sql-password')
   assert.equal(await sql('SELECT CURRENT_USER()'), 'root@%')
   await ok('a lost folder is rebuilt from the hosts, and root gets a new password')

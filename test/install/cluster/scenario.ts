@@ -58,7 +58,7 @@ async function startLoad(): Promise<Load> {
 
 /** The application keeps its CAs while the operator's folder is lost. */
 function startSqlLoad(): Promise<SqlLoad> {
-  let ca = ''
+  let ca = second.read('/etc/karst/tls/ca.pem')
   const currentCa = (): string => (ca = existsSync(join(operator.root, clusterPath, 'tls/ca.pem')) ? pemOf('ca') : ca)
   return Promise.resolve(
     new SqlLoad(
