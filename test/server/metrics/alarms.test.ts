@@ -400,8 +400,15 @@ t.test('a certificate is about to expire, and its replacement is incomplete', as
   expect(expiring, 'KarstCertificateExpiring', 'KarstCertificateReloadFailing')
 })
 
-t.test('a key is lost, encryption is incomplete, or a placement rule has no store', async t => {
-  const kinds = ['master-key-lost', 'rotation-failed', 'plaintext', 'plaintext-left', 'rule-unmatched'] as const
+t.test('a key is lost, encryption is incomplete, a placement rule has no store, or a store is overloaded', async t => {
+  const kinds = [
+    'master-key-lost',
+    'rotation-failed',
+    'plaintext',
+    'plaintext-left',
+    'rule-unmatched',
+    'overloaded',
+  ] as const
   const firing = 'ALERTS{alertstate="firing",alertname!="KarstPdWithoutLeader"}'
   const tests = kinds.map(kind => {
     const [name] = Object.keys(findingMetrics([{ kind, detail: '', subject: {} }]))
@@ -469,6 +476,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 30)
+  t.equal(named.length, 31)
   t.same(named.sort(), [...fired].sort())
 })

@@ -31,6 +31,7 @@ const boundedLabels = [
   'quantile',
   'kind',
   'stage',
+  'priority',
   'error',
   'cause',
   'of',
