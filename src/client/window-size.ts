@@ -21,7 +21,7 @@ const baseKeptMs = 10_000
  * clients that share a server converge on equal windows, and one that needs little is not squeezed by the delay of the others.
  *
  * Distance, a slow disk or clients without a window also cause delay, and sending less does not shorten that. If halving the requests
- * in flight leaves the delay as it was, the window accepts that delay as its base for a while.
+ * in flight, or going down to the smallest window, leaves the delay as it was, the window accepts that delay as its base for a while.
  *
  * The limit stays at `most` until responses are late, so a server below its capacity never sees the window.
  */
@@ -107,7 +107,7 @@ export class WindowSize {
     if (!isLate) this.#anchor = undefined
     else if (anchor === undefined || ahead > anchor.ahead || responseMs < 0.75 * anchor.responseMs)
       this.#anchor = { ahead, responseMs }
-    else if (ahead <= anchor.ahead / 2) {
+    else if (ahead <= Math.max(anchor.ahead / 2, this.least)) {
       this.#baseMs = responseMs
       this.#baseAtMs = nowMs
       this.#anchor = undefined

@@ -1,0 +1,14 @@
+import t from 'tap'
+import { WindowSize } from '../../src/client/window-size.js'
+
+t.test('a delay that the smallest window does not shorten stops limiting a few callers', async t => {
+  const [callers, tookMs, targetMs] = [12, 1_500, 250]
+  const size = new WindowSize(1_024, undefined)
+  const limits: number[] = []
+  for (let nowMs = 0; nowMs < 6 * tookMs; nowMs += tookMs) {
+    size.observe(nowMs, Math.min(callers, size.limit), tookMs, targetMs, false)
+    limits.push(size.limit)
+  }
+  t.ok(limits.includes(size.least), 'it tries the smallest window')
+  t.ok(size.limit >= callers, `and then admits all callers: ${limits.join()}`)
+})
