@@ -4686,7 +4686,7 @@ declare class RetryBudget {
  * clients that share a server converge on equal windows, and one that needs little is not squeezed by the delay of the others.
  *
  * Distance, a slow disk or clients without a window also cause delay, and sending less does not shorten that. If halving the requests
- * in flight leaves the delay as it was, the window accepts that delay as its base for a while.
+ * in flight, or going down to the smallest window, leaves the delay as it was, the window accepts that delay as its base for a while.
  *
  * The limit stays at `most` until responses are late, so a server below its capacity never sees the window.
  */
@@ -4825,6 +4825,17 @@ declare class LocalStores {
     time(): Promise<Ts | undefined>;
 }
 
+/**
+ * Fails refused calls after a short pause. If they failed at once, a program that retries in a loop would never let its event loop read
+ * the responses. They share one timer, because under overload most calls end here.
+ */
+declare class Refusals {
+    #private;
+    /** @param onClose  the callbacks that run when the client is closed, which stops its timers */
+    constructor(env: Env, onClose: Set<() => void>);
+    add(fail: () => void): void;
+}
+
 /** A histogram of one client's back-off delays for each cause of a retry. */
 declare class RetryPauses {
     #private;
@@ -4935,6 +4946,7 @@ interface CallParts {
     readonly aborts: AbortWatch;
     readonly localStores: LocalStores;
     readonly retries: RetryPauses;
+    readonly refusals: Refusals;
     readonly counts: Counts;
     readonly tracing?: Tracing | undefined;
     readonly isMaintenance?: boolean | undefined;
