@@ -107,7 +107,7 @@ export class WindowSize {
     if (!isLate) this.#anchor = undefined
     else if (anchor === undefined || ahead > anchor.ahead || responseMs < 0.75 * anchor.responseMs)
       this.#anchor = { ahead, responseMs }
-    else if (ahead <= Math.max(anchor.ahead / 2, this.least)) {
+    else if (ahead <= anchor.ahead / 2 || (ahead <= this.least && anchor.ahead > this.least)) {
       this.#baseMs = responseMs
       this.#baseAtMs = nowMs
       this.#anchor = undefined

@@ -12,3 +12,9 @@ t.test('a delay that the smallest window does not shorten stops limiting a few c
   t.ok(limits.includes(size.least), 'it tries the smallest window')
   t.ok(size.limit >= callers, `and then admits all callers: ${limits.join()}`)
 })
+
+t.test('a window that has had no room to shrink does not accept the delay', async t => {
+  const size = new WindowSize(1_024, undefined)
+  for (let nowMs = 0; nowMs < 15_000; nowMs += 1_500) size.observe(nowMs, size.least, 1_500, 250, false)
+  t.equal(size.limit, size.least)
+})
