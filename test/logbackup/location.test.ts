@@ -292,6 +292,20 @@ t.test('a failed write of a checkpoint that arrives late takes no point away', t
   }),
 )
 
+t.test('nor does a write of a killed store', t =>
+  withMounts(t, oneStore, async (c, { log }) => {
+    await log.start(c)
+    const late = log.bucket.writes.findLast(write => write.path.endsWith('.json'))!
+    await restart(c, ...c.stores.keys())
+    await put(c, 'k')
+    await log.catchUp(c)
+    await c.sleep(100)
+    const { checkpointTs } = log.checkpoint!
+    log.bucket.files.set(late.path, late.bytes)
+    t.same([log.checkpoint!.checkpointTs, await log.rows()], [checkpointTs, { k: 'v' }])
+  }),
+)
+
 t.test('restarts, new PD leaders and writes that arrive late are not taken for a copy', t =>
   withMounts(t, { members: 3 }, async (c, { log }) => {
     await log.start(c)

@@ -73,7 +73,7 @@ export class LocationGuard {
   #head: string
   #hasSeenMarker = false
   #spare = 0
-  #sparesLeft = 0
+  #sparesLeft: number
   /** It stays while checks fail, so that a file system which caches for a long time can catch up with it. */
   #neededTs: Ts | undefined
   /** The newest checkpoint that was in the location at the first check, or that this run has written. */
@@ -83,6 +83,8 @@ export class LocationGuard {
     this.#ports = ports
     this.#ownUpToTs = ports.checkpointTs()
     this.#head = ports.layout.head
+    // A write of this store's previous process may still be on its way.
+    this.#sparesLeft = ports.task().checkpointTs === tsZero ? 0 : spares.writes
   }
 
   get hasPassed(): boolean {
