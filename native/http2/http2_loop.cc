@@ -45,7 +45,12 @@ Http2Loop::Http2Loop(napi_env env, napi_value onEvents) : env_(env) {
   prepare_.data = check_.data = idle_.data = probeTimer_.data = this;
   uv_prepare_start(&prepare_, [](uv_prepare_t* handle) { static_cast<Http2Loop*>(handle->data)->BeforePoll(); });
   // libuv runs the check handle that was started last first.
-  uv_check_start(&check_, [](uv_check_t* handle) { static_cast<Http2Loop*>(handle->data)->Deliver(); });
+  uv_check_start(&check_, [](uv_check_t* handle) {
+    Http2Loop& self = *static_cast<Http2Loop*>(handle->data);
+    self.Deliver();
+    // Under TLS, the responses to those events are `output` events. They would otherwise cost another iteration.
+    self.Deliver();
+  });
   uv_unref(reinterpret_cast<uv_handle_t*>(&prepare_));
   uv_unref(reinterpret_cast<uv_handle_t*>(&check_));
   uv_unref(reinterpret_cast<uv_handle_t*>(&probeTimer_));

@@ -9,7 +9,7 @@ import { Worker } from 'node:worker_threads'
 import t from 'tap'
 import type { Test } from 'tap'
 import { Http2Connection } from '../../src/gateway/grpc/http2-connection.js'
-import { packFields } from '../../src/gateway/grpc/http2-stream.js'
+import { packFields, WriteFlag } from '../../src/gateway/grpc/http2-stream.js'
 import type { Fields, Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
 import { RawGrpc, until } from './raw-grpc.js'
 
@@ -232,6 +232,26 @@ for (const isRelayed of [false, true]) {
     })
   })
 }
+
+t.test('an immediate response reaches the socket object in the iteration that read its request', async t => {
+  const { seen, raw } = await start(t, true)
+  const socket = raw().resume()
+  const request = frame(1, 4, 1, Buffer.of(0x83, 0x86, 0x84, 0x01, 1, 0x61))
+  socket.write(Buffer.concat([preface, request, frame(0, 0, 1, Buffer.from('first'))]))
+  let received = ''
+  socket.on('data', (chunk: Buffer) => (received += chunk.toString('latin1')))
+  await until(() => received.includes('first'))
+  const [stream, served] = [seen.streams[0]!, seen.sockets[0]!]
+  const before = served.bytesWritten
+  const written = await new Promise<number>(resolve => {
+    stream.listener!.onData = chunk => {
+      stream.write(chunk, WriteFlag.now)
+      setImmediate(() => resolve(served.bytesWritten - before))
+    }
+    socket.write(frame(0, 0, 1, Buffer.alloc(1_000)))
+  })
+  t.equal(written, frame(0, 0, 1, Buffer.alloc(1_000)).length)
+})
 
 t.test('TLS connections that share the record buffer each get their own bytes back', async t => {
   const { seen, port } = await start(t, false, true)
