@@ -1,3 +1,6 @@
+/** The offset from a store's port to its default standard gRPC port, and from a PD member's peer port to its default status port. */
+export const secondPortStep = 1_000
+
 const anyHost = /^(0\.0\.0\.0|\[::\]):/
 
 /** True for a wildcard address, which others cannot use to reach this node. */

@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import type { ListenOptions, Server } from 'node:net'
+import { secondPortStep } from './advertise.js'
 
 /**
  * The range from which ports are picked. It is below the ephemeral ports (Linux: 32768 on), where an outgoing connection or a listener
@@ -13,7 +14,7 @@ const blockPorts = 64
  * By default a store also listens this far above its own port, and so does a PD member. Nobody has claimed that port, so stripes of this
  * width are alternately used and left out.
  */
-const stripePorts = 1_000
+const stripePorts = secondPortStep
 /** The most blocks that one process holds. Beyond that it releases the oldest. */
 const blocksMax = 8
 const triesMax = 1_000

@@ -16,7 +16,7 @@ import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import { dialProblem } from '../../transport/tls/tls-errors.js'
 import type { StoreMeta } from '../../wire/messages.js'
-import { advertised, hostOf, portOf } from './advertise.js'
+import { advertised, hostOf, portOf, secondPortStep } from './advertise.js'
 import type { StoreSettings } from '../config/store-schema.js'
 import { openConnection } from '../connection.js'
 import type { Connection } from '../connection.js'
@@ -31,8 +31,6 @@ import type { LogSink } from '../process/logging.js'
 
 /** The timeout of UnsafeDestroyRange. No client waits longer. */
 const destroyTimeoutMs = 5 * 60_000
-/** The offset from a store's port to its default standard gRPC port. */
-const standardPortStep = 1_000
 
 export interface StoreGrpcHost {
   readonly env: Env
@@ -134,8 +132,8 @@ export class StoreGrpc {
    */
   async #listenByDefault(protocols: Protocols, stores: readonly StoreMeta[]): Promise<GrpcListener> {
     const { env, settings, address } = this.#host
-    const [host, port] = [hostOf(settings.address), portOf(settings.address) + standardPortStep]
-    if (port === standardPortStep) return await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
+    const [host, port] = [hostOf(settings.address), portOf(settings.address) + secondPortStep]
+    if (port === secondPortStep) return await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
     const owner = stores.find(
       store =>
         store.state !== 'tombstone' &&

@@ -2,7 +2,7 @@
 import { createServer } from 'node:net'
 import type { ConfigValues } from '../config/load.js'
 import { isCode } from '../data/files.js'
-import { hostOf, portOf } from '../network/advertise.js'
+import { hostOf, portOf, secondPortStep } from '../network/advertise.js'
 import { loopbackPorts } from '../network/loopback-ports.js'
 import { StartupError } from '../process/startup-error.js'
 import type { Listeners, NodeRecord, StoreRecord } from './record.js'
@@ -203,10 +203,9 @@ export function addressValues(
 ): Record<string, string> {
   const text = (name: string): string => bases[`server.${name}`] ?? ''
   const [advertised, advertisedStandard] = [text('advertise-addr'), text('advertise-standard-grpc-addr')]
-  // The default of a store's standard port is its own port plus 1000.
   const [standardBase, standardPort] =
     standardGrpc === ''
-      ? [`:${plus(text('addr'), 1_000)}`, portOf(address) + 1_000]
+      ? [`:${plus(text('addr'), secondPortStep)}`, portOf(address) + secondPortStep]
       : [firstsOf(bases).standardGrpc, portOf(standardGrpc)]
   return {
     [addr]: address,

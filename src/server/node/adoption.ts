@@ -3,7 +3,7 @@ import { grpcAddressLabel, standardAddressLabel } from '../../gateway/store-labe
 import { isOwnLabel } from '../../pd/core/store-labels.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import type { ConfigValues } from '../config/load.js'
-import { hostOf, portOf } from '../network/advertise.js'
+import { hostOf, portOf, secondPortStep } from '../network/advertise.js'
 import { basesOf } from './addresses.js'
 import type { Place } from './data-dirs.js'
 import type { NodeRecord, StoreRecord } from './record.js'
@@ -19,7 +19,7 @@ function settingsOf({ address, statusAddress, labels }: StoreMeta): NodeRecord['
     'server.addr': address,
     'server.status-addr': statusAddress,
     'server.grpc-addr': labels[grpcAddressLabel] ?? '',
-    'server.standard-grpc-addr': standard === `${hostOf(address)}:${portOf(address) + 1_000}` ? '' : standard,
+    'server.standard-grpc-addr': standard === `${hostOf(address)}:${portOf(address) + secondPortStep}` ? '' : standard,
   }
 }
 

@@ -14,7 +14,7 @@ import type { RpcServer } from '../../transport/incoming/rpc-server.js'
 import { socketLibraryStatus } from '../../transport/sockets/server-library.js'
 import type { SocketLibraryStatus } from '../../transport/sockets/server-library.js'
 import type { Hello } from '../../wire/messages.js'
-import { hostOf, portOf } from '../network/advertise.js'
+import { hostOf, portOf, secondPortStep } from '../network/advertise.js'
 import { Closers } from '../process/closers.js'
 import { readSecretFile } from '../network/cluster-secret.js'
 import { withoutScheme } from '../config/fields.js'
@@ -74,8 +74,6 @@ export interface PdMemberOptions {
 
 const handOverMsMax = 5_000
 const logLevelCheckMs = 1_000
-/** The default offset from a member's peer port to its status port. */
-const statusPortStep = 1_000
 
 /** A running PD member, with its folder, log, listeners and status pages. */
 export class PdProcess implements PdPageSource {
@@ -539,5 +537,5 @@ function defaultStatusAddress({ clientUrls, peerUrls }: PdSettings, isGroup: boo
   const [client, peer] = [withoutScheme(clientUrls[0]!), withoutScheme(peerUrls[0]!)]
   if (!isGroup) return peer
   const port = portOf(peer)
-  return `${hostOf(client)}:${port === 0 ? 0 : port + (port + statusPortStep <= 65_535 ? statusPortStep : -statusPortStep)}`
+  return `${hostOf(client)}:${port === 0 ? 0 : port + (port + secondPortStep <= 65_535 ? secondPortStep : -secondPortStep)}`
 }
