@@ -20,6 +20,7 @@ export async function checkDirectReads(t: Test, pem?: Record<'ca' | 'cert' | 'ke
     server.close()
   })
   const received: Buffer[] = []
+  const buffers = new Set<ArrayBufferLike>()
   const bytes = { direct: 0, announced: 0, streamed: 0 }
   socket.on('data', (chunk: Buffer) => {
     received.push(chunk)
@@ -29,6 +30,7 @@ export async function checkDirectReads(t: Test, pem?: Record<'ca' | 'cert' | 'ke
     socket,
     chunk => {
       received.push(Buffer.from(chunk))
+      buffers.add(chunk.buffer)
       bytes.direct += chunk.length
       return chunk.length
     },
@@ -42,6 +44,8 @@ export async function checkDirectReads(t: Test, pem?: Record<'ca' | 'cert' | 'ke
 
   const large = randomBytes(4 << 20)
   socket.pause()
+  // A pause stops the socket at once, but any `read`, also one of the stream itself, starts it again.
+  socket.read(0)
   client.write(large)
   await until('the stream is full', () => socket.readableLength >= socket.readableHighWaterMark)
   t.match(bytes, { direct: 5, streamed: 0 })
@@ -53,4 +57,5 @@ export async function checkDirectReads(t: Test, pem?: Record<'ca' | 'cert' | 'ke
   t.ok(Buffer.concat(received).equals(Buffer.concat([Buffer.from('first'), large])), 'all bytes arrive in order')
   t.equal(bytes.announced, bytes.streamed)
   t.ok(bytes.direct > bytes.streamed, 'direct reads resume')
+  t.equal(buffers.size, 1, 'all of them use one buffer')
 }

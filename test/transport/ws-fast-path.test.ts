@@ -53,6 +53,17 @@ async function run(isFast: boolean, steps: readonly Step[], head: Buffer = Buffe
       done()
     },
   }) as Socket
+  // What Node's sockets have for the option `onread`.
+  const [bufferKey, callbackKey] = [Symbol('kBuffer'), Symbol('kBufferCb')]
+  const onread: Record<symbol, unknown> = { [bufferKey]: null, [callbackKey]: null }
+  const internals = Object.assign(tcp, onread, { _handle: { useUserBuffer: () => {} } })
+  const read = (bytes: Buffer): void => {
+    const buffer = internals[bufferKey] as Uint8Array | null
+    if (buffer === null) return void tcp.push(Buffer.from(bytes))
+    buffer.set(bytes)
+    ;(internals[callbackKey] as (length: number) => boolean)(bytes.length)
+    buffer.fill(0xee, 0, bytes.length)
+  }
   const onMessage = (message: Uint8Array, isBinary: boolean): void => {
     events.push(`${isBinary ? 'binary' : 'text'} ${Buffer.from(message).toString('hex')}`)
     fastMessages++
@@ -72,7 +83,7 @@ async function run(isFast: boolean, steps: readonly Step[], head: Buffer = Buffe
   for (const step of steps) {
     await nextIteration()
     if (typeof step === 'string') ws[step]()
-    else tcp.push(Buffer.from(step))
+    else read(step)
     // This shows that each message is delivered by the read that completes it, and none during a pause.
     events.push('step')
   }

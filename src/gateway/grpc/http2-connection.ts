@@ -31,13 +31,6 @@ let bytes: Buffer = Buffer.alloc(0)
 let words: Int32Array = new Int32Array(0)
 let isDelivering = false
 const due: (() => void)[] = []
-/**
- * All TLS connections of a thread decrypt into this buffer, which holds the largest record. Node would allocate one for each record.
- * `http2Receive` copies what it keeps, but it may run request handlers before it reads the record. Those must not make Node decrypt
- * another one, which only an empty write to one of these sockets would do.
- */
-const recordMemory = new ArrayBuffer(16 << 10)
-const record = new Uint8Array(recordMemory)
 
 const padded = (at: number): number => (at + 3) & ~3
 
@@ -106,8 +99,9 @@ export class Http2Connection {
     receive(socket.setNoDelay(true).read() as Buffer | null)
     if (direct === 0) {
       socket.on('data', receive).once('end', close).resume()
-      readInto(socket, record, length => {
-        addon.http2Receive(this.#id, new Uint8Array(recordMemory, 0, length))
+      readInto(socket, input => {
+        addon.http2Receive(this.#id, input)
+        return true
       })
       return
     }

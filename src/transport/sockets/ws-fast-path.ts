@@ -33,7 +33,7 @@ export function receiveMessages(
     onReported(payload)
     onMessage(payload, isBinary)
   })
-  const take = (bytes: Buffer): number => {
+  const take = (bytes: Uint8Array): number => {
     let at = 0
     while (unreportedBytes === 0) {
       const length = usualPayloadBytes(bytes, at)
@@ -49,7 +49,7 @@ export function receiveMessages(
 }
 
 /** @returns the size of the payload of the frame at `at`, or -1 if that is not a usual message. No read holds a 64-bit length. */
-function usualPayloadBytes(bytes: Buffer, at: number): number {
+function usualPayloadBytes(bytes: Uint8Array, at: number): number {
   if (at + frameBytes(0) > bytes.length || bytes[at] !== binaryMessage) return -1
   const code = bytes[at + 1]! - masked
   if (code < 0 || code > 126) return -1
