@@ -48,7 +48,7 @@ Http2Loop::Http2Loop(napi_env env, napi_value onEvents) : env_(env) {
   uv_check_start(&check_, [](uv_check_t* handle) {
     Http2Loop& self = *static_cast<Http2Loop*>(handle->data);
     self.Deliver();
-    // Under TLS, the responses to those events are `output` events. They would otherwise cost another iteration.
+    // Under TLS, a response that is sent at once, as those of BatchCommands are, is an `output` event. It would cost another iteration.
     self.Deliver();
   });
   uv_unref(reinterpret_cast<uv_handle_t*>(&prepare_));

@@ -35,7 +35,8 @@ struct Http2Connection {
 
 /**
  * In each iteration it reads all readable sockets, and then passes their events to JavaScript in one call, ahead of the setImmediate
- * callbacks. What JavaScript has queued is sent before the loop polls again. It deletes itself when the environment ends.
+ * callbacks. A second call follows if the first has caused events. What JavaScript has queued is sent before the loop polls again.
+ * It deletes itself when the environment ends.
  */
 class Http2Loop {
  public:

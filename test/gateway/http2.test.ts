@@ -253,7 +253,7 @@ t.test('an immediate response reaches the socket object in the iteration that re
   t.equal(written, frame(0, 0, 1, Buffer.alloc(1_000)).length)
 })
 
-t.test('TLS connections that share the record buffer each get their own bytes back', async t => {
+t.test('TLS connections that share the read buffer each get their own bytes back', async t => {
   const { seen, port } = await start(t, false, true)
   const createConnection = (): Socket =>
     tls.connect({ ...pskOptions, host: '127.0.0.1', port, pskCallback: () => ({ psk, identity: 'test' }) })

@@ -99,6 +99,7 @@ export class Http2Connection {
     receive(socket.setNoDelay(true).read() as Buffer | null)
     if (direct === 0) {
       socket.on('data', receive).once('end', close).resume()
+      // `http2Receive` copies what it keeps, but it may run request handlers before it reads the input.
       readInto(socket, input => {
         addon.http2Receive(this.#id, input)
         return true

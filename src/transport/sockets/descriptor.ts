@@ -10,8 +10,8 @@ export const descriptorOf = (socket: Socket): number =>
   'encrypted' in socket ? -1 : ((socket as TcpSocket)._handle?.fd ?? -1)
 
 /**
- * All accepted sockets of a thread read into this memory. Node would allocate a buffer for each read, or for each TLS record. Nothing
- * overwrites it while `onRead` runs, except an empty write to a TLS socket, which makes Node decrypt that socket's next record.
+ * All sockets that a thread passes to `readInto` share this memory. Node would allocate a buffer for each read, or for each TLS record.
+ * Nothing overwrites it while `onRead` runs, except an empty write to a TLS socket, which makes Node decrypt that socket's next record.
  */
 const readMemory = new ArrayBuffer(64 << 10)
 const readBuffer = new Uint8Array(readMemory)
