@@ -93,6 +93,34 @@ DegradedPd.test('the leader stays and serves when all event loops are slow', asy
   t.equal(kit.term, term)
 })
 
+/** Makes the leader's event loop slow, with this share of the time as its own CPU time. */
+function busyLeader(kit: DegradedPd, share: number, iterationMs = 150): void {
+  const { clock } = kit.host('a').node
+  Object.assign(clock, { cpuMs: () => share * clock.monotonicMs() })
+  slowLoop(iterationMs)(kit, kit.host('a'))
+}
+
+DegradedPd.test('a leader stays when its own work makes its event loop slow', async (t, kit) => {
+  const { term } = kit
+  busyLeader(kit, 0.3)
+  const waitMs = await kit.timestamps(staysMs)
+  t.ok(waitMs < 2_000, `a timestamp takes at most ${waitMs} ms`)
+  t.match(kit.host('a').pd!.preference.report().degradation, 'event loop')
+  t.equal(kit.term, term)
+})
+
+DegradedPd.test('a leader stays when its own work also lengthens its round trips and syncs', async (t, kit) => {
+  const { term } = kit
+  busyLeader(kit, 1, 550)
+  await kit.timestamps(staysMs)
+  t.equal(kit.term, term)
+})
+
+DegradedPd.test('a busy leader that mostly waits for a core hands over', async (t, kit) => {
+  busyLeader(kit, 0.2)
+  await kit.expectMove(t, 10_000)
+})
+
 DegradedPd.test('a degraded leader whose transfer fails steps down', async (t, kit) => {
   const { world } = kit.zones.cluster
   kit.setDistance('a', 510)

@@ -73,6 +73,8 @@ export class LeaderPreference implements Locality {
   #chosenUntilMs = -Infinity
   #handOvers = 0
   readonly #iterations = new RecentSamples()
+  /** The CPU time that this member used in those iterations. */
+  readonly #iterationWork = new RecentSamples()
   /** The longest delay of a tick or a sampled iteration in each second. */
   readonly #loopDelays = new RecentSamples()
   #loopDelayMs = 0
@@ -160,10 +162,12 @@ export class LeaderPreference implements Locality {
   /** Measures one event-loop iteration. A timer alone may fire before the sockets are polled. */
   sampleEventLoop(): void {
     const { env } = this.#ports
-    const sinceMs = this.#nowMs
+    const cpuMs = (): number => env.clock.cpuMs?.() ?? 0
+    const [sinceMs, sinceCpuMs] = [this.#nowMs, cpuMs()]
     env.setTimer(1, () => {
       env.defer(() => {
         this.#iterations.add(this.#nowMs - sinceMs)
+        this.#iterationWork.add(cpuMs() - sinceCpuMs)
         this.#loopDelays.add(Math.max(this.#loopDelayMs, this.#nowMs - sinceMs))
         this.#loopDelayMs = 0
       })
@@ -245,11 +249,14 @@ export class LeaderPreference implements Locality {
   /**
    * Whether the member is clearly better at what makes this one degraded. Members that share a slowdown cross the limits at
    * different times, so being below them is not enough. An older release reports no times, and counts as better if it is fit.
+   *
+   * The leader's work moves with the leadership, and would delay the member's iterations, syncs and round trips as it does here. An
+   * overloaded leader must stay: each transfer makes all stores report their regions again, which overloads the next leader.
    */
   #isClearlyBetter(id: number): boolean {
     const { syncMs = 0, loopDelayMs = 0 } = this.#reportOf(id)
     const beats = (otherMs: number, ownMs: number, limitMs = 0): boolean =>
-      ownMs >= limitMs && clearlyFaster * otherMs <= ownMs
+      ownMs >= limitMs && clearlyFaster * Math.max(otherMs, this.#iterationWork.median) <= ownMs
     const rttMs = this.#recentRttMs() ?? 0
     return (
       beats(syncMs, this.#ports.group().syncs.median, slow.syncMs) ||
