@@ -113,7 +113,15 @@ DegradedPd.test('a leader stays when its own work also lengthens its round trips
   const { term } = kit
   busyLeader(kit, 1, 550)
   await kit.timestamps(staysMs)
+  const { recentRttMs = 0, syncMs = 0 } = kit.host('a').pd!.preference.report()
+  t.ok(recentRttMs >= 500 && syncMs >= 500, `a round trip takes ${recentRttMs} ms, and a sync ${syncMs} ms`)
   t.equal(kit.term, term)
+})
+
+DegradedPd.test('a busy leader whose disk is much slower than its work hands over', async (t, kit) => {
+  busyLeader(kit, 1, 110)
+  slowDisk(700)(kit, kit.host('a'))
+  await kit.expectMove(t, 10_000)
 })
 
 DegradedPd.test('a busy leader that mostly waits for a core hands over', async (t, kit) => {
