@@ -6,11 +6,14 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  renameSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { open } from 'node:fs/promises'
+import fs, { open } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { dirname, join } from 'node:path'
 import { inspect } from 'node:util'
 import t from 'tap'
@@ -23,6 +26,7 @@ import type { StorageBackend } from '../../src/kvproto/generated/backup.js'
 import { loadConfig } from '../../src/server/config/load.js'
 import { storeSchema } from '../../src/server/config/store-schema.js'
 import { storeStorages } from '../../src/server/external/store-storages.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bucket, errorReply, isolateProcess, S3Server } from '../backup/s3-server.js'
 
 isolateProcess()
@@ -139,6 +143,89 @@ await t.test('no path leads to the data or configuration of a node', async t => 
     await t.rejects(backups.write(name, bytes, signal), denied)
   }
   t.equal(String(await backups.read('1.sst', 9, signal)), 'private')
+})
+
+// A log backup keeps its location open for months. A rename gives a new file the inode of an old one, as the file system does by chance.
+await t.test('an open location may use the inodes of files and folders that a node has given up', async t => {
+  const at = treeOf(realpathSync(t.testdir()), ['own/db/1.sst', 'etc/master.key', 'etc/cert.pem', 'moved/1.sst'])
+  treeOf(at('backups'), ['node/STORE.json', 'node/1.sst'])
+  symlinkSync(at('moved'), at('own/raft'))
+  t.capture(performance, 'now', () => 0)
+  const ownFiles = [at('etc/master.key'), at('etc/cert.pem')]
+  const storages = storeStorages({ ...settings, ownFiles }, at('own'), () => [])
+  const changes = {
+    'node/1.sst': () => rmSync(at('backups/node/STORE.json')),
+    'deleted.sst': () => renameSync(at('etc/master.key'), at('backups/deleted.sst')),
+    'replaced.sst': () => {
+      renameSync(at('etc/cert.pem'), at('backups/replaced.sst'))
+      writeFileSync(at('etc/cert.pem'), 'renewed')
+    },
+    'moved/1.sst': () => renameSync(at('moved'), at('backups/moved')),
+  }
+  const storage = await inDirectory(storages, at('backups'))
+  await t.rejects(storage.read('node/1.sst', 9, signal), denied)
+  for (const [name, change] of Object.entries(changes)) {
+    change()
+    await t.resolves(storage.read(name, 9, signal), `read ${name}`)
+    await t.resolves(storage.write(name, bytes, signal), `write ${name}`)
+  }
+})
+
+await t.test('an open location refuses files and folders that have become those of a node', async t => {
+  const at = treeOf(realpathSync(t.testdir()), ['etc/next.key', 'backups/later/1.sst'])
+  linkSync(at('etc/next.key'), at('backups/key.sst'))
+  const live = { ...settings, ownFiles: [] as string[] }
+  const storages = storeStorages(live, undefined, () => [])
+  const changes = {
+    'key.sst': () => (live.ownFiles = [at('etc/next.key')]),
+    'later/1.sst': () => writeFileSync(at('backups/later/STORE.json'), ''),
+  }
+  for (const [name, change] of Object.entries(changes)) {
+    const storage = await inDirectory(storages, at('backups'))
+    await t.resolves(storage.read(name, 9, signal), name)
+    change()
+    const refusal = (): Promise<unknown> =>
+      storage.read(name, 9, signal).then(
+        () => undefined,
+        (error: unknown) => error,
+      )
+    t.match(await waitFor(`the refusal of ${name}`, patienceMs, refusal, 50), denied)
+  }
+})
+
+await t.test('an open location goes on while the mount of the keys hangs, or the data folder is away', async t => {
+  const at = treeOf(realpathSync(t.testdir()), ['own/db/1.sst', 'keys/master.key', 'keys/cert.pem', 'backups/1.sst'])
+  let nowMs = 0
+  t.capture(performance, 'now', () => nowMs)
+  const ownFiles = [at('keys/master.key'), at('keys/cert.pem')]
+  const storages = storeStorages({ ...settings, ownFiles }, at('own'), () => [])
+  const storage = await inDirectory(storages, at('backups'))
+  const use = async (): Promise<void> => {
+    nowMs += 60_000
+    await Promise.all([storage.read('1.sst', 9, signal), storage.write('2.sst', bytes, signal)])
+  }
+  renameSync(at('own'), at('away'))
+  await t.resolves(use())
+  await t.rejects(
+    inDirectory(storages, at('backups')),
+    { code: 'failed', message: /data folder/ },
+    'is no missing file',
+  )
+  renameSync(at('away'), at('own'))
+
+  const { stat } = fs
+  let hung = 0
+  const hangingStat = (...args: Parameters<typeof stat>): Promise<unknown> =>
+    ownFiles.includes(args[0] as string) ? new Promise(() => hung++) : stat(...args)
+  const install = (replacement: unknown): void => {
+    Object.assign(fs, { stat: replacement })
+    syncBuiltinESMExports()
+  }
+  install(hangingStat)
+  t.teardown(() => install(stat))
+  while (hung === 0) await use()
+  for (let round = 0; round < 5; round++) await use()
+  t.equal(hung, 1, 'one thread waits')
 })
 
 await t.test('S3', async t => {

@@ -74,7 +74,7 @@ class StoreStorages implements ExternalStorages {
     const { usesNodeCredentials } = this.#settings
     if (location.kind === 'noop') return new CheckedStorage(noop, this.#keys)
     if (location.kind === 'directory') {
-      const refuseOwn = await this.#ownPaths.checker()
+      const refuseOwn = this.#ownPaths.checker()
       const check: PathCheck = (path, shown) => this.#checkPath(path, shown).then(() => refuseOwn(path, shown))
       return new CheckedStorage(await DirectoryBackend.open(location.path, check), this.#keys)
     }
