@@ -3,7 +3,7 @@
  * name s3.test.
  */
 import { once } from 'node:events'
-import { mkdirSync, copyFileSync, readFileSync } from 'node:fs'
+import { mkdirSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { connect, createServer } from 'node:net'
@@ -13,7 +13,8 @@ import t from 'tap'
 import { proxyFor } from '../../src/backup/storage/proxies.js'
 import { storeStorages } from '../../src/server/external/store-storages.js'
 import { TestAuthority } from '../../src/server/network/test-authority.js'
-import { bucket, isolateProcess, S3Server } from './s3-server.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()
 const folder = t.testdir()
@@ -60,6 +61,18 @@ const [proxyPort, tlsProxyPort] = [
 const storages = storeStorages({ allowedLocations: [], usesNodeCredentials: false, ownFiles: [] }, undefined, () => [])
 const bytes = Buffer.alloc(300_000, 'abcdefg')
 
+const unset = { prefix: '', region: '', sessionToken: '', storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
+const locationAt = (endpoint: string) =>
+  ({
+    ...unset,
+    kind: 's3',
+    bucket,
+    endpoint,
+    isPathStyle: true,
+    accessKey: 'key-4711',
+    secretAccessKey: 's3cret',
+  }) as const
+
 /** Writes and reads a file with these variables set. */
 async function roundTrip(
   endpoint: string,
@@ -69,16 +82,7 @@ async function roundTrip(
   const before = process.env
   process.env = { ...before, SSL_CERT_FILE: '/dev/null', SSL_CERT_DIR: '/dev/null', ...variables }
   proxied.length = 0
-  const unset = { prefix: '', region: '', sessionToken: '', storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
-  const storage = await storages.open({
-    ...unset,
-    kind: 's3',
-    bucket,
-    endpoint,
-    isPathStyle: true,
-    accessKey: 'key-4711',
-    secretAccessKey: 's3cret',
-  })
+  const storage = await storages.open(locationAt(endpoint))
   try {
     await storage.write('a.sst', bytes, signal)
     return bytes.equals(await storage.read('a.sst', bytes.length, signal))
@@ -96,6 +100,46 @@ await t.test('a private CA is trusted where BR or Node would trust it', async t 
   for (const name of ['AWS_CA_BUNDLE', 'SSL_CERT_FILE', 'NODE_EXTRA_CA_CERTS'])
     t.ok(await roundTrip(endpoint, { [name]: caPath }), name)
   t.ok(await roundTrip(endpoint, { SSL_CERT_DIR: `${folder}/absent:${folder}/roots` }))
+})
+
+await t.test('a CA that is installed later is trusted without a restart', async t => {
+  const [endpoint, variables] = [`https://127.0.0.1:${tlsPort}`, { SSL_CERT_FILE: join(folder, 'later.pem') }]
+  let nowMs = performance.now()
+  t.capture(performance, 'now', () => nowMs)
+  const fails = (what: string) => t.rejects(roundTrip(endpoint, variables), { message: /certificate/ }, what)
+  await fails('before it is installed')
+  copyFileSync(caPath, variables.SSL_CERT_FILE)
+  nowMs += 9_000
+  await fails('failures do not load the CAs each time')
+  nowMs += 1_001
+  await fails('this failure has them loaded again')
+  t.ok(await roundTrip(endpoint, variables))
+})
+
+await t.test("an open location follows a rotation of the credentials in the node's profile", async t => {
+  const file = join(folder, 'credentials')
+  let validKey = ''
+  const rotate = (key: string): void =>
+    writeFileSync(file, `[default]\naws_access_key_id = ${(validKey = key)}\naws_secret_access_key = s3cret\n`)
+  process.env['AWS_SHARED_CREDENTIALS_FILE'] = file
+  s3.fault = ({ request }, usual) => (accessKeyOf(request) === validKey ? usual : errorReply(403, 'InvalidAccessKeyId'))
+  t.teardown(() => {
+    s3.fault = undefined
+    isolateProcess()
+  })
+  const own = storeStorages({ allowedLocations: [], usesNodeCredentials: true, ownFiles: [] }, undefined, () => [])
+  const open = async () => {
+    const storage = await own.open({ ...locationAt(s3.endpoint), accessKey: '', secretAccessKey: '' })
+    t.teardown(() => storage.close())
+    return () => storage.write('a.sst', bytes, new AbortController().signal).then(() => true)
+  }
+  rotate('first')
+  const write = await open()
+  t.ok(await write())
+  rotate('second')
+  t.ok(await (await open())(), 'a new request has the new key at once')
+  await t.rejects(write(), { code: 'denied' })
+  t.ok(await waitFor('a write with the new key', patienceMs, write, 50))
 })
 
 await t.test('requests go through HTTP and HTTPS proxies', async t => {

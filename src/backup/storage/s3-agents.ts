@@ -6,12 +6,12 @@ import { connect, isIP, isIPv6 } from 'node:net'
 import type { Socket } from 'node:net'
 import { unescape } from 'node:querystring'
 import { connect as connectTls } from 'node:tls'
-import type { ConnectionOptions } from 'node:tls'
+import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import { isSocks, proxyFor } from './proxies.js'
 import type { Destination } from './proxies.js'
 import { connectBySocks } from './socks.js'
 import { drainMsOf } from './transfer-limit.js'
-import { trustedRoots } from './trusted-roots.js'
+import { expireRoots, trustedRoots } from './trusted-roots.js'
 
 export interface AgentLimits {
   /** A connection that is silent for this long is closed, and its request is sent again. */
@@ -103,7 +103,10 @@ async function open({ isTls, host, port }: Destination, more: ConnectionOptions,
     : connect(options)
   // An error between two steps must not be uncaught. The next step finds the socket closed.
   socket.on('error', () => {})
-  await step(socket, isTls ? 'secureConnect' : 'connect', patience)
+  await step(socket, isTls ? 'secureConnect' : 'connect', patience).catch((error: unknown) => {
+    if ((socket as Partial<TLSSocket>).authorizationError) expireRoots()
+    throw error
+  })
   return socket
 }
 

@@ -1,6 +1,7 @@
 /** Configures the AWS SDK's client so that it reaches the servers that BR's client reaches. */
 import { S3Client } from '@aws-sdk/client-s3'
 import type { S3ClientConfig } from '@aws-sdk/client-s3'
+import { ignore } from '../../common/assert.js'
 import { s3Agent } from './s3-agents.js'
 import { isTransient } from './s3-errors.js'
 
@@ -32,6 +33,9 @@ const pauseMsMax = 2_000
  * sent again.
  */
 const silenceMsMin = 10_000
+
+/** S3's errors for credentials that have been revoked or have expired. */
+const staleCredentialCodes = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'ExpiredToken', 'InvalidToken']
 
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
 type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
@@ -66,7 +70,8 @@ export function openClient(options: ClientOptions): S3Client {
   const client = new S3Client({
     ...(endpoint !== undefined && { endpoint, useFipsEndpoint: false, useDualstackEndpoint: false }),
     ...(isOnBehalf && { ignoreConfiguredEndpointUrls: true }),
-    ...(credentials && { credentials }),
+    // Without `ignoreCache`, the credential chain reads its files only once for the whole process.
+    ...(credentials ? { credentials } : { ignoreCache: true }),
     forcePathStyle: isPathStyle,
     region: isOnlySigned ? defaultRegion : (region ?? (credentials === undefined ? findRegion : defaultRegion)),
     retryStrategy: untilAborted,
@@ -83,6 +88,7 @@ export function openClient(options: ClientOptions): S3Client {
     expectContinueHeader: false,
   })
   if (isOnlySigned) signFor(client, region)
+  if (credentials === undefined) followRotations(client)
   // The SDK names the operation in the query. That is not part of S3's API, and BR does not send it.
   client.middlewareStack.add(
     next => args => {
@@ -92,6 +98,21 @@ export function openClient(options: ClientOptions): S3Client {
     { step: 'build' },
   )
   return client
+}
+
+/** The SDK keeps credentials without an expiry for good, and a log backup keeps its client. So a refusal makes it search for them again. */
+function followRotations({ config, middlewareStack }: S3Client): void {
+  middlewareStack.add(
+    next => args =>
+      next(args).catch((error: unknown) => {
+        if (staleCredentialCodes.includes((error as Error).name))
+          config
+            .credentials({ forceRefresh: true })
+            .catch((second: unknown) => ignore(second, 'the refusal is reported'))
+        throw error
+      }),
+    { step: 'initialize' },
+  )
 }
 
 function signFor({ config }: S3Client, signingRegion: string): void {

@@ -38,8 +38,8 @@ async function withClient<T>(
   const client = new KMSClient({
     ...(region !== '' && { region }),
     ...(endpoint !== '' && { endpoint }),
-    // The SDK adds a field to the object that it gets.
-    ...(credentials && { credentials: { ...credentials } }),
+    // The SDK adds a field to the object that it gets. Without `ignoreCache`, it would miss new credentials in a profile's file.
+    ...(credentials ? { credentials: { ...credentials } } : { ignoreCache: true }),
     ...(isFromRequest && { ignoreConfiguredEndpointUrls: true }),
     maxAttempts: attemptsMax,
   })

@@ -12,6 +12,8 @@ export interface Kms {
   readonly endpoint: string
   /** While it is true, connections are reset. */
   isDown: boolean
+  /** That of the last request. */
+  accessKey: string
   close(): void
 }
 
@@ -69,11 +71,16 @@ export async function startKms(): Promise<Kms> {
     const upstream = connect(server.port, '127.0.0.1')
     for (const one of [socket, upstream]) sockets.add(one.on('error', () => {}))
     socket.pipe(upstream).pipe(socket)
+    socket.on(
+      'data',
+      (data: Buffer) => (kms.accessKey = /Credential=(\w+)/.exec(data.toString())?.[1] ?? kms.accessKey),
+    )
   })
   await once(relay.listen(0, '127.0.0.1'), 'listening')
   const kms: Kms = {
     endpoint: `http://127.0.0.1:${(relay.address() as AddressInfo).port}`,
     isDown: false,
+    accessKey: '',
     close: () => {
       for (const socket of sockets) socket.destroy()
       relay.close()

@@ -1,4 +1,5 @@
 /** A master key in AWS KMS. `KARST_TEST_MOTO=moto_server npm test -- encryption/kms` runs it against moto 5.2.7. */
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   CreateAliasCommand,
@@ -10,6 +11,7 @@ import {
 } from '@aws-sdk/client-kms'
 import t from 'tap'
 import type { KmsKey } from '../../../src/server/config/encryption-fields.js'
+import { generateKey } from '../../../src/server/encryption/kms.js'
 import { isolateProcess } from '../../backup/s3-server.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { addRow, encrypted, filesIn, newKeyFile, openFolder, rewrite, rowsIn } from './kit.js'
@@ -122,3 +124,16 @@ await t.test(
     await t.rejects(openFolder(place, settings), { message: new RegExp(`sealed by the KMS key .*${second.keyId}`) })
   },
 )
+
+await t.test("new credentials in the node's profile are used without a restart", async t => {
+  const before = process.env
+  t.teardown(() => (process.env = before))
+  const file = join(root, 'credentials')
+  process.env = { ...before, AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '', AWS_SHARED_CREDENTIALS_FILE: file }
+  const key = await newKey()
+  for (const accessKey of ['first', 'second']) {
+    writeFileSync(file, `[default]\naws_access_key_id = ${accessKey}\naws_secret_access_key = s3cret\n`)
+    await generateKey(key)
+    t.equal(kms.accessKey, accessKey)
+  }
+})
