@@ -16,7 +16,7 @@ const pendingMax = 1_024
 export const tlsHandshakeRecord = 0x16
 const rejectionPattern = new RegExp(`^${refusalHeader}: ([ -~]{1,512})`)
 const abandoned =
-  "the client closed the connection during the TLS handshake: it probably rejects this node's certificate " +
+  "the client closed the connection during the TLS handshake: it has stopped waiting, or rejects this node's certificate " +
   '(wrong CA, wrong host name or expired)'
 /** Without tickets no session is resumed, so each connection's certificate is verified against the current CA and time. */
 const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
