@@ -1,7 +1,9 @@
 /** Everything that runs beside the steps: transfers, audits, index builds, feeds, GC and the continuous backup. */
 import { join } from 'node:path'
+import { logBackupStatus } from '../../src/backup/history-check.js'
 import { ts as toTs } from '../../src/common/ids.js'
 import type { TidbProcess } from '../../src/server/tidb/tidb-process.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { scalar } from '../compat/tidb/kit.js'
 import type { Sql } from '../compat/tidb/kit.js'
 import { currentRoot } from '../releases/releases.js'
@@ -135,6 +137,18 @@ export class Load {
   async compareFeeds(): Promise<void> {
     const ts = await this.site.admin.pd.tso(1)
     await Promise.all(this.feeds.map(feed => feed.compare(ts, this.isUpgraded)))
+  }
+
+  /** Waits until the location of the continuous backup has everything up to now. */
+  async untilLogged(): Promise<void> {
+    const { pd } = this.site.admin
+    const ts = await pd.tso(1)
+    const poll = async (): Promise<true> => {
+      const { task, problems } = (await logBackupStatus(pd))!
+      if (task !== undefined && task.storedTs >= ts) return true
+      throw new Error(`it is at ${task?.storedTs}: ${problems.join('; ')}`)
+    }
+    await waitFor(`the continuous backup reaches ${ts}`, patienceMs, poll, 500)
   }
 
   /** Adds a base to the continuous backup. */

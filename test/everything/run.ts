@@ -151,11 +151,11 @@ export class Run {
     return load
   }
 
-  /** After each step: the cluster is whole, every worker succeeds again, and every feed catches up and equals its source. */
+  /** After each step: the cluster is whole, every worker succeeds again, the log catches up, and so does every feed, which equals its source. */
   async #recover(load: Load): Promise<void> {
     await load.site.untilWhole()
     await load.workers.progress()
-    await load.compareFeeds()
+    await Promise.all([load.compareFeeds(), load.untilLogged()])
     const figures = Object.entries(this.#figuresOf(load.site)).slice(0, 3)
     this.#say(`  ${load.summary}; ${figures.map(([name, value]) => `${value} ${name}`).join(', ')}`)
   }
