@@ -13,7 +13,6 @@ import t from 'tap'
 import { proxyFor } from '../../src/backup/storage/proxies.js'
 import { storeStorages } from '../../src/server/external/store-storages.js'
 import { TestAuthority } from '../../src/server/network/test-authority.js'
-import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()
@@ -112,13 +111,13 @@ await t.test('a CA that is installed later is trusted without a restart', async 
   nowMs += 9_000
   await fails('failures do not load the CAs each time')
   nowMs += 1_001
-  await fails('this failure has them loaded again')
   t.ok(await roundTrip(endpoint, variables))
 })
 
 await t.test("an open location follows a rotation of the credentials in the node's profile", async t => {
   const file = join(folder, 'credentials')
-  let validKey = ''
+  let [validKey, nowMs] = ['', performance.now()]
+  t.capture(performance, 'now', () => nowMs)
   const rotate = (key: string): void =>
     writeFileSync(file, `[default]\naws_access_key_id = ${(validKey = key)}\naws_secret_access_key = s3cret\n`)
   process.env['AWS_SHARED_CREDENTIALS_FILE'] = file
@@ -138,8 +137,23 @@ await t.test("an open location follows a rotation of the credentials in the node
   t.ok(await write())
   rotate('second')
   t.ok(await (await open())(), 'a new request has the new key at once')
-  await t.rejects(write(), { code: 'denied' })
-  t.ok(await waitFor('a write with the new key', patienceMs, write, 50))
+  const fails = (afterMs: number, what: string) => {
+    nowMs += afterMs
+    return t.rejects(write(), what)
+  }
+  for (const afterMs of [0, 59_000]) await fails(afterMs, 'failures do not search for credentials each time')
+  await fails(1_001, 'this one does')
+  t.ok(await write())
+
+  // With this section and no key, the SDK can cache credentials that are not valid.
+  writeFileSync((process.env['AWS_CONFIG_FILE'] = join(folder, 'config')), '[default]\nregion = us-east-1\n')
+  validKey = 'third'
+  writeFileSync(file, '')
+  for (const afterMs of [60_001, 0]) await fails(afterMs, 'while the file is empty')
+  rotate('third')
+  await write().catch(() => (nowMs += 60_001))
+  await write().catch(() => {})
+  t.ok(await write(), 'after the file has been repaired')
 })
 
 await t.test('requests go through HTTP and HTTPS proxies', async t => {

@@ -1,7 +1,6 @@
 /** Configures the AWS SDK's client so that it reaches the servers that BR's client reaches. */
 import { S3Client } from '@aws-sdk/client-s3'
-import type { S3ClientConfig } from '@aws-sdk/client-s3'
-import { ignore } from '../../common/assert.js'
+import type { S3ClientConfig, S3ServiceException } from '@aws-sdk/client-s3'
 import { s3Agent } from './s3-agents.js'
 import { isTransient } from './s3-errors.js'
 
@@ -34,8 +33,8 @@ const pauseMsMax = 2_000
  */
 const silenceMsMin = 10_000
 
-/** S3's errors for credentials that have been revoked or have expired. */
-const staleCredentialCodes = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'ExpiredToken', 'InvalidToken']
+/** While requests fail, the credential chain starts again at most this often. It may have to call STS or the instance's metadata. */
+const chainMsMin = 60_000
 
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
 type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
@@ -100,15 +99,21 @@ export function openClient(options: ClientOptions): S3Client {
   return client
 }
 
-/** The SDK keeps credentials without an expiry for good, and a log backup keeps its client. So a refusal makes it search for them again. */
+/**
+ * The SDK's chain keeps credentials without an expiry for good, and also the source that it has chosen. A log backup keeps its client, so a
+ * failure starts a new chain.
+ */
 function followRotations({ config, middlewareStack }: S3Client): void {
+  let startedMs = performance.now()
   middlewareStack.add(
     next => args =>
       next(args).catch((error: unknown) => {
-        if (staleCredentialCodes.includes((error as Error).name))
-          config
-            .credentials({ forceRefresh: true })
-            .catch((second: unknown) => ignore(second, 'the refusal is reported'))
+        const isMissing = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode === 404
+        if (!isMissing && performance.now() - startedMs >= chainMsMin) {
+          startedMs = performance.now()
+          // The field's setter builds the default chain when it gets no credentials.
+          Object.assign(config, { credentials: undefined })
+        }
         throw error
       }),
     { step: 'initialize' },

@@ -20,7 +20,9 @@ const systemFolders = ['/etc/ssl/certs', '/etc/pki/tls/certs']
  * A store opens a client for each request, and parsing some hundred certificates is slow. So the result is kept until a
  * server's certificate fails the check.
  */
-let cached: { readonly key: string; readonly atMs: number; readonly context: Promise<SecureContext> } | undefined
+let cached:
+  | { readonly key: string; readonly atMs: number; readonly context: Promise<SecureContext>; hasFailed?: true }
+  | undefined
 /** A server that keeps failing the check has the CAs loaded at most this often. */
 const reloadMsMin = 10_000
 
@@ -30,13 +32,14 @@ export function trustedRoots(variables: Variables): Promise<SecureContext> {
   const files = [...given('AWS_CA_BUNDLE'), ...given('NODE_EXTRA_CA_CERTS'), ...(file.length > 0 ? file : systemFiles)]
   const folders = folderList[0]?.split(':') ?? systemFolders
   const key = JSON.stringify([files, folders])
-  if (cached?.key !== key) cached = { key, atMs: performance.now(), context: load(files, folders) }
+  if (cached?.key !== key || (cached.hasFailed && performance.now() - cached.atMs >= reloadMsMin))
+    cached = { key, atMs: performance.now(), context: load(files, folders) }
   return cached.context
 }
 
-/** Call it when a certificate has failed the check: its CA may have been installed since the CAs were loaded. */
+/** Call it when a certificate has failed the check: an operator may install its CA before the next attempt. */
 export function expireRoots(): void {
-  if (cached !== undefined && performance.now() - cached.atMs >= reloadMsMin) cached = undefined
+  if (cached !== undefined) cached.hasFailed = true
 }
 
 /** Skips what cannot be read, because each distribution has only some of the paths. */
