@@ -13,12 +13,17 @@ import { isTransient } from './workers.js'
 const sessionCount = 48
 const keyCount = 4_000
 const putMsMax = 500
+const waitedMin = 100
 const prefix = 'flood/'
 
 /** It lasts until the client has shed calls, requests have waited in a store, and some writes have still succeeded. */
 export async function overload({ site, tidb, tenants, registers }: Load, { forMs }: Step): Promise<string> {
   const { raw } = tenants[0]!.client
-  const counts = { acknowledged: 0, shed: 0, unknown: 0, failed: 0, queries: 0, waiting: 0 }
+  const counts = { acknowledged: 0, shed: 0, unknown: 0, failed: 0, queries: 0, waited: 0 }
+  // A gauge would miss the queues, because this process sends nothing while it samples.
+  const queued = async (): Promise<number> =>
+    (await site.metrics('karst_admission_queued_total')).reduce((sum, count) => sum + count)
+  const queuedBefore = await queued()
   let isOver = false
   const put = (key: string, value: string): Promise<void> =>
     raw.put(key, value, { timeoutMs: putMsMax }).then(
@@ -69,8 +74,8 @@ export async function overload({ site, tidb, tenants, registers }: Load, { forMs
   const observe = async (): Promise<void> => {
     const untilMs = performance.now() + forMs
     const poll = async (): Promise<true> => {
-      counts.waiting = Math.max(counts.waiting, ...(await site.metrics('karst_admission_waiting_requests')))
-      const hasEffect = counts.shed > 0 && counts.waiting > 0 && counts.acknowledged > 0
+      counts.waited = (await queued()) - queuedBefore
+      const hasEffect = counts.shed > 0 && counts.waited >= waitedMin && counts.acknowledged > 0
       if (isOver || (hasEffect && performance.now() > untilMs)) return true
       throw new Error(JSON.stringify(counts))
     }
@@ -80,6 +85,6 @@ export async function overload({ site, tidb, tenants, registers }: Load, { forMs
   await Promise.all(lanes.map(lane => lane.finally(() => (isOver = true))))
   const stored = await raw.scan({ prefix }, { timeoutMs: patienceMs }).toArray()
   registers.check(new Map(stored.map(({ key, value }) => [textOf(key), textOf(value)])))
-  const { acknowledged, shed, unknown, failed, queries, waiting } = counts
-  return `puts: ${acknowledged} done, ${shed} shed, ${unknown} unknown, ${failed} timed out; ${queries} queries; a store's queue reached ${waiting}`
+  const { acknowledged, shed, unknown, failed, queries, waited } = counts
+  return `puts: ${acknowledged} done, ${shed} shed, ${unknown} unknown, ${failed} timed out; ${queries} queries; ${waited} requests waited in a store`
 }

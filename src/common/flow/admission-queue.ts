@@ -95,6 +95,8 @@ export class AdmissionQueue {
   waitMs = 0
   readonly refused: Record<Priority, number> = { background: 0, new: 0, continuing: 0, finishing: 0, exempt: 0 }
   expired = 0
+  /** The number of requests that have entered the queue. */
+  queued = 0
   /** The number of periods in which some request had waited for the least of `overloadedWaitMs`. */
   slowPeriods = 0
   #isSlowPeriod = false
@@ -159,6 +161,7 @@ export class AdmissionQueue {
     if (share.length === 0) share.usedMs = Math.max(share.usedMs, this.#usedMs)
     share.push(ticket)
     this.#length++
+    this.queued++
     if (this.#isBlocked === undefined) this.wake()
     if (this.#timer !== undefined) return
     this.#periodFromMs = this.#env.clock.monotonicMs()

@@ -244,6 +244,7 @@ export class RequestAdmission implements EarlyAdmission {
     return {
       admission_waiting_requests: this.#sum(queue => queue.length),
       admission_wait_seconds: Math.max(...this.#queues.map(({ length, waitMs }) => (length > 0 ? waitMs : 0))) / 1_000,
+      admission_queued_total: this.#sum(queue => queue.queued),
       admission_expired_total: this.#sum(queue => queue.expired),
       ...Object.fromEntries(
         (['background', 'new', 'continuing'] as const).map(priority => [
