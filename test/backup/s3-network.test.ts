@@ -145,10 +145,16 @@ await t.test("an open location follows a rotation of the credentials in the node
   await fails(1_001, 'this one does')
   t.ok(await write())
 
+  const refusing = s3.fault
+  s3.fault = () => errorReply(409, 'InvalidBucketState')
+  writeFileSync(file, '')
+  await fails(60_001, 'a failure of another kind')
+  s3.fault = refusing
+  t.ok(await write(), 'keeps the credentials')
+
   // With this section and no key, the SDK can cache credentials that are not valid.
   writeFileSync((process.env['AWS_CONFIG_FILE'] = join(folder, 'config')), '[default]\nregion = us-east-1\n')
   validKey = 'third'
-  writeFileSync(file, '')
   for (const afterMs of [60_001, 0]) await fails(afterMs, 'while the file is empty')
   rotate('third')
   await write().catch(() => (nowMs += 60_001))

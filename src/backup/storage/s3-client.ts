@@ -33,7 +33,7 @@ const pauseMsMax = 2_000
  */
 const silenceMsMin = 10_000
 
-/** While requests fail, the credential chain starts again at most this often. It may have to call STS or the instance's metadata. */
+/** While requests are refused, the credential chain starts again at most this often. It may have to call STS or the instance's metadata. */
 const chainMsMin = 60_000
 
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
@@ -99,17 +99,20 @@ export function openClient(options: ClientOptions): S3Client {
   return client
 }
 
+/** S3 has refused the request, or the SDK had nothing valid to sign it with. */
+const blamesCredentials = ({ message, $metadata }: Error & Partial<S3ServiceException>): boolean =>
+  [400, 401, 403].includes($metadata?.httpStatusCode ?? 0) || /credential/i.test(message)
+
 /**
  * The SDK's chain keeps credentials without an expiry for good, and also the source that it has chosen. A log backup keeps its client, so a
- * failure starts a new chain.
+ * refusal starts a new chain. An outage does not, because it may have reached the source of the credentials too.
  */
 function followRotations({ config, middlewareStack }: S3Client): void {
   let startedMs = performance.now()
   middlewareStack.add(
     next => args =>
       next(args).catch((error: unknown) => {
-        const isMissing = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode === 404
-        if (!isMissing && performance.now() - startedMs >= chainMsMin) {
+        if (blamesCredentials(error as Error) && performance.now() - startedMs >= chainMsMin) {
           startedMs = performance.now()
           // The field's setter builds the default chain when it gets no credentials.
           Object.assign(config, { credentials: undefined })
