@@ -13,7 +13,8 @@ import { isTransient } from './workers.js'
 const sessionCount = 48
 const keyCount = 4_000
 const putMsMax = 500
-const waitedMin = 100
+/** Far more than the usual load makes wait. */
+const waitedMin = keyCount
 const prefix = 'flood/'
 
 /** It lasts until the client has shed calls, requests have waited in a store, and some writes have still succeeded. */
@@ -23,7 +24,7 @@ export async function overload({ site, tidb, tenants, registers }: Load, { forMs
   // A gauge would miss the queues, because this process sends nothing while it samples.
   const queued = async (): Promise<number> =>
     (await site.metrics('karst_admission_queued_total')).reduce((sum, count) => sum + count)
-  const queuedBefore = await queued()
+  const queuedBefore = await waitFor('the metrics', patienceMs, queued, 500)
   let isOver = false
   const put = (key: string, value: string): Promise<void> =>
     raw.put(key, value, { timeoutMs: putMsMax }).then(

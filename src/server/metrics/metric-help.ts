@@ -23,7 +23,7 @@ const sentences: Readonly<Record<string, string>> = {
   slow_requests_total: 'Reads and writes that took server.slow-log-threshold or longer.',
   admission_waiting_requests: 'Requests that wait for the event loop or for a push-down worker.',
   admission_wait_seconds: 'How long the oldest of those requests has waited, not counting background work.',
-  admission_queued_total: 'Requests that could not run at once, and began to wait in a queue.',
+  admission_queued_total: 'Times that a request could not run at once, and began to wait in a queue.',
   admission_refused_total: 'Requests that got ServerIsBusy because they had waited too long, by priority.',
   admission_expired_total: 'Requests that were dropped because their time limit had passed before they could run.',
   node_stores: 'Stores of this node, including those that are draining.',

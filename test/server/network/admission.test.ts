@@ -138,8 +138,10 @@ t.test('four times the capacity: requests run soon or are refused, and the serve
     )
     t.same(failed(later.filter(({ startMs }) => startMs > 9_000)), [])
     t.equal(server.scheduler.pending, 0, 'no timer is left')
-    const metrics = Object.entries(server.admission.metrics()).filter(([, value]) => value > 0)
+    const { admission_queued_total: queued, ...others } = server.admission.metrics()
+    const metrics = Object.entries(others).filter(([, value]) => value > 0)
     t.match(metrics, [[/^admission_refused_total/, failed(calls).length + failed(later).length]])
+    t.ok(queued! > 0 && queued! <= calls.length + later.length, `${queued} requests have waited`)
   }
 })
 
