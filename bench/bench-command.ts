@@ -214,7 +214,7 @@ of 2,048 has the files, levels and regions of 1 TiB. It exits with 1 if a row is
 ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 --vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
-A row is put, get, any optimistic transaction workload, or one of the SQL rows. The default is:
+A row is any optimistic transaction workload, or one of these, which are the default:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 sql [ROW...] prints the CPU time of PD and the stores for each operation, alone or against the checkout in --vs. A row is any TiDB row

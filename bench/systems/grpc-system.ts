@@ -53,10 +53,15 @@ export class GrpcSystem implements System {
     readonly tls?: KarstOptions['tls'],
   ) {}
 
-  static at(pd: readonly string[], { api, regions }: Pick<BenchOptions, 'api' | 'regions'>, name: string): GrpcSystem {
+  static at(
+    pd: readonly string[],
+    { api, regions }: Pick<BenchOptions, 'api' | 'regions'>,
+    name: string,
+    tls?: KarstOptions['tls'],
+  ): GrpcSystem {
     if (regions > regionsMax)
       throw new BenchError(`client-go supports at most ${regionsMax} regions, not ${regions}; lower --regions`)
-    return new GrpcSystem(name, pd.join(','), api === 1, regions)
+    return new GrpcSystem(name, pd.join(','), api === 1, regions, undefined, tls)
   }
 
   /** Uses API V2 on the `--grpc-addr` ports, which every release serves. */

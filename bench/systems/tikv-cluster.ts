@@ -1,9 +1,11 @@
 import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { CertificateFiles } from '../../src/server/network/test-authority.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { BenchError } from '../harness/figures.js'
 import { pause, startProcess, stopProcess, temporaryFolder } from '../harness/processes.js'
+import { callPd } from './pd-http.js'
 
 export const storeCount = 3
 const startMsMax = 120_000
@@ -31,6 +33,13 @@ byte-threshold = 1000000000000
 region-cpu-overload-threshold-ratio = 0.0
 `
 
+/** The section that turns on mutual TLS. PD and TiKV name the CA differently. */
+function securityConfig(caKey: string, tls: CertificateFiles | undefined): string {
+  if (tls === undefined) return ''
+  const paths = Object.entries({ [caKey]: tls.caPath, 'cert-path': tls.certPath, 'key-path': tls.keyPath })
+  return `[security]\n${paths.map(([key, path]) => `${key} = ${JSON.stringify(path)}\n`).join('')}`
+}
+
 /** One `pd-server` and three `tikv-server` processes on loopback, with API V1. */
 export class TikvCluster {
   readonly #nodes: { readonly name: string; readonly child: ChildProcess }[] = []
@@ -40,33 +49,38 @@ export class TikvCluster {
     readonly programs: string,
     readonly folder: string,
     readonly pd: readonly [string],
+    readonly tls: CertificateFiles | undefined,
   ) {
     mkdirSync(folder, { recursive: true })
     this.#data = temporaryFolder(folder)
   }
 
   /** Resolves when all stores are up. @param programs  the folder of the two programs */
-  static async start(programs: string, folder: string, signal: AbortSignal): Promise<TikvCluster> {
+  static async start(
+    programs: string,
+    folder: string,
+    signal: AbortSignal,
+    tls?: CertificateFiles,
+  ): Promise<TikvCluster> {
     const [client, peer, ...addresses] = (await freePorts(2 + 2 * storeCount)).map(port => `127.0.0.1:${port}`)
-    const cluster = new TikvCluster(programs, folder, [client!])
+    const cluster = new TikvCluster(programs, folder, [client!], tls)
     try {
-      cluster.#launch('pd-server', 'pd', ['--name=pd', `--client-urls=http://${client}`, `--peer-urls=http://${peer}`])
+      const scheme = tls ? 'https' : 'http'
+      const urls = [`--client-urls=${scheme}://${client}`, `--peer-urls=${scheme}://${peer}`]
+      cluster.#launch('pd-server', 'pd', ['--name=pd', ...urls], securityConfig('cacert-path', tls))
       await cluster.#waitFor(
         'PD has no leader',
         'members',
         body => (body as { leader?: unknown }).leader !== undefined,
         signal,
       )
-      const config = join(folder, 'tikv.toml')
-      writeFileSync(config, storeConfig)
       for (let at = 0; at < storeCount; at++) {
         const flags = [
           `--addr=${addresses[2 * at]}`,
           `--status-addr=${addresses[2 * at + 1]}`,
           `--pd-endpoints=${client}`,
-          `--config=${config}`,
         ]
-        cluster.#launch('tikv-server', `tikv-${at}`, flags)
+        cluster.#launch('tikv-server', `tikv-${at}`, flags, storeConfig + securityConfig('ca-path', tls))
       }
       const areUp = (body: unknown): boolean =>
         (body as { stores?: { store: { state_name: string } }[] }).stores?.filter(
@@ -90,8 +104,10 @@ export class TikvCluster {
     this.#data.remove()
   }
 
-  #launch(program: string, name: string, flags: readonly string[]): void {
-    const args = [...flags, `--data-dir=${join(this.folder, name)}`]
+  #launch(program: string, name: string, flags: readonly string[], config: string): void {
+    const configPath = join(this.folder, `${name}.toml`)
+    writeFileSync(configPath, config)
+    const args = [...flags, `--config=${configPath}`, `--data-dir=${join(this.folder, name)}`]
     this.#nodes.push({
       name,
       child: startProcess(join(this.programs, program), args, join(this.folder, `${name}.log`)),
@@ -110,7 +126,7 @@ export class TikvCluster {
       const dead = this.#nodes.find(({ child }) => hasExited(child))
       if (dead !== undefined)
         throw new BenchError(`${dead.name} exited; last lines of its log:\n${this.#tail(dead.name)}`)
-      const body = await callPd(this.pd[0], path).catch(() => undefined)
+      const body = await callPd(this.pd[0], path, undefined, this.tls).catch(() => undefined)
       if (body !== undefined && isReady(body)) return
     }
     const { name } = this.#nodes.at(-1)!
@@ -129,12 +145,3 @@ export class TikvCluster {
 }
 
 const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null
-
-/** Calls PD's HTTP API, which karst serves too. With `body`, the request is a POST. @throws BenchError unless the status is 2xx */
-export async function callPd(address: string, path: string, body?: object): Promise<unknown> {
-  const post = body && { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
-  const response = await fetch(`http://${address}/pd/api/v1/${path}`, { ...post, signal: AbortSignal.timeout(10_000) })
-  if (!response.ok)
-    throw new BenchError(`PD at ${address}, ${path}: ${response.status} ${(await response.text()).trim()}`)
-  return await response.json()
-}

@@ -1,6 +1,8 @@
+import type { CertificateFiles } from '../../src/server/network/test-authority.js'
 import { BenchError } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
-import { callPd, storeCount } from '../systems/tikv-cluster.js'
+import { callPd } from '../systems/pd-http.js'
+import { storeCount } from '../systems/tikv-cluster.js'
 
 /** The fields of PD's JSON that are read here. */
 interface Region {
@@ -17,11 +19,13 @@ const settleMsMax = 300_000
  * Waits until every region has three up-to-date voters, and the stores lead the regions in turn, in key order. It uses only PD's HTTP API,
  * so karst and TiKV get the same placement.
  */
-export async function spreadLeaders(address: string, signal: AbortSignal): Promise<void> {
+export async function spreadLeaders(address: string, signal: AbortSignal, tls?: CertificateFiles): Promise<void> {
   let pending = 'PD lists no region'
   for (const untilMs = performance.now() + settleMsMax; performance.now() < untilMs; await pause(500)) {
     signal.throwIfAborted()
-    const { regions } = (await callPd(address, 'regions')) as { readonly regions?: readonly Region[] | null }
+    const { regions } = (await callPd(address, 'regions', undefined, tls)) as {
+      readonly regions?: readonly Region[] | null
+    }
     const sorted = (regions ?? []).toSorted((left, right) => (left.start_key < right.start_key ? -1 : 1))
     let isSettled = sorted.length > 0
     for (const [at, { id, peers = [], pending_peers: behind, leader }] of sorted.entries()) {
@@ -38,7 +42,7 @@ export async function spreadLeaders(address: string, signal: AbortSignal): Promi
           : `store ${target} does not lead region ${id}`
       if (target === undefined) continue
       // PD refuses a second operator while the first one runs.
-      await callPd(address, 'operators', { name: 'transfer-leader', region_id: id, to_store_id: target }).catch(
+      await callPd(address, 'operators', { name: 'transfer-leader', region_id: id, to_store_id: target }, tls).catch(
         () => undefined,
       )
     }

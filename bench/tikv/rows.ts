@@ -13,6 +13,8 @@ export interface TikvRow {
   readonly seconds: number
   /** The default of `--records`, if the row has its own. */
   readonly records?: number
+  /** All connections of both systems use mutual TLS. */
+  readonly hasTls?: true
 }
 
 function goRow(work: Workload): TikvRow {
@@ -27,6 +29,17 @@ function goRow(work: Workload): TikvRow {
     seconds: 3,
   }
 }
+
+const goRows = ['put', 'get', 'txn-2', 'txn-10'].map(name => goRow(findWorkload(name)!))
+
+const tlsRow = (row: TikvRow): TikvRow => ({
+  ...row,
+  name: `${row.name}-tls`,
+  about: `${row.name} with mutual TLS on all connections`,
+  title: `${row.title}, TLS`,
+  inFlight: [64],
+  hasTls: true,
+})
 
 function sysbenchRow(name: string): TikvRow {
   const script = `oltp_${name.replace('-', '_')}`
@@ -55,7 +68,8 @@ export const statementRows: readonly TikvRow[] = statements.map(({ name, about, 
 
 /** The default rows of `--vs tikv`. */
 export const tikvRows: readonly TikvRow[] = [
-  ...['put', 'get', 'txn-2', 'txn-10'].map(name => goRow(findWorkload(name)!)),
+  ...goRows,
+  ...goRows.map(tlsRow),
   ...['point-select', 'write-only', 'read-write'].map(sysbenchRow),
   {
     name: 'tpcc',

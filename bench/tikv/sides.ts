@@ -1,4 +1,5 @@
 /** The two sides of `--vs tikv`. The same code loads and drives both, through TiKV's protocol alone. */
+import type { CertificateFiles } from '../../src/server/network/test-authority.js'
 import type { TidbProcess } from '../../src/server/tidb/tidb-process.js'
 import { residentMib } from '../harness/memory-watch.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
@@ -26,6 +27,7 @@ export abstract class Side implements System {
   constructor(
     readonly name: string,
     readonly cluster: Cluster,
+    readonly tls?: CertificateFiles,
   ) {}
 
   /** Cells with the same name use the same data. */
@@ -43,7 +45,7 @@ export abstract class Side implements System {
   async prepare(cell: Cell, settings: RunSettings): Promise<void> {
     if (this.#loaded.has(this.dataOf(cell))) return
     await this.load(cell, settings)
-    await spreadLeaders(this.cluster.pd[0]!, settings.signal)
+    await spreadLeaders(this.cluster.pd[0]!, settings.signal, this.tls)
     this.#loaded.add(this.dataOf(cell))
   }
 
@@ -67,9 +69,9 @@ export class GoSide extends Side {
   readonly drivers: readonly Driver[]
   readonly #client: GrpcSystem
 
-  constructor(name: string, cluster: Cluster, regions: number) {
-    super(name, cluster)
-    this.#client = GrpcSystem.at(cluster.pd, { api: 1, regions }, name)
+  constructor(name: string, cluster: Cluster, regions: number, tls?: CertificateFiles) {
+    super(name, cluster, tls)
+    this.#client = GrpcSystem.at(cluster.pd, { api: 1, regions }, name, tls)
     this.drivers = this.#client.drivers
   }
 

@@ -16,7 +16,7 @@ import { hasCommand } from '../harness/tools.js'
 import { baselineClient, statementClient } from '../sql/driver.js'
 import { profileDuring, profilingEnvironment, type LoopSamples } from '../sql/loop-profile.js'
 import { buildGoLoader } from '../systems/go-load.js'
-import { KarstCluster } from '../systems/karst-cluster.js'
+import { KarstCluster, withTls, type KarstOptions } from '../systems/karst-cluster.js'
 import { TikvCluster } from '../systems/tikv-cluster.js'
 import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { stampOf } from '../workloads/templates.js'
@@ -41,8 +41,9 @@ export interface TrialPlan<Outcome> {
 
 /** Each group of rows gets new clusters: raw keys and TiDB's cannot share one, and the statements change TiDB's settings. */
 const groups = { 'client-go': 'go', sysbench: 'sql', 'go-tpc': 'sql', mysql2: 'statements' } as const
-type Group = (typeof groups)[keyof typeof groups]
-const groupTitles = { go: 'client-go', sql: 'SQL', statements: 'statement' } as const
+type Group = (typeof groups)[keyof typeof groups] | 'tls'
+const groupOf = (row: TikvRow): Group => (row.hasTls ? 'tls' : groups[row.client])
+const groupTitles = { go: 'client-go', tls: 'TLS', sql: 'SQL', statements: 'statement' } as const
 
 /** Loading TPC-C takes minutes, in which the system that loaded first is idle and returns memory. The last one gets time for that too. */
 const afterTpccLoadMs = 45_000
@@ -76,10 +77,10 @@ export class Trial<Outcome> {
   ) {}
 
   async run(rows: readonly TikvRow[]): Promise<void> {
-    for (const group of new Set(Object.values(groups))) {
+    for (const group of Object.keys(groupTitles) as Group[]) {
       await this.#measure(
         group,
-        rows.filter(row => groups[row.client] === group),
+        rows.filter(row => groupOf(row) === group),
       )
     }
   }
@@ -103,22 +104,25 @@ export class Trial<Outcome> {
     const { dir, tikvDir, vs, keyspace, set = [], regions, warehouses } = this.options
     const { signal } = this.context
     const folder = join(resolve(dir), `${name}-${process.pid}-${kind}`)
-    const program = kind === 'go' ? undefined : await tidbProgram()
+    const program = kind === 'go' || kind === 'tls' ? undefined : await tidbProgram()
+    const plain: KarstOptions = {
+      pd: [],
+      folder,
+      keyspace,
+      program: name === 'before' ? programOf(vs!) : undefined,
+      ...(this.options.profile && { environment: profilingEnvironment(folder) }),
+      flags: [...unsplit, ...set.flatMap(one => ['--set', one])],
+    }
+    const options = kind === 'tls' ? withTls(plain) : plain
+    const { tls } = options
     const cluster: Cluster =
       name === 'tikv'
-        ? await TikvCluster.start(resolve(tikvDir!), folder, signal)
-        : await KarstCluster.open({
-            pd: [],
-            folder,
-            keyspace,
-            program: name === 'before' ? programOf(vs!) : undefined,
-            ...(this.options.profile && { environment: profilingEnvironment(folder) }),
-            flags: [...unsplit, ...set.flatMap(one => ['--set', one])],
-          })
+        ? await TikvCluster.start(resolve(tikvDir!), folder, signal, tls)
+        : await KarstCluster.open(options)
     try {
       // Regions that split from the first one inherit its three replicas.
-      await spreadLeaders(cluster.pd[0]!, signal)
-      if (program === undefined) return new GoSide(name, cluster, regions)
+      await spreadLeaders(cluster.pd[0]!, signal, tls)
+      if (program === undefined) return new GoSide(name, cluster, regions, tls)
       const flags = kind === 'statements' ? withoutCoprocessorCache(folder) : []
       const tidb = await TidbProcess.spawn({ program, folder: join(folder, 'tidb'), pd: cluster.pd, flags })
       return new SqlSide(name, cluster, tidb, new Tpcc(tidb.port, warehouses, signal), this.plan.hasBaselines)
