@@ -14,12 +14,12 @@ export type Sql = mysql.Connection
 /** Values as the server sends them in the text protocol, one character per byte. */
 export type Row = (string | null)[]
 
-export function connectSql(tidb: Pick<TidbProcess, 'port'>, database = 'test'): Promise<Sql> {
+export function connectSql(tidb: Pick<TidbProcess, 'port'>, database = 'test', user = 'root'): Promise<Sql> {
   return mysql
     .createConnection({
       host: '127.0.0.1',
       port: tidb.port,
-      user: 'root',
+      user,
       database,
       charset: 'utf8mb4_bin',
       rowsAsArray: true,

@@ -5,21 +5,9 @@ import { PageShell } from '../../../docs/page-shell.js'
 import { connectSql, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import { TicdcServer } from '../ticdc/server.js'
+import { copyData, createShop, page, reopen, tables } from './migration-steps.js'
 import { contentsOf, namesOf, onStage, shellFor, startSmall } from './stage.js'
 import type { Stage } from './stage.js'
-
-const page = 'migration.md'
-const reopen = 'Before the target has taken writes'
-
-/** One table for each way to generate an id. The small caches make every round of writes move the stored counters. */
-const tables: Readonly<Record<string, string>> = {
-  people: '(id int primary key auto_increment, n int) auto_id_cache 2',
-  gapless: '(id int primary key auto_increment, n int) auto_id_cache 1',
-  scattered: '(id bigint primary key auto_random, n int)',
-  hidden: '(id int auto_increment, n int, primary key (id) nonclustered)',
-  tickets: '(id int primary key default next value for shop.up, n int)',
-  countdown: '(id int primary key default next value for shop.`count down`, n int)',
-}
 
 /** Fails with a duplicate key if a counter has gone back. */
 async function write(sql: Sql): Promise<void> {
@@ -27,18 +15,10 @@ async function write(sql: Sql): Promise<void> {
     await sql.query(`insert into shop.${name} (n) values (1), (2), (3), (4), (5); update shop.${name} set n = n + 1`)
 }
 
-async function copyData({ sql, shell }: Stage, folder: string): Promise<void> {
-  await shell.block(page, 'Prerequisites', 0, { 'to-karst': folder })
-  assert.equal(await shell.block(page, 'Large rows'), '')
-  await shell.block(page, 'Sequences')
-  await shell.block(page, '1. Hold back GC on the source')
-  await shell.block(page, '2. Copy the data')
-  await write(sql)
-}
-
 async function moveWithBr(stage: Stage, moved: Sql): Promise<void> {
   const { sql, shell } = stage
-  await copyData(stage, 'with-br')
+  await copyData(shell, 'with-br')
+  await write(sql)
   for (const index of [0, 1]) await shell.block(page, '3. Stop writes, and copy the changes', index)
   assert.equal(await shell.block(page, '4. Verify'), 'equal\n')
   assert.deepEqual(await contentsOf(moved), await contentsOf(sql))
@@ -52,7 +32,8 @@ async function moveWithBr(stage: Stage, moved: Sql): Promise<void> {
 
 async function moveWithChangefeed(stage: Stage, moved: Sql, servers: Record<string, string>): Promise<void> {
   const { sql, shell } = stage
-  await copyData(stage, 'with-changefeed')
+  await copyData(shell, 'with-changefeed')
+  await write(sql)
   await shell.block(page, 'With a changefeed', 0, servers)
   await shell.block(page, 'Follow the source')
   await write(sql)
@@ -84,11 +65,7 @@ export async function checkMigrationPage(source: Testbed, cdc: string): Promise<
     const moved = await connectSql(await startSmall(target))
     await onStage(source, await shellFor(source, namesOf(1, target.servers[0]!, target), cdc), async stage => {
       const { sql, shell } = stage
-      // The first table moves the ids past those that the target has used, so that BR keeps them and the checksums are equal.
-      await sql.query(`create table test.ids (id int) partition by hash (id) partitions 20; drop table test.ids;
-        create database shop; create sequence shop.up cache 3; create sequence shop.\`count down\` increment by -1 nocache`)
-      for (const [name, definition] of Object.entries(tables))
-        await sql.query(`create table shop.${name} ${definition}`)
+      await createShop(sql)
       await write(sql)
       await moveWithBr(stage, moved)
       await moved.query('drop database shop')
