@@ -48,6 +48,8 @@ export class Tenant {
   constructor(
     readonly name: string,
     readonly keyspaces: ReadonlyMap<number, GrantAccess>,
+    /** Set while the node does not know the grants yet: why the tenant should try again. */
+    readonly notYet?: string,
   ) {}
 
   /** Its ranges of engine keys, in ascending order. */

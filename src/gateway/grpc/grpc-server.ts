@@ -109,6 +109,8 @@ export class GrpcServer extends MethodTable {
     const handler = this.handlerOf(path)
     const forwarder = (headers.get(forwardedHostHeader) ?? '') === '' ? undefined : this.#forwarder
     const identity = connection.identity && callerOf(connection.identity, headers)
+    const notYet = identity?.tenant?.notYet
+    if (notYet !== undefined) return endStream(stream, new CallError(Status.UNAVAILABLE, notYet))
     // Clients probe for newer methods, and fall back only on UNIMPLEMENTED.
     const denial =
       handler === undefined && forwarder === undefined ? undefined : identity && methodDenial(identity, path)

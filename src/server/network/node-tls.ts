@@ -4,7 +4,7 @@ import type { RegistrySource } from '../../common/cluster/registry.js'
 import type { Env } from '../../common/env.js'
 import { Identity, roles } from '../../common/roles.js'
 import type { Denial, Role } from '../../common/roles.js'
-import { withoutGrants } from '../../common/tenant.js'
+import { Tenant } from '../../common/tenant.js'
 import { TlsAcceptor } from '../../transport/tls/acceptor.js'
 import { commonNameOf, expiryMsOf, reloadMs, TlsConfigError, TlsCredentials } from '../../transport/tls/credentials.js'
 import type { LoadedTls } from '../../transport/tls/credentials.js'
@@ -29,6 +29,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   #grants = noGrants
   /** The grants in a store's copy, until PD has confirmed or replaced it. */
   #unconfirmed = noGrants
+  #awaitsGrants = false
   #reloadTimer: NodeJS.Timeout | undefined
   #expiry: { readonly of: LoadedTls; readonly node: number; readonly ca: number } | undefined
 
@@ -110,6 +111,11 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     for (const text of certificateWarnings(loaded, this.#settings)) this.#log('warn', 'config.warning', { text })
   }
 
+  /** For a node that listens before it can follow the grants. Meanwhile it gives no tenant a final refusal. */
+  awaitGrants(): void {
+    this.#awaitsGrants = true
+  }
+
   /**
    * Follows the cluster's grants. A tenant that loses a right loses its connections, which ends its streams, watches and forwarded calls.
    * @param source  a store's copy counts only once it is current, because it may have missed a withdrawal
@@ -117,6 +123,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   followGrants(source: RegistrySource & { readonly isCurrent?: boolean }): void {
     const update = (): void => {
       const before = this.#grants
+      this.#awaitsGrants = source.isCurrent === false
       this.#unconfirmed = source.isCurrent === false ? grantsOf(source.registry) : noGrants
       const grants = (this.#grants = source.isCurrent === false ? noGrants : grantsOf(source.registry))
       if (grants === before) return
@@ -149,15 +156,20 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       const onDenied = (denial: Denial): void => {
         this.#denials.add({ remote, ...denial })
       }
-      return new Identity(name, standing, onDenied, one => this.#grants.tenant(one) ?? withoutGrants(one))
+      return new Identity(name, standing, onDenied, one => this.#tenantOf(one))
     }
-    // Clients retry after this refusal, but not after the one below.
-    if (this.#unconfirmed.all.length > 0)
-      return `the store is starting, and has not received the grants of "${name}" from PD yet`
     const keys = this.#isAllowed(name)
       ? 'security.admin-cn, read-write-cn or read-only-cn, or give it keyspaces with karst ctl grant'
       : 'security.cert-allowed-cn'
+    // Clients retry after this refusal, but not after the one below.
+    if (this.#awaitsGrants && this.#isAllowed(name))
+      return `${startingText(name)}. If it has none, add the name to ${keys}`
     return `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`
+  }
+
+  /** Another node may forward a tenant's calls before this one knows its grants. */
+  #tenantOf(name: string): Tenant {
+    return this.#grants.tenant(name) ?? new Tenant(name, new Map(), this.#awaitsGrants ? startingText(name) : undefined)
   }
 
   #isAllowed(name: string): boolean {
@@ -208,6 +220,9 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     }
   }
 }
+
+const startingText = (name: string): string =>
+  `the server is starting, and has not received the grants of "${name}" from PD yet`
 
 const startupErrorOf = (error: unknown): unknown =>
   error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error

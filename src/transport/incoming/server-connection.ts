@@ -273,6 +273,12 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       return undefined
     }
     this.#caller = callerOf(this.#connection, hello.value)
+    const notYet = this.#caller.identity?.tenant?.notYet
+    if (notYet !== undefined) {
+      // The client connects again after a close, whereas a denied request would be final.
+      this.close(notYet)
+      return undefined
+    }
     const outcome = nodeRefusal(hello.value, this.#caller) ?? this.#handshake.onHello(hello.value)
     if ('reason' in outcome) {
       this.#refuse(outcome)

@@ -9,6 +9,7 @@ import { fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { spaceOf, tenantLimits } from '../../../src/common/tenant.js'
+import { Status } from '../../../src/gateway/grpc/call.js'
 import { APIVersion } from '../../../src/kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../../src/kvproto/generated/kvrpcpb.js'
 import { methodsOf } from '../../../src/kvproto/proto-codec.js'
@@ -17,6 +18,7 @@ import { startCluster } from '../../../src/server/cluster.js'
 import { clientTls } from '../../../src/server/connection.js'
 import { NodeTls } from '../../../src/server/network/node-tls.js'
 import { openClientEnv } from '../../../src/server/process/client-env.js'
+import { isNameRefused } from '../../../src/transport/api.js'
 import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { protocolVersion } from '../../../src/wire/messages.js'
@@ -273,6 +275,56 @@ t.test('a restarted store without role lists does not take a tenant for an admin
   tls.followGrants({ ...source, isCurrent: true })
   t.match(tls.identify('app', ''), { standing: 'tenant' })
   t.end()
+})
+
+t.test('a starting node gives no final refusal to a tenant whose grant it has yet to learn', t => {
+  const names = { admin: ['node'], 'read-write': [], 'read-only': [] }
+  const settings = { ...node, allowedNames: ['node', 'app'], names, hosts: { advertised: [], statusOnly: [] } }
+  const source = { registry: Registry.of(1, []), isCurrent: false, onRegistryChange: () => () => {} }
+  const starts = {
+    'a store with an older copy': (tls: NodeTls) => tls.followGrants(source),
+    'a PD member': (tls: NodeTls) => tls.awaitGrants(),
+  }
+  for (const [what, start] of Object.entries(starts)) {
+    const tls = new NodeTls(settings, () => {})
+    const areFinal = (): boolean[] => ['app', 'other'].map(name => isNameRefused(tls.identify(name, '') as string))
+    start(tls)
+    t.same(areFinal(), [false, true], what)
+    tls.followGrants({ ...source, isCurrent: true })
+    t.same(areFinal(), [true, true])
+  }
+  t.end()
+})
+
+t.test('a call that is forwarded to a store before it has its grants can be retried', async t => {
+  const own = await startTenantCluster(t, { stores: 2 })
+  const tls = own.ca.issue('relayed')
+  await own.admin.pd.setGrants([{ name: 'relayed', keyspace: 7, access: 'read-write' }])
+  const [proxy, target] = [own.cluster.stores[0]!, own.cluster.stores[1]!]
+  const { env, close } = openClientEnv({ name: 'tunnel', log: () => {}, tls: clientTls(tls) })
+  t.teardown(close)
+  const hello = { protocolVersion, clusterId: 0n, role: 'client', nodeId: 0, forwardTo: target.address } as const
+  const ping = async () => {
+    const channel = openChannel({ env, address: proxy.address, hello: () => hello })
+    return await channel.call('Ping', { sentAtMs: 0 }, { timeoutMs: patienceMs }).finally(() => channel.close())
+  }
+  const untilServed = () =>
+    waitFor('a relayed ping', patienceMs, async () => {
+      const outcome = await ping()
+      return (outcome.answered && outcome.result.ok) || undefined
+    })
+  await untilServed()
+
+  await own.cluster.stopPd(0)
+  await own.cluster.killStore(1)
+  const starting = own.cluster.startStore(1)
+  const headers = { 'karst-forwarded-caller': `tenant ${btoa('relayed')}` }
+  const get = () => grpc(own.node, target.grpcAddress, 'tikvpb.Tikv/RawGet', { key: keyOf('raw', 7, 'k') }, headers)
+  t.match(await waitFor('the gRPC port', patienceMs, get), { code: Status.UNAVAILABLE, details: /has not received/ })
+  t.match(await ping(), { answered: false })
+  await own.cluster.startPd(0)
+  await starting
+  t.ok(await untilServed())
 })
 
 t.test('a grant is refused if it would not hold', async t => {
