@@ -29,7 +29,8 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   #grants = noGrants
   /** The grants in a store's copy, until PD has confirmed or replaced it. */
   #unconfirmed = noGrants
-  #awaitsGrants = false
+  /** While it is true, a name without a grant may have one that this node has not learned. No tenant gets a final refusal then. */
+  #awaitsGrants = (): boolean => false
   #reloadTimer: NodeJS.Timeout | undefined
   #expiry: { readonly of: LoadedTls; readonly node: number; readonly ca: number } | undefined
 
@@ -111,9 +112,9 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     for (const text of certificateWarnings(loaded, this.#settings)) this.#log('warn', 'config.warning', { text })
   }
 
-  /** For a node that listens before it can follow the grants. Meanwhile it gives no tenant a final refusal. */
-  awaitGrants(): void {
-    this.#awaitsGrants = true
+  /** For a PD member, whose own state may be behind while it has no leader. */
+  awaitGrantsWhile(isBehind: () => boolean): void {
+    this.#awaitsGrants = isBehind
   }
 
   /**
@@ -121,9 +122,9 @@ export class NodeTls implements TlsFindings, GrantPolicy {
    * @param source  a store's copy counts only once it is current, because it may have missed a withdrawal
    */
   followGrants(source: RegistrySource & { readonly isCurrent?: boolean }): void {
+    if (source.isCurrent !== undefined) this.#awaitsGrants = () => source.isCurrent === false
     const update = (): void => {
       const before = this.#grants
-      this.#awaitsGrants = source.isCurrent === false
       this.#unconfirmed = source.isCurrent === false ? grantsOf(source.registry) : noGrants
       const grants = (this.#grants = source.isCurrent === false ? noGrants : grantsOf(source.registry))
       if (grants === before) return
@@ -162,14 +163,16 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       ? 'security.admin-cn, read-write-cn or read-only-cn, or give it keyspaces with karst ctl grant'
       : 'security.cert-allowed-cn'
     // Clients retry after this refusal, but not after the one below.
-    if (this.#awaitsGrants && this.#isAllowed(name))
-      return `${startingText(name)}. If it has none, add the name to ${keys}`
+    if (this.#awaitsGrants() && this.#isAllowed(name))
+      return `${startingText(name)}. If it is a node's name, add it to security.admin-cn`
     return `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`
   }
 
   /** Another node may forward a tenant's calls before this one knows its grants. */
   #tenantOf(name: string): Tenant {
-    return this.#grants.tenant(name) ?? new Tenant(name, new Map(), this.#awaitsGrants ? startingText(name) : undefined)
+    return (
+      this.#grants.tenant(name) ?? new Tenant(name, new Map(), this.#awaitsGrants() ? startingText(name) : undefined)
+    )
   }
 
   #isAllowed(name: string): boolean {
@@ -222,7 +225,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
 }
 
 const startingText = (name: string): string =>
-  `the server is starting, and has not received the grants of "${name}" from PD yet`
+  `the name "${name}" has no role here, and the server has not received the grants from PD's leader yet`
 
 const startupErrorOf = (error: unknown): unknown =>
   error instanceof TlsConfigError ? new StartupError('config', error.message, { cause: error }) : error

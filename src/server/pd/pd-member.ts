@@ -271,7 +271,7 @@ export class PdProcess implements PdPageSource {
     const { settings, onFatal } = this.#options
     checkOpenFiles(env, settings.connections, openFilesMax())
     await this.#tls?.start()
-    this.#tls?.awaitGrants()
+    this.#tls?.awaitGrantsWhile(() => !this.isServing)
     const isJoining = settings.join.length > 0
     const configured = isJoining ? [] : membersOf(settings)
     const storage = await this.#options.openStorage(env)

@@ -24,8 +24,6 @@ export function closedText({ id, name, state }: Keyspace): string {
   return `keyspace "${name}" (${id}) ${what}${advice}`
 }
 
-const refusalOf = (keyspace: Keyspace): ServerError => ({ kind: 'InvalidArgument', reason: closedText(keyspace) })
-
 /** A range that covers several keyspaces passes over the removed ones, which have no rows. */
 function closedInRange(closed: Closed, start: Uint8Array, end: Uint8Array): Keyspace | undefined {
   const { only, includes } = keyspacesOverlapping(start, end)
@@ -60,15 +58,28 @@ const isMaintenance = (request: Requests[RpcName], { identity }: RpcHandlerConte
   identity?.allows('admin') !== false
 
 export class KeyspaceGate {
+  readonly #source: { readonly isCurrent?: boolean }
   #closed: Closed | undefined
 
-  constructor(source: RegistrySource) {
+  constructor(source: RegistrySource & { readonly isCurrent?: boolean }) {
+    this.#source = source
     const update = (): void => {
       const { closed } = keyspacesOf(source.registry)
       this.#closed = closed.size === 0 ? undefined : closed
     }
     source.onRegistryChange(update)
     update()
+  }
+
+  /** The keyspace may have been enabled while the store was down, so the refusal is final only once PD has confirmed the store's copy. */
+  #refusalOf(keyspace: Keyspace): ServerError {
+    return this.#source.isCurrent === false
+      ? {
+          kind: 'ServerIsBusy',
+          reason: `PD has not confirmed the state of keyspace "${keyspace.name}"`,
+          backoffMs: 100,
+        }
+      : { kind: 'InvalidArgument', reason: closedText(keyspace) }
   }
 
   handlers<Handlers extends RpcHandlers>(handlers: Handlers): Handlers {
@@ -78,7 +89,7 @@ export class KeyspaceGate {
       return (request, respond, rpc) => {
         const keyspace = this.#closed && find(request, this.#closed)
         if (keyspace === undefined || isMaintenance(request, rpc)) handler(request, respond, rpc)
-        else respond(err(refusalOf(keyspace)))
+        else respond(err(this.#refusalOf(keyspace)))
       }
     }
     return Object.fromEntries(
@@ -92,7 +103,7 @@ export class KeyspaceGate {
       run: (request, done, rpc) => {
         const keyspace = this.#closed?.get(keyspaceIdOf(request.codec.layout.prefix) ?? 0)
         if (keyspace === undefined) return inner.run(request, done, rpc)
-        done(err(refusalOf(keyspace)))
+        done(err(this.#refusalOf(keyspace)))
         return () => undefined
       },
     }

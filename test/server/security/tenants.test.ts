@@ -283,14 +283,18 @@ t.test('a starting node gives no final refusal to a tenant whose grant it has ye
   const source = { registry: Registry.of(1, []), isCurrent: false, onRegistryChange: () => () => {} }
   const starts = {
     'a store with an older copy': (tls: NodeTls) => tls.followGrants(source),
-    'a PD member': (tls: NodeTls) => tls.awaitGrants(),
+    'a PD member': (tls: NodeTls) => {
+      tls.awaitGrantsWhile(() => !source.isCurrent)
+      tls.followGrants({ registry: source.registry, onRegistryChange: source.onRegistryChange })
+    },
   }
   for (const [what, start] of Object.entries(starts)) {
     const tls = new NodeTls(settings, () => {})
     const areFinal = (): boolean[] => ['app', 'other'].map(name => isNameRefused(tls.identify(name, '') as string))
+    source.isCurrent = false
     start(tls)
     t.same(areFinal(), [false, true], what)
-    tls.followGrants({ ...source, isCurrent: true })
+    source.isCurrent = true
     t.same(areFinal(), [true, true])
   }
   t.end()
