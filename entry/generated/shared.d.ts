@@ -486,7 +486,11 @@ declare class Tenant {
     #private;
     readonly name: string;
     readonly keyspaces: ReadonlyMap<number, GrantAccess>;
-    constructor(name: string, keyspaces: ReadonlyMap<number, GrantAccess>);
+    /** Set while the node does not know the grants yet: why the tenant should try again. */
+    readonly notYet?: string | undefined;
+    constructor(name: string, keyspaces: ReadonlyMap<number, GrantAccess>, 
+    /** Set while the node does not know the grants yet: why the tenant should try again. */
+    notYet?: string | undefined);
     /** @param keyspace  undefined: the key has none @returns why the tenant may not use the keyspace in this way */
     lacks(keyspace: number | undefined, needs: GrantAccess): string | undefined;
     /** Whether it has every right that `earlier` had. */
