@@ -8,7 +8,7 @@ import { BenchError } from '../harness/figures.js'
 
 const replyMsMax = 10_000
 
-/** Calls PD's HTTP API, which karst serves too. With `body`, the request is a POST. @throws BenchError unless the status is 200 */
+/** Calls PD's HTTP API, which karst serves too. With `body`, the request is a POST. @throws BenchError unless the status is 2xx */
 export async function callPd(address: string, path: string, body?: object, tls?: CertificateFiles): Promise<unknown> {
   const url = new URL(`${tls ? 'https' : 'http'}://${address}/pd/api/v1/${path}`)
   const request = (tls ? tlsRequest : plainRequest)(url, {
@@ -21,7 +21,8 @@ export async function callPd(address: string, path: string, body?: object, tls?:
   })
   const [response] = (await once(request.end(body && JSON.stringify(body)), 'response')) as [IncomingMessage]
   const reply = await text(response)
-  if (response.statusCode !== 200)
-    throw new BenchError(`PD at ${address}, ${path}: ${response.statusCode} ${reply.trim()}`)
+  const { statusCode = 0 } = response
+  if (statusCode < 200 || statusCode >= 300)
+    throw new BenchError(`PD at ${address}, ${path}: ${statusCode} ${reply.trim()}`)
   return JSON.parse(reply)
 }

@@ -31,6 +31,8 @@ export interface RegistryChange {
 
 /** A PD member or a store. `registry` may be replaced by another object. */
 export interface RegistrySource {
+  /** Only a store's copy has it. False until PD has responded to this process. */
+  readonly isCurrent?: boolean
   readonly registry: Registry
   /** @returns a function that removes the listener */
   onRegistryChange(listener: () => void): () => void

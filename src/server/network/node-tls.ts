@@ -121,7 +121,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
    * Follows the cluster's grants. A tenant that loses a right loses its connections, which ends its streams, watches and forwarded calls.
    * @param source  a store's copy counts only once it is current, because it may have missed a withdrawal
    */
-  followGrants(source: RegistrySource & { readonly isCurrent?: boolean }): void {
+  followGrants(source: RegistrySource): void {
     if (source.isCurrent !== undefined) this.#awaitsGrants = () => source.isCurrent === false
     const update = (): void => {
       const before = this.#grants

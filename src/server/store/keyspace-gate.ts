@@ -58,10 +58,10 @@ const isMaintenance = (request: Requests[RpcName], { identity }: RpcHandlerConte
   identity?.allows('admin') !== false
 
 export class KeyspaceGate {
-  readonly #source: { readonly isCurrent?: boolean }
+  readonly #source: RegistrySource
   #closed: Closed | undefined
 
-  constructor(source: RegistrySource & { readonly isCurrent?: boolean }) {
+  constructor(source: RegistrySource) {
     this.#source = source
     const update = (): void => {
       const { closed } = keyspacesOf(source.registry)
