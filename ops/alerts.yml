@@ -1,4 +1,4 @@
-# Alerts for one karst cluster. test/server/metrics/alarms.test.ts checks that each one fires and resolves.
+# Alerts for one karst cluster. test/metrics/alarms.test.ts checks that each one fires and resolves.
 # PD metrics are aggregated over members, so that an alert survives a change of leader.
 groups:
   - name: karst

@@ -22,7 +22,7 @@ const find = (path, line, text) => findings.push(`${relative(root, path)}:${line
 /** Modules that are words rather than rooms: importable from everywhere. */
 const words = ['common/']
 /** Rooms that decide and never act: no clock, dice, timer, promise or node module. */
-const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/region-cache', 'store/',
+const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/routing/region-cache', 'store/',
   ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
 /** The only places that may touch the real world. Everything else gets it through Env. */
 const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',

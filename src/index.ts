@@ -9,10 +9,10 @@
  */
 import type { Cluster, ClusterOptions } from './server/cluster.js'
 
-export * from './server/client-exports.js'
+export * from './client/connect/client-exports.js'
 export type { ClientSettings, Cluster, ClusterOptions, ClusterStore } from './server/cluster.js'
-export { StartupError } from './server/process/startup-error.js'
-export type { StartupCode } from './server/process/startup-error.js'
+export { StartupError } from './runtime/process/startup-error.js'
+export type { StartupCode } from './runtime/process/startup-error.js'
 
 /**
  * Starts PD and stores on loopback in this process, and resolves when the cluster serves requests. The first call loads the server,

@@ -5,7 +5,7 @@ import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync, writeF
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Test } from 'tap'
-import { isNoSpace } from '../src/server/data/files.js'
+import { isNoSpace } from '../src/runtime/files/files.js'
 
 /** The options of a test that needs a SmallDisk. */
 export const needsMounts = { skip: spawnSync('unshare', ['-rm', 'true']).status !== 0 && 'needs user namespaces' }

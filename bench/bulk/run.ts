@@ -1,7 +1,7 @@
 /** `karst bench bulk`: backup, restore and import. docs/benchmarks.md describes the method. */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { usableCores } from '../../src/server/process/cpu-limit.js'
+import { usableCores } from '../../src/runtime/process/cpu-limit.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import { programOf } from '../harness/options.js'
 import { temporaryFolder } from '../harness/processes.js'

@@ -3,8 +3,8 @@
  * measuring client. It answers a `BulkPut` when it has connected, and a second message when it has written the value.
  */
 import { once } from 'node:events'
-import { openConnection } from '../../src/server/connection.js'
-import { noLog } from '../../src/server/process/logging.js'
+import { openConnection } from '../../src/client/connect/connection.js'
+import { noLog } from '../../src/runtime/process/logging.js'
 
 export interface BulkPut {
   readonly pdAddresses: readonly string[]

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { httpGet } from '../../src/server/network/http-get.js'
+import { httpGet } from '../../src/runtime/network/http-get.js'
 import type { TlsCredentials } from '../../src/transport/tls/credentials.js'
 import { BenchError } from './figures.js'
 

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { cgroupFolders, textOf } from '../../src/server/process/cgroups.js'
+import { cgroupFolders, textOf } from '../../src/runtime/process/cgroups.js'
 import { BenchError } from '../harness/figures.js'
 
 export interface CpuCaps {

@@ -1,6 +1,6 @@
 /** The parts of `karst bench scale-out` besides its table. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { textOf } from '../../src/server/process/cgroups.js'
+import { textOf } from '../../src/runtime/process/cgroups.js'
 import { BenchError, median } from '../harness/figures.js'
 import { runNative } from '../systems/native-load.js'
 import { bytesField, frame, message, numberField } from '../systems/protobuf.js'

@@ -1,9 +1,9 @@
 /** A client process of `karst bench scale-out`. Its load runs until it is stopped, and can be read meanwhile. */
 import { build } from 'hdr-histogram-js'
 import type { KarstClient } from '../../src/client/client.js'
-import { openConnection } from '../../src/server/connection.js'
-import { commandTls } from '../../src/server/network/command-tls.js'
-import { noLog } from '../../src/server/process/logging.js'
+import { openConnection } from '../../src/client/connect/connection.js'
+import { commandTls } from '../../src/security/command-tls.js'
+import { noLog } from '../../src/runtime/process/logging.js'
 import { inParallel } from '../harness/processes.js'
 import { clientTarget, valueMaker } from '../systems/client-target.js'
 import { keyOf } from '../workloads/workloads.js'

@@ -1,7 +1,7 @@
 /** `karst bench scale-out`: the throughput of 12 stores over that of 3. docs/benchmarks.md describes the method. */
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { usableCores } from '../../src/server/process/cpu-limit.js'
+import { usableCores } from '../../src/runtime/process/cpu-limit.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
 import type { RunContext } from '../harness/run-context.js'

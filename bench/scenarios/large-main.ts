@@ -1,6 +1,6 @@
 /** The client of `karst bench large`, in a process of its own, whose memory is looked at. One argument: a LargeJob as JSON. */
-import { noLog } from '../../src/server/process/logging.js'
-import { openConnection } from '../../src/server/connection.js'
+import { noLog } from '../../src/runtime/process/logging.js'
+import { openConnection } from '../../src/client/connect/connection.js'
 import { valueMaker } from '../systems/client-target.js'
 import type { LargeJob, LargeAnswer } from './large.js'
 import { stampOf } from '../workloads/templates.js'

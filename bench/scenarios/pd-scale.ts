@@ -1,9 +1,9 @@
 /** Three real members of PD that hear of very many regions over their sockets; then their leader is killed. */
 import { join, resolve } from 'node:path'
 import type { PdClient } from '../../src/pd/api.js'
-import { defaultClusterSecretFile, readClusterSecret } from '../../src/server/network/cluster-secret.js'
-import { openConnection } from '../../src/server/connection.js'
-import { noLog } from '../../src/server/process/logging.js'
+import { defaultClusterSecretFile, readClusterSecret } from '../../src/security/cluster-secret.js'
+import { openConnection } from '../../src/client/connect/connection.js'
+import { noLog } from '../../src/runtime/process/logging.js'
 import { openNodeEnv } from '../../src/server/process/node-env.js'
 import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
 import { firstSuccess } from './failover.js'

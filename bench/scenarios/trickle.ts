@@ -12,7 +12,7 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { connect } from '../../src/server/connection.js'
+import { connect } from '../../src/client/connect/connection.js'
 import type { KarstClient } from '../../src/client/client.js'
 
 interface Ready {

@@ -1,7 +1,7 @@
 /** `karst bench soak`: TPC-C through TiDB on nodes, with TLS and GC. bench/README.md describes the method. */
 import { readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { TidbProcess, tidbProgram } from '../../src/server/tidb/tidb-process.js'
+import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
 import { BenchError, metric, type LoadFigures } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import { residentMib } from '../harness/memory-watch.js'

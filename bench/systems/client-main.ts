@@ -1,9 +1,9 @@
 /** A process of its own for a TypeScript client, ours or etcd's: what it costs is counted apart from the servers and from the benchmark. */
-import { commandTls } from '../../src/server/network/command-tls.js'
-import { noLog } from '../../src/server/process/logging.js'
+import { commandTls } from '../../src/security/command-tls.js'
+import { noLog } from '../../src/runtime/process/logging.js'
 import { clientTarget, valueMaker } from './client-target.js'
 import type { ClientAnswer, ClientJob } from './client-process.js'
-import { openConnection } from '../../src/server/connection.js'
+import { openConnection } from '../../src/client/connect/connection.js'
 import { EtcdTarget } from './etcd-target.js'
 import { runLoad } from '../workloads/load.js'
 import type { LoadTarget } from '../workloads/load.js'

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { CertificateFiles } from '../../src/server/network/test-authority.js'
+import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { run, runLoader } from './native-load.js'
 import type { Cell, Driver, RunSettings } from '../harness/subject.js'

@@ -1,5 +1,5 @@
 import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import { commandTls } from '../../src/server/network/command-tls.js'
+import { commandTls } from '../../src/security/command-tls.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { valueMaker } from './client-target.js'

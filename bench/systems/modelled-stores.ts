@@ -1,7 +1,7 @@
 import { createPdClient } from '../../src/client/pd-client.js'
 import type { Env } from '../../src/common/env.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import { markOf, type LedSummary } from '../../src/common/cluster/led-regions.js'
+import { markOf, type LedSummary } from '../../src/meta/led-regions.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { StorePdAdapter } from '../../src/server/store/store-pd.js'
 import { keyOf } from '../../src/sim/pd-model/model-region.js'

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { request as plainRequest, type IncomingMessage } from 'node:http'
 import { request as tlsRequest } from 'node:https'
 import { text } from 'node:stream/consumers'
-import { commandTls } from '../../src/server/network/command-tls.js'
-import type { CertificateFiles } from '../../src/server/network/test-authority.js'
+import { commandTls } from '../../src/security/command-tls.js'
+import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { BenchError } from '../harness/figures.js'
 
 const replyMsMax = 10_000

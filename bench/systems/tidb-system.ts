@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { TidbProcess, tidbProgram } from '../../src/server/tidb/tidb-process.js'
+import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { temporaryFolder } from '../harness/processes.js'
 import type { Driver, RunSettings, System } from '../harness/subject.js'

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { CertificateFiles } from '../../src/server/network/test-authority.js'
+import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { BenchError } from '../harness/figures.js'
 import { pause, startProcess, stopProcess, temporaryFolder } from '../harness/processes.js'

@@ -1,4 +1,4 @@
-import type { CertificateFiles } from '../../src/server/network/test-authority.js'
+import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { BenchError } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
 import { callPd } from '../systems/pd-http.js'

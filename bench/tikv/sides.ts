@@ -1,6 +1,6 @@
 /** The two sides of `--vs tikv`. The same code loads and drives both, through TiKV's protocol alone. */
-import type { CertificateFiles } from '../../src/server/network/test-authority.js'
-import type { TidbProcess } from '../../src/server/tidb/tidb-process.js'
+import type { CertificateFiles } from '../../src/security/test-authority.js'
+import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { residentMib } from '../harness/memory-watch.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { baselineClient, statementClient, statementDriver } from '../sql/driver.js'

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { TidbProcess, tidbProgram } from '../../src/server/tidb/tidb-process.js'
+import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
 import { Comparison, secondsOf } from '../harness/comparison.js'
 import { BenchError, succeeded } from '../harness/figures.js'
 import { programOf, type BenchOptions } from '../harness/options.js'

@@ -557,7 +557,7 @@ declare class Identity {
 }
 
 /**
- * A node's access to time, randomness and the network. Production uses the real ones (server/process/real-env.ts), and the simulator
+ * A node's access to time, randomness and the network. Production uses the real ones (runtime/process/real-env.ts), and the simulator
  * uses seeded ones (sim/). Core modules must not use Date, performance, timers, Math.random, crypto or sockets directly; `npm run
  * check` enforces this.
  *
@@ -2995,7 +2995,7 @@ interface GcBarrier {
     /** Set only for a barrier without a time limit: how long its timestamp has stayed the same. */
     readonly unmovedMs?: number | undefined;
 }
-/** A point in PD's history (pd/core/epoch-history.ts). */
+/** A point in PD's history (pd/core/regions/epoch-history.ts). */
 interface PdPosition {
     readonly generation: number;
     /** The number of a PD leadership, and the random token that it drew. */
@@ -3309,13 +3309,13 @@ interface BulkRequests extends IngestRequests {
         /** The rows are ascending, and no client uses their range, so the store takes no latches if it is empty. */
         readonly isRangeUnused?: boolean;
     };
-    /** Writes versions from a log (common/files/replayed-rows.ts) at their own timestamps. It needs the GC pause. */
+    /** Writes versions from a log (meta/files/replayed-rows.ts) at their own timestamps. It needs the GC pause. */
     KvReplay: {
         readonly context: RequestContext;
         readonly rows: PackedRows;
         /** No transaction has used the keys since their range was destroyed, so the store reads nothing. */
         readonly isRangeUnused: boolean;
-        /** The caller may resume under a later pause without sending these rows again (common/files/replayed-deletes.ts). */
+        /** The caller may resume under a later pause without sending these rows again (meta/files/replayed-deletes.ts). */
         readonly isResumable: boolean;
     };
     /** Writes rows as RawExport returns them. */
@@ -3799,7 +3799,7 @@ interface RegionBeat {
     /** The requests that its leader served in the last second. */
     readonly requestsPerSecond: number;
 }
-/** A count and a digest of the regions that a store leads (common/cluster/led-regions.ts). */
+/** A count and a digest of the regions that a store leads (meta/led-regions.ts). */
 interface LedRegions extends LedSummary {
     readonly storeId: StoreId;
 }
@@ -4196,7 +4196,7 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly hasLogTask?: boolean | undefined;
         /** A log backup task has ended or was lost, and no operator has acted on that yet. */
         readonly hasEndedLogTask?: boolean | undefined;
-        /** Times whose timestamps this history of the cluster has skipped (common/cluster/tso-gaps.ts): from, to, from, to … */
+        /** Times whose timestamps this history of the cluster has skipped (meta/tso-gaps.ts): from, to, from, to … */
         readonly tsoGapsMs?: readonly number[] | undefined;
         /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
         readonly rewoundMs?: number | undefined;
@@ -4205,7 +4205,7 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
         readonly historySinceMs?: number | undefined;
         readonly position?: PdPosition | undefined;
-        /** An update for the store's copy of the registry (common/cluster/registry.ts). Absent: the copy is current. */
+        /** An update for the store's copy of the registry (meta/registry.ts). Absent: the copy is current. */
         readonly registry?: Uint8Array | undefined;
         /** Some store has reported transactional data in the V1 key view. */
         readonly hasV1Transactions?: boolean;
@@ -4496,7 +4496,7 @@ interface PdClient {
     setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>;
     /** @returns the stores that have not confirmed the change */
     setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]>;
-    /** The encoded registry (common/cluster/registry.ts), which has the keyspaces and the grants. */
+    /** The encoded registry (meta/registry.ts), which has the keyspaces and the grants. */
     getRegistry(): Promise<Uint8Array>;
     close(): void;
 }

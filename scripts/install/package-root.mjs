@@ -23,7 +23,7 @@ export const programPath = join(packageRoot, 'bin/karst.mjs')
 
 /** Entry modules without extension, relative both to the package (sources) and to dist/ (output). */
 export const entryPoints = {
-  cli: 'src/cli/main', index: 'src/index', sim: 'src/sim/program/simulate', client: 'src/server/client-exports',
+  cli: 'src/cli/main', index: 'src/index', sim: 'src/sim/program/simulate', client: 'src/client/connect/client-exports',
 }
 
 /** npm never packs the lock file, so only a clone has one. */

@@ -15,13 +15,13 @@ const families = [
   // The steady clock replaces the timers of its process for good. Its files run whole clusters, whatever their folder.
   { path: /^/, isSteady: true, processes: 3 },
   { path: /^(sim|client|verify)\//, processes: 1 },
-  { path: /^(pd|server\/(metrics\/alarms|pd\/unsafe-recovery|http\/pd-api))/, processes: 1 },
+  { path: /^(pd|metrics\/alarms|recovery\/unsafe-recovery|http\/pd-api)/, processes: 1 },
   { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 1 },
   { path: /^(gateway|coprocessor)\//, processes: 1 },
   // These wait for real processes for much of their time.
   { path: /\.browser\./, processes: 1 },
-  { path: /e2e|^(bench|cli|releases|install)\//, processes: 5 },
-  { path: /^(server|backup|dashboard|docs)\//, processes: 2 },
+  { path: /e2e|^(bench|cli|deploy|releases|install)\//, processes: 5 },
+  { path: /^(server|backup|config|dashboard|datadir|docs|health|http|metrics|recovery|runtime|security|supervisor|tenancy)\//, processes: 2 },
   { path: /^/, processes: 3 },
 ]
 

@@ -2,7 +2,7 @@
 import { destroyRange } from '../client/destroy-range.js'
 import { RawClient } from '../client/raw-client.js'
 import type { Ts } from '../common/ids.js'
-import type { RestoreRecord } from '../common/files/restore-record.js'
+import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { keyspaceMax, keyspaceOf, sharedKeyspace, userKeyOf } from '../rawkv/codec.js'
 import { chainOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'

@@ -1,6 +1,6 @@
 /** Starts, shows and stops the log backup task. src/logbackup writes its log. */
 import { emptyBytes, equalBytes } from '../common/encoding/bytes.js'
-import type { StorageLocation } from '../common/files/external-storage.js'
+import type { StorageLocation } from '../meta/files/external-storage.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'

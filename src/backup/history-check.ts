@@ -1,4 +1,4 @@
-import { gapAt, gapsOfBounds } from '../common/cluster/tso-gaps.js'
+import { gapAt, gapsOfBounds } from '../meta/tso-gaps.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { PdRefusedError } from '../pd/api.js'

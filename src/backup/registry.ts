@@ -1,8 +1,8 @@
 /** The names of keyspaces and the grants in a backup. Its manifest has PD's registry as it was when the backup ended. */
-import { grantsOf } from '../common/cluster/grants.js'
-import { keyspaceChange, keyspaceIdOf, keyspaceOfEntry, keyspacesOf } from '../common/cluster/keyspaces.js'
-import { Registry } from '../common/cluster/registry.js'
-import type { RegistryChange } from '../common/cluster/registry.js'
+import { grantsOf } from '../meta/grants.js'
+import { keyspaceChange, keyspaceIdOf, keyspaceOfEntry, keyspacesOf } from '../meta/keyspaces.js'
+import { Registry } from '../meta/registry.js'
+import type { RegistryChange } from '../meta/registry.js'
 import { errorText } from '../common/error-text.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { ClusterLink } from './cluster-link.js'

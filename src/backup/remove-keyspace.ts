@@ -7,7 +7,7 @@
  */
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError } from '../client/errors.js'
-import { keyspaceRanges } from '../common/cluster/keyspaces.js'
+import { keyspaceRanges } from '../meta/keyspaces.js'
 import type { KeyspaceInfo } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'

@@ -1,6 +1,6 @@
 /** What `karst ctl grant` and `karst cluster` share to read and change grants. */
-import { keyspacesOf } from '../common/cluster/keyspaces.js'
-import { Registry } from '../common/cluster/registry.js'
+import { keyspacesOf } from '../meta/keyspaces.js'
+import { Registry } from '../meta/registry.js'
 import type { PdClient } from '../pd/api.js'
 import { CommandError } from './output.js'
 

@@ -1,5 +1,5 @@
 import { printable } from '../dashboard/format.js'
-import { toJson } from '../server/http/json.js'
+import { toJson } from '../http/json.js'
 import { withConnectionFlags } from './pasting.js'
 
 /** The exit codes of the CLI. `undetermined` means that a write may or may not have been applied. */

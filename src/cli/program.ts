@@ -1,5 +1,5 @@
 import { Command, CommanderError } from 'commander'
-import { karstVersion } from '../server/version.js'
+import { karstVersion } from '../runtime/version.js'
 import { addClusterOption } from './cluster/cluster-option.js'
 import { exitCodes, usageError } from './output.js'
 import { commentExamples } from './pasting.js'

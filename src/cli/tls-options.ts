@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { tlsVariables } from '../server/network/command-tls.js'
+import { tlsVariables } from '../security/command-tls.js'
 import { usageError } from './output.js'
 
 type Paths = { readonly [Name in keyof typeof tlsVariables]?: string }

@@ -1,14 +1,14 @@
 import type { ByteSlab } from '../common/encoding/byte-slab.js'
 import { compareBytes, copyBytes, equalBytes, prefixEnd, utf8 } from '../common/encoding/bytes.js'
-import type { Labels } from '../common/cluster/labels.js'
+import type { Labels } from '../meta/labels.js'
 import { limits } from '../common/flow/limits.js'
 import { encodedLength } from '../common/encoding/memcomparable.js'
 import { PackedKeys, keyHeaderBytes, writeKeyLength } from '../common/encoding/packed-keys.js'
 import { keyspaceBounds, wireKey, wireKeyOfText, wirePrefixBytes, writeWirePrefix } from '../rawkv/codec.js'
 import { boundBytesMax, ttlSecondsMax } from '../rawkv/limits.js'
 import { InvalidArgumentError, LimitExceededError } from './errors.js'
-import { familyOfRange } from './value-keys.js'
-import type { Plain } from './value-keys.js'
+import { familyOfRange } from './values/value-keys.js'
+import type { Plain } from './values/value-keys.js'
 
 /** A key or a value. A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array

@@ -12,10 +12,10 @@ import {
   UndeterminedError,
 } from './errors.js'
 import { newProgress } from './progress.js'
-import { withTimeLeft } from './region-call.js'
-import type { CallSettings, Outcome } from './region-call.js'
-import type { Route } from './region-cache.js'
-import type { Router } from './router.js'
+import { withTimeLeft } from './routing/region-call.js'
+import type { CallSettings, Outcome } from './routing/region-call.js'
+import type { Route } from './routing/region-cache.js'
+import type { Router } from './routing/router.js'
 
 /** The keys of one request, as indexes into the caller's list. */
 export type Part = readonly number[]

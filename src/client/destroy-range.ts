@@ -9,7 +9,7 @@ import { checkEngineBounds } from './engine-bounds.js'
 import { InvalidArgumentError, LimitExceededError, PartialWriteError, TimeoutError } from './errors.js'
 import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
-import type { Router } from './router.js'
+import type { Router } from './routing/router.js'
 import { toTxnRange } from './txn/keys.js'
 
 /** A range of engine keys, the encoding that region boundaries use. An empty `end` means no upper bound. */

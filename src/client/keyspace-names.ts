@@ -1,5 +1,5 @@
 /** Finds keyspaces by name. A name is looked up once: its number is never given to another keyspace. */
-import { noKeyspaceText } from '../common/cluster/keyspaces.js'
+import { noKeyspaceText } from '../meta/keyspaces.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { KeyspaceInfo, PdClient } from '../pd/api.js'
 import { InvalidArgumentError } from './errors.js'

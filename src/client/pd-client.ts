@@ -28,11 +28,11 @@ import type {
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
 import { InvalidArgumentError } from './errors.js'
-import { isOverload } from './flight.js'
+import { isOverload } from './flow/flight.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
 import type { PdLeaderOptions } from './pd-leader.js'
-import { RetryBudget } from './retry-budget.js'
-import { WindowSize } from './window-size.js'
+import { RetryBudget } from './flow/retry-budget.js'
+import { WindowSize } from './flow/window-size.js'
 
 export interface PdClientOptions extends PdLeaderOptions {
   /** How long a call retries before it rejects. Default 15 s. */

@@ -3,8 +3,8 @@ import { RoundTrip } from '../common/cluster/round-trip.js'
 import { memberRefreshMs } from '../pd/api.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
 import type { Member, Responses, StoreMeta } from '../wire/messages.js'
-import { Detour } from './detour.js'
-import type { OpenTunnel } from './detour.js'
+import { Detour } from './routing/detour.js'
+import type { OpenTunnel } from './routing/detour.js'
 
 export interface PdLeaderOptions {
   readonly env: Env

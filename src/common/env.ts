@@ -1,5 +1,5 @@
 /**
- * A node's access to time, randomness and the network. Production uses the real ones (server/process/real-env.ts), and the simulator
+ * A node's access to time, randomness and the network. Production uses the real ones (runtime/process/real-env.ts), and the simulator
  * uses seeded ones (sim/). Core modules must not use Date, performance, timers, Math.random, crypto or sockets directly; `npm run
  * check` enforces this.
  *

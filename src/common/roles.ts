@@ -1,6 +1,6 @@
 /**
  * The roles of certificates under TLS. The role that each request needs is a column of its table: wire/requests.ts, gateway/methods.ts or
- * server/http/route-table.ts.
+ * http/route-table.ts.
  */
 import { withoutGrants } from './tenant.js'
 import type { Tenant, TenantOf } from './tenant.js'

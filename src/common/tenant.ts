@@ -1,6 +1,6 @@
 /**
  * A tenant is a certificate that is limited to keyspaces (docs/design/tenants.md). This file has the arithmetic on its keys. The rules for
- * each request are beside the tables of requests: wire/tenant-rules.ts, gateway/tenant-rules.ts and server/http/tenant-routes.ts.
+ * each request are beside the tables of requests: wire/tenant-rules.ts, gateway/tenant-rules.ts and http/tenant-routes.ts.
  */
 import { compareBytes, emptyBytes } from './encoding/bytes.js'
 import { encodeBytes } from './encoding/memcomparable.js'

@@ -1,7 +1,7 @@
 /** The JSON that PD serves under /dashboard/api/ to the web page and `karst top`. Absolute times are Unix ms on PD's timestamp clock. */
 import type { Waterfall } from '../common/metrics/request-trace.js'
 import type { Measure } from '../common/cluster/traffic.js'
-import type { NodeStatus } from '../pd/core/node-status.js'
+import type { NodeStatus } from '../pd/core/stores/node-status.js'
 import type { EventList } from '../wire/event-messages.js'
 import type { Explanation, HotRegion, OperatorRecord, SchedulerStatus, StoreStatus } from '../wire/schedule-messages.js'
 

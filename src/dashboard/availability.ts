@@ -1,7 +1,7 @@
 /** How many regions cannot serve, and how many have too few live replicas. */
 import { keepsVote } from '../common/cluster/region.js'
 import { rulesOf } from '../pd/core/placement.js'
-import type { RegionRecord } from '../pd/core/region-record.js'
+import type { RegionRecord } from '../pd/core/regions/region-record.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { ClusterHealth } from '../wire/messages.js'
 

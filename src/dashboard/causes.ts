@@ -1,5 +1,5 @@
 /** The cluster's problems, grouped by cause and ordered worst first. */
-import { conditionTable } from '../common/cluster/conditions.js'
+import { conditionTable } from '../meta/conditions.js'
 import type { ClusterHealth } from '../wire/messages.js'
 import type { Cause, MemberRow, StoreRow } from './api.js'
 import type { Availability } from './availability.js'

@@ -1,7 +1,7 @@
 import { equalBytes, fromHex, toHex } from '../common/encoding/bytes.js'
 import { ceilDecoded, decodeBytes, encodeBytes } from '../common/encoding/memcomparable.js'
 import { afterAllKeys, keyBytes } from '../pd/core/key-text.js'
-import type { RegionRecord } from '../pd/core/region-record.js'
+import type { RegionRecord } from '../pd/core/regions/region-record.js'
 import { ceilWireKey, rawMode, sharedSpace, wirePrefixBytes } from '../rawkv/codec.js'
 import type { KeyLabel, RangeLabel } from './api.js'
 import { clipped, printable } from './format.js'

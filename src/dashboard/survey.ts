@@ -1,7 +1,7 @@
 import type { Env } from '../common/env.js'
 import { bucketsSince, mergeBuckets } from '../common/metrics/histogram.js'
 import type { StoreId } from '../common/ids.js'
-import { zoneNameOf } from '../common/cluster/nodes.js'
+import { zoneNameOf } from '../meta/nodes.js'
 import type { ClusterState } from '../pd/core/cluster-state.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { EventList, EventQuery } from '../wire/event-messages.js'

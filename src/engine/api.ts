@@ -3,8 +3,8 @@ import type { LogIndex, RegionId, Term, Ts } from '../common/ids.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows, Row } from '../common/encoding/rows.js'
-import type { BackupFile, StagedRowRules, WriteBatches, WrittenRows } from '../common/files/staged-rows.js'
-import type { TikvFile, TikvRange } from '../common/files/tikv-file.js'
+import type { BackupFile, StagedRowRules, WriteBatches, WrittenRows } from '../meta/files/staged-rows.js'
+import type { TikvFile, TikvRange } from '../meta/files/tikv-file.js'
 import type { Entry, GuardRecord, HardState } from '../raft/types.js'
 
 /** Column families. `raft` holds each region's metadata and applied index, written in the same batch as its data. */

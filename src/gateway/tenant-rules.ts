@@ -161,7 +161,7 @@ export const tenantRules: Rules = {
       },
       show: ({ header, regions }, tenant) => ({ header, regions: shownRoutes(regions, tenant) }),
     },
-    // A barrier is stored under the certificate's name, and PD limits its age (server/pd/tenant-gc.ts).
+    // A barrier is stored under the certificate's name, and PD limits its age (tenancy/pd/tenant-gc.ts).
     UpdateServiceGCSafePoint: {
       show: (lowest, tenant) =>
         tenant.ownsBarrier(fromUtf8(lowest.serviceId ?? emptyBytes)) ? lowest : { ...lowest, serviceId: emptyBytes },

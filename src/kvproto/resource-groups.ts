@@ -1,5 +1,5 @@
 /** How TiDB's resource groups are stored in the etcd store: as protobuf, under the keys that its controller watches. */
-import { defaultGroupName, groupPriority } from '../common/cluster/resource-control.js'
+import { defaultGroupName, groupPriority } from '../meta/resource-control.js'
 import { GroupMode } from './generated/resource_manager.js'
 import type { ResourceGroup } from './generated/resource_manager.js'
 import { unlimited } from './group-settings.js'

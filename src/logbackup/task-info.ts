@@ -1,7 +1,7 @@
 /** A task's definition and its errors, as BR keeps them in etcd. */
 import { fromHex, toHex } from '../common/encoding/bytes.js'
-import { ExternalStorageError } from '../common/files/external-storage.js'
-import type { StorageLocation } from '../common/files/external-storage.js'
+import { ExternalStorageError } from '../meta/files/external-storage.js'
+import type { StorageLocation } from '../meta/files/external-storage.js'
 import type { Ts } from '../common/ids.js'
 import { locationOf } from '../kvproto/backup/locations.js'
 import { writingKeysOf } from '../kvproto/backup/log-keys.js'

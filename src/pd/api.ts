@@ -231,7 +231,7 @@ export interface PdClient {
   setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>
   /** @returns the stores that have not confirmed the change */
   setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]>
-  /** The encoded registry (common/cluster/registry.ts), which has the keyspaces and the grants. */
+  /** The encoded registry (meta/registry.ts), which has the keyspaces and the grants. */
   getRegistry(): Promise<Uint8Array>
   close(): void
 }

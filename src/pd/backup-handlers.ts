@@ -2,7 +2,7 @@
 import { textKey } from '../common/encoding/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { physicalOf } from '../common/ids.js'
-import { restoreRecordKey } from '../common/files/restore-record.js'
+import { restoreRecordKey } from '../meta/files/restore-record.js'
 import { err, ok } from '../common/result.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { RpcHandler } from '../transport/api.js'

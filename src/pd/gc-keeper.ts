@@ -1,7 +1,7 @@
 import { shellWord } from '../common/shell.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { gcPauseText, isGcPause } from '../common/files/gc-pause.js'
+import { gcPauseText, isGcPause } from '../meta/files/gc-pause.js'
 import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'

@@ -1,4 +1,4 @@
-import { groupOf } from '../common/cluster/conditions.js'
+import { groupOf } from '../meta/conditions.js'
 import { findingMetrics } from './core/findings.js'
 import type { Leadership } from './leadership.js'
 

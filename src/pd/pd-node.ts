@@ -1,6 +1,6 @@
 import type { Env } from '../common/env.js'
-import type { Condition } from '../common/cluster/conditions.js'
-import type { Registry, RegistrySource } from '../common/cluster/registry.js'
+import type { Condition } from '../meta/conditions.js'
+import type { Registry, RegistrySource } from '../meta/registry.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'

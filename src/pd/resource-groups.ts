@@ -1,6 +1,6 @@
 /** The PD leader's view of TiDB's resource groups: their token buckets, and what stores and operators are told about them. */
-import { defaultGroupName } from '../common/cluster/resource-control.js'
-import type { BackgroundJobs, ResourceControl } from '../common/cluster/resource-control.js'
+import { defaultGroupName } from '../meta/resource-control.js'
+import type { BackgroundJobs, ResourceControl } from '../meta/resource-control.js'
 import type { RequestError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'

@@ -1,6 +1,6 @@
 import { stalledReplicasMax } from '../wire/messages.js'
 import type { HealthProblem, StoreHealth } from '../wire/messages.js'
-import { unexplainedStalls } from './core/store-verdict.js'
+import { unexplainedStalls } from './core/stores/store-verdict.js'
 
 /** The problems of a store with the condition `apply-stalled`: one for each replica that it lists, and one for the rest. */
 export function stalledReplicaProblems({ storeId, stats }: StoreHealth): HealthProblem[] {

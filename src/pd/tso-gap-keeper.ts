@@ -1,4 +1,4 @@
-import type { TsoGap } from '../common/cluster/tso-gaps.js'
+import type { TsoGap } from '../meta/tso-gaps.js'
 import { physicalOf } from '../common/ids.js'
 import type { StoreId } from '../common/ids.js'
 import { hasFeature } from '../wire/features.js'
@@ -12,7 +12,7 @@ interface GapPorts {
 }
 
 /**
- * Records the timestamps that a leadership skips at its start (common/cluster/tso-gaps.ts).
+ * Records the timestamps that a leadership skips at its start (meta/tso-gaps.ts).
  *
  * The first TSO window overwrites the old bound, so the gap is proposed before it, when nobody knows yet what has happened. A store whose
  * process has run since before the gap then proves that the cluster was not started from a copy, and the gap is withdrawn. So an outage of

@@ -1,6 +1,6 @@
 import type { PdClient } from '../pd/api.js'
 import type { RegionRoute } from '../wire/messages.js'
-import { StartupError } from './process/startup-error.js'
+import { StartupError } from '../runtime/process/startup-error.js'
 
 const checkMs = 20
 const featureChecksMax = 100

@@ -1,11 +1,11 @@
 import { StorageError } from '../common/errors.js'
-import type { Condition } from '../common/cluster/conditions.js'
+import type { Condition } from '../meta/conditions.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
-import type { IngestHistory } from '../common/files/ingest-history.js'
+import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { KeyRange } from '../common/keys/key-range.js'
-import type { LedSummary } from '../common/cluster/led-regions.js'
+import type { LedSummary } from '../meta/led-regions.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import type { RequestTrace } from '../common/metrics/request-trace.js'
 import { err } from '../common/result.js'
@@ -32,7 +32,7 @@ export type { FileUpload, PreparedIngest, StoreConfig, StoreIngests, Topology }
 
 /**
  * State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). The value of
- * `NoteIngest` is an `IngestNote` (common/files/ingest-history.ts), and it needs the feature `ingestHistory`.
+ * `NoteIngest` is an `IngestNote` (meta/files/ingest-history.ts), and it needs the feature `ingestHistory`.
  */
 export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18, NoteIngest: 19 } as const
 

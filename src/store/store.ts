@@ -1,7 +1,7 @@
 import { contain, failed } from '../common/containment.js'
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
-import type { IngestHistory } from '../common/files/ingest-history.js'
+import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'

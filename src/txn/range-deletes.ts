@@ -1,5 +1,5 @@
-import { overlaps } from '../common/files/ingest-history.js'
-import type { Span } from '../common/files/ingest-history.js'
+import { overlaps } from '../meta/files/ingest-history.js'
+import type { Span } from '../meta/files/ingest-history.js'
 import type { RegionId, Ts } from '../common/ids.js'
 import { afterKey } from '../common/keys/key-range.js'
 import type { KeyRead } from '../mvcc/prefetch.js'

@@ -1,4 +1,4 @@
-import type { Connection } from '../server/connection.js'
+import type { Connection } from '../client/connect/connection.js'
 import { engineKeyOfText, connectTo, transferTo, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import { checkRegister } from './linearizability/register.js'

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
-import type { Connection } from '../server/connection.js'
-import { hostOf, portOf } from '../server/network/advertise.js'
+import type { Connection } from '../client/connect/connection.js'
+import { hostOf, portOf } from '../runtime/network/advertise.js'
 import { leaderNode, storeIdOf } from './cluster-access.js'
 import type { HistoryRecorder } from './history.js'
 import { isAlive, isPaused } from './process-cluster.js'

@@ -1,7 +1,7 @@
 import { KarstError } from '../client/errors.js'
 import type { Change } from '../client/txn/watch-feed.js'
 import { fromUtf8 } from '../common/encoding/bytes.js'
-import type { Connection } from '../server/connection.js'
+import type { Connection } from '../client/connect/connection.js'
 import { sleep } from './waiting.js'
 
 const agoMs = 3_000

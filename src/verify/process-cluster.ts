@@ -4,7 +4,7 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync
 import { join } from 'node:path'
 import { addonPath } from '#first-use'
 import { programPath } from '#package'
-import { hostOf } from '../server/network/advertise.js'
+import { hostOf } from '../runtime/network/advertise.js'
 import { freePorts } from './free-ports.js'
 import type { Hosts } from './hosts.js'
 import { Relays } from './relays.js'

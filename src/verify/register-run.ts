@@ -1,4 +1,4 @@
-import type { Connection } from '../server/connection.js'
+import type { Connection } from '../client/connect/connection.js'
 import { connectTo, engineKeyOfText, replicas, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import type { HistoryLine } from './history.js'

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { ignore } from '../common/assert.js'
-import { hostOf, portOf } from '../server/network/advertise.js'
+import { hostOf, portOf } from '../runtime/network/advertise.js'
 
 /** The listeners and sockets of a set of TCP relays, which close together. */
 export class RelayPorts {

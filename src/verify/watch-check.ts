@@ -2,7 +2,7 @@ import type { Watch } from '../client/txn/watch.js'
 import type { Change } from '../client/txn/watch-feed.js'
 import { fromUtf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { Connection } from '../server/connection.js'
+import type { Connection } from '../client/connect/connection.js'
 import type { HistoryLine } from './history.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 

@@ -71,13 +71,13 @@ export interface BulkRequests extends IngestRequests {
     /** The rows are ascending, and no client uses their range, so the store takes no latches if it is empty. */
     readonly isRangeUnused?: boolean
   }
-  /** Writes versions from a log (common/files/replayed-rows.ts) at their own timestamps. It needs the GC pause. */
+  /** Writes versions from a log (meta/files/replayed-rows.ts) at their own timestamps. It needs the GC pause. */
   KvReplay: {
     readonly context: RequestContext
     readonly rows: PackedRows
     /** No transaction has used the keys since their range was destroyed, so the store reads nothing. */
     readonly isRangeUnused: boolean
-    /** The caller may resume under a later pause without sending these rows again (common/files/replayed-deletes.ts). */
+    /** The caller may resume under a later pause without sending these rows again (meta/files/replayed-deletes.ts). */
     readonly isResumable: boolean
   }
   /** Writes rows as RawExport returns them. */

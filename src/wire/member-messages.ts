@@ -1,6 +1,6 @@
 /** Messages about PD's own Raft group. schemas/pd_members.fbs describes each field. */
 import type { StoreId } from '../common/ids.js'
-import type { ReportedCondition } from '../common/cluster/conditions.js'
+import type { ReportedCondition } from '../meta/conditions.js'
 
 export interface Member {
   readonly name: string

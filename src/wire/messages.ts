@@ -3,9 +3,9 @@
  * byte fields of a decoded message are views into the received frame, which the receiver owns.
  */
 import type { ServerError } from '../common/errors.js'
-import type { ReportedCondition } from '../common/cluster/conditions.js'
+import type { ReportedCondition } from '../meta/conditions.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
-import type { LedSummary } from '../common/cluster/led-regions.js'
+import type { LedSummary } from '../meta/led-regions.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import type { Epoch, PeerRef, Region } from '../common/cluster/region.js'
 import type { Result } from '../common/result.js'
@@ -19,7 +19,7 @@ import type { QueryRequests, QueryResponses } from './query-messages.js'
 import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-messages.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
-import type { ResourceControl } from '../common/cluster/resource-control.js'
+import type { ResourceControl } from '../meta/resource-control.js'
 import type { LogBackupRequests, LogBackupResponses } from './log-backup-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
 import type { InconsistentReplica, MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
@@ -166,7 +166,7 @@ export interface RegionBeat {
   readonly requestsPerSecond: number
 }
 
-/** A count and a digest of the regions that a store leads (common/cluster/led-regions.ts). */
+/** A count and a digest of the regions that a store leads (meta/led-regions.ts). */
 export interface LedRegions extends LedSummary {
   readonly storeId: StoreId
 }
@@ -476,7 +476,7 @@ interface NarrowedResponses
     readonly hasLogTask?: boolean | undefined
     /** A log backup task has ended or was lost, and no operator has acted on that yet. */
     readonly hasEndedLogTask?: boolean | undefined
-    /** Times whose timestamps this history of the cluster has skipped (common/cluster/tso-gaps.ts): from, to, from, to … */
+    /** Times whose timestamps this history of the cluster has skipped (meta/tso-gaps.ts): from, to, from, to … */
     readonly tsoGapsMs?: readonly number[] | undefined
     /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
     readonly rewoundMs?: number | undefined
@@ -485,7 +485,7 @@ interface NarrowedResponses
     /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
     readonly historySinceMs?: number | undefined
     readonly position?: PdPosition | undefined
-    /** An update for the store's copy of the registry (common/cluster/registry.ts). Absent: the copy is current. */
+    /** An update for the store's copy of the registry (meta/registry.ts). Absent: the copy is current. */
     readonly registry?: Uint8Array | undefined
     /** Some store has reported transactional data in the V1 key view. */
     readonly hasV1Transactions?: boolean

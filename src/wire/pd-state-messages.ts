@@ -12,7 +12,7 @@ export interface GcBarrier {
   readonly unmovedMs?: number | undefined
 }
 
-/** A point in PD's history (pd/core/epoch-history.ts). */
+/** A point in PD's history (pd/core/regions/epoch-history.ts). */
 export interface PdPosition {
   readonly generation: number
   /** The number of a PD leadership, and the random token that it drew. */

@@ -35,7 +35,7 @@ const any = <Request>(request: Request): Request => request
 
 /**
  * All keys, the primary and the secondaries among them, are in one granted keyspace. Another tenant of that keyspace can then resolve
- * the locks. A request without keys acts on its region, which the store confines to one keyspace (server/store/tenant-regions.ts).
+ * the locks. A request without keys acts on its region, which the store confines to one keyspace (tenancy/store/tenant-regions.ts).
  */
 const keysOf =
   (mode: KeyMode) =>
@@ -206,7 +206,7 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
   Tso: { admit: any },
   Ping: { admit: any },
   GetGcStatus: { admit: any, show: shownGc },
-  // PD limits the age of the barrier, whichever protocol sets it (server/pd/tenant-gc.ts).
+  // PD limits the age of the barrier, whichever protocol sets it (tenancy/pd/tenant-gc.ts).
   SetGcBarrier: { admit: any, show: shownGc },
 
   // These return records as they are stored, with whatever keys a lock names.

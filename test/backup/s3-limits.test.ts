@@ -1,7 +1,7 @@
 /** The time limits of a store's S3 requests, in virtual time that the server advances. */
 import { mock } from 'node:test'
 import t from 'tap'
-import { storeStorages } from '../../src/server/external/store-storages.js'
+import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()

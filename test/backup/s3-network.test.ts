@@ -11,8 +11,8 @@ import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { proxyFor } from '../../src/backup/storage/proxies.js'
-import { storeStorages } from '../../src/server/external/store-storages.js'
-import { TestAuthority } from '../../src/server/network/test-authority.js'
+import { storeStorages } from '../../src/backup/external/store-storages.js'
+import { TestAuthority } from '../../src/security/test-authority.js'
 import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()

@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
-import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 const portFlags = ['s3', 'master', 'volume', 'filer'].flatMap(part => [`-${part}.port`, `-${part}.port.grpc`])

@@ -14,7 +14,7 @@ import { regionBytes, scale } from '../../bench/shape/scale.js'
 import type { Ts } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openStoreOnDisk } from '../../src/server/data/storage.js'
+import { openStoreOnDisk } from '../../src/datadir/storage.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 const mib = 2 ** 20

@@ -3,8 +3,8 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { createClusterSecretFile } from '../../src/server/network/cluster-secret.js'
-import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { createClusterSecretFile } from '../../src/security/cluster-secret.js'
+import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { folder, karst, serve } from './kit.js'
 
 t.test('ctl reads from anywhere, and changes with the cluster secret', async t => {

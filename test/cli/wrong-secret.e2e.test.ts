@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import t from 'tap'
-import { createClusterSecretFile } from '../../src/server/network/cluster-secret.js'
+import { createClusterSecretFile } from '../../src/security/cluster-secret.js'
 import { sleep } from '../../src/verify/waiting.js'
 import { folder, karst, serve } from './kit.js'
 import type { Service } from './kit.js'

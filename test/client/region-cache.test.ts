@@ -3,7 +3,7 @@ import { compareBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import { epochIsStale, regionContains, regionsOverlap, sameEpoch } from '../../src/common/cluster/region.js'
 import type { Region } from '../../src/common/cluster/region.js'
-import { RegionCache, Route } from '../../src/client/region-cache.js'
+import { RegionCache, Route } from '../../src/client/routing/region-cache.js'
 import { fc } from '../fast-check.js'
 import { makeRegion } from './kit.js'
 

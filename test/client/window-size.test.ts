@@ -1,5 +1,5 @@
 import t from 'tap'
-import { WindowSize } from '../../src/client/window-size.js'
+import { WindowSize } from '../../src/client/flow/window-size.js'
 
 t.test('a delay that the smallest window does not shorten stops limiting a few callers', async t => {
   const [callers, tookMs, targetMs] = [12, 1_500, 250]

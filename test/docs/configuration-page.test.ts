@@ -1,15 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import type { Field, Schema, Value } from '../../src/server/config/fields.js'
-import { written } from '../../src/server/config/load.js'
-import { nodeFields, nodeSchema } from '../../src/server/config/node-schema.js'
-import { pdSchema } from '../../src/server/config/pd-schema.js'
-import { runtimeFields } from '../../src/server/config/runtime-keys.js'
-import { storeSchema } from '../../src/server/config/store-schema.js'
+import type { Field, Schema, Value } from '../../src/config/fields.js'
+import { written } from '../../src/config/load.js'
+import { nodeFields, nodeSchema } from '../../src/config/node-schema.js'
+import { pdSchema } from '../../src/config/pd-schema.js'
+import { runtimeFields } from '../../src/config/runtime-keys.js'
+import { storeSchema } from '../../src/config/store-schema.js'
 
 const pagePath = new URL('../../../docs/configuration.md', import.meta.url)
 const rewriteCommand = 'npm test -- docs/configuration-page --rewrite'
-const marker = `<!-- Generated from here on, from src/server/config: ${rewriteCommand} -->`
+const marker = `<!-- Generated from here on, from src/config: ${rewriteCommand} -->`
 
 const code = (text: string): string => (text === '' ? '' : `\`${text}\``)
 

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import type { Role } from '../../src/common/roles.js'
 import { methodRows } from '../../src/gateway/methods.js'
-import { pageRoutes, pdRoutes } from '../../src/server/http/routes.js'
+import { pageRoutes, pdRoutes } from '../../src/http/routes.js'
 import { requestRows } from '../../src/wire/requests.js'
 import { markdownTable } from './markdown.js'
 

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { conditionKinds, conditionTable } from '../../src/common/cluster/conditions.js'
+import { conditionKinds, conditionTable } from '../../src/meta/conditions.js'
 import { markdownTable } from './markdown.js'
 
 const path = new URL('../../../docs/operations.md', import.meta.url)

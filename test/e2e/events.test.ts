@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { packageRoot } from '#package'
 import t from 'tap'
 import { repeat } from '../../bench/dashboard/browser.js'
-import { storeEventOf } from '../../src/server/events/log-events.js'
+import { storeEventOf } from '../../src/health/events/log-events.js'
 import { karst, karstUntil } from '../cli/kit.js'
 import { NodeCluster } from './node-kit.js'
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Connection } from '../../src/server/connection.js'
+import type { Connection } from '../../src/client/connect/connection.js'
 import { connectTo, peersOn, waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
 import { isAlive, ProcessCluster } from '../../src/verify/process-cluster.js'
 import type { NodeProcess, ProcessClusterOptions } from '../../src/verify/process-cluster.js'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { startCluster } from '../../src/server/cluster.js'
-import type { Connection } from '../../src/server/connection.js'
+import type { Connection } from '../../src/client/connect/connection.js'
 import { connectTo } from '../../src/verify/cluster-access.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import { karstProcess } from '../cli/kit.js'

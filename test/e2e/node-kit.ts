@@ -1,8 +1,8 @@
 /** PD and `karst node` commands as real processes, in a folder of their own. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Connection } from '../../src/server/connection.js'
-import type { StoreSummary } from '../../src/server/node/node-pages.js'
+import type { Connection } from '../../src/client/connect/connection.js'
+import type { StoreSummary } from '../../src/supervisor/node-pages.js'
 import { connectTo } from '../../src/verify/cluster-access.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { waitFor } from '../../src/verify/waiting.js'

@@ -1,8 +1,8 @@
 /** A host as the Debian package sets it up, under a temporary root and on free ports. Nodes run the `ExecStart` lines of their units. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import type { Test } from 'tap'
-import { createClusterSecretFile } from '../../src/server/network/cluster-secret.js'
-import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { createClusterSecretFile } from '../../src/security/cluster-secret.js'
+import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import type { Run } from '../cli/cli-session.js'

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { connectionLimits, grpcConnectionsMax } from '../../src/server/process/open-files.js'
+import { connectionLimits, grpcConnectionsMax } from '../../src/runtime/process/open-files.js'
 import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
 import { temporaryFolder } from './helpers.js'
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { logBackupStatus } from '../../src/backup/history-check.js'
 import { ts as toTs } from '../../src/common/ids.js'
-import type { TidbProcess } from '../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { scalar } from '../compat/tidb/kit.js'
 import type { Sql } from '../compat/tidb/kit.js'

@@ -1,6 +1,6 @@
 /** A ledger's bank as tables of TiDB. */
 import assert from 'node:assert/strict'
-import type { TidbProcess } from '../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { connectSql, rows, scalar } from '../compat/tidb/kit.js'
 import type { Sql } from '../compat/tidb/kit.js'
 import { documentBytes, documentOf, openingBalance, receiptsKept } from './ledger.js'

@@ -9,7 +9,7 @@ import { openBackend } from '../../src/gateway/backup/locations.js'
 import type { S3, StorageBackend } from '../../src/kvproto/generated/backup.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../src/kvproto/proto-codec.js'
-import { storeStorages } from '../../src/server/external/store-storages.js'
+import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { isolateProcess } from '../backup/s3-server.js'
 
 isolateProcess()

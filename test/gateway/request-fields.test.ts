@@ -9,8 +9,8 @@ import type { AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import protobuf from 'protobufjs/light.js'
 import t from 'tap'
-import { defaultKeyspace } from '../../src/common/cluster/keyspaces.js'
-import { Registry } from '../../src/common/cluster/registry.js'
+import { defaultKeyspace } from '../../src/meta/keyspaces.js'
+import { Registry } from '../../src/meta/registry.js'
 import type { KarstClient } from '../../src/client/client.js'
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
@@ -403,7 +403,7 @@ t.test(
         if (name.includes('Coprocessor')) continue
         // These need a sequence of requests: etcd/members.test.ts and the ingest tests send them.
         if (['etcdserverpb.Watch', 'import_sstpb.ImportSST'].includes(service)) continue
-        // A node adds this service, and server/diagnostics.test.ts sends its requests.
+        // A node adds this service, and health/diagnostics.test.ts sends its requests.
         if (service === 'diagnosticspb.Diagnostics') continue
         // This one needs a running task, and logbackup/commands.test.ts sends its requests.
         if (service === 'logbackup.LogBackup') continue

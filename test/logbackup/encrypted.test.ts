@@ -22,8 +22,8 @@ import { isolateProcess } from '../backup/s3-server.js'
 import { folder, karst, karstUntil } from '../cli/kit.js'
 import { bytes, EtcdClient } from '../gateway/etcd/etcd-client.js'
 import { GrpcClient } from '../gateway/grpc-client.js'
-import { filesIn, filesWith, newKeyFile } from '../server/encryption/kit.js'
-import { startKms } from '../server/encryption/kms-server.js'
+import { filesIn, filesWith, newKeyFile } from '../security/encryption/kit.js'
+import { startKms } from '../security/encryption/kms-server.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()

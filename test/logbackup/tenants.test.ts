@@ -1,8 +1,8 @@
 /** One log serves all keyspaces, so no transaction of a tenant may stop it, or commit where it has passed. */
 import t from 'tap'
 import type { Test } from 'tap'
-import { grantChange } from '../../src/common/cluster/grants.js'
-import { guardChange } from '../../src/common/cluster/guards.js'
+import { grantChange } from '../../src/meta/grants.js'
+import { guardChange } from '../../src/meta/guards.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { isRegionError } from '../../src/common/errors.js'
 import type { ServerError } from '../../src/common/errors.js'

@@ -5,16 +5,11 @@ import { RegistryRestore } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { findKeyspace } from '../../src/client/keyspace-names.js'
-import {
-  defaultKeyspace,
-  keyspaceChange,
-  keyspaceRanges,
-  keyspacesOverlapping,
-} from '../../src/common/cluster/keyspaces.js'
-import { grantChange } from '../../src/common/cluster/grants.js'
-import { Registry } from '../../src/common/cluster/registry.js'
-import type { RegistryChange } from '../../src/common/cluster/registry.js'
-import type { KeyspaceState } from '../../src/common/cluster/keyspaces.js'
+import { defaultKeyspace, keyspaceChange, keyspaceRanges, keyspacesOverlapping } from '../../src/meta/keyspaces.js'
+import { grantChange } from '../../src/meta/grants.js'
+import { Registry } from '../../src/meta/registry.js'
+import type { RegistryChange } from '../../src/meta/registry.js'
+import type { KeyspaceState } from '../../src/meta/keyspaces.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { allEvents } from '../../src/dashboard/history.js'

@@ -1,7 +1,7 @@
 /** What PD makes of the beats of stores. */
 import t from 'tap'
 import { storeId } from '../../src/common/ids.js'
-import { StoreLiveness } from '../../src/pd/core/store-liveness.js'
+import { StoreLiveness } from '../../src/pd/core/stores/store-liveness.js'
 import type { StoreStats } from '../../src/wire/messages.js'
 
 t.test('one delayed heartbeat does not indicate clock skew; three that agree do', t => {

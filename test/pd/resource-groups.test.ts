@@ -1,6 +1,6 @@
 /** What PD's leader grants, reports and sends to the stores, in new and in upgraded clusters. */
 import t from 'tap'
-import { isBackground, noResourceControl, weightOf } from '../../src/common/cluster/resource-control.js'
+import { isBackground, noResourceControl, weightOf } from '../../src/meta/resource-control.js'
 import { settingsIn } from '../../src/kvproto/group-settings.js'
 import { defaultGroup, groupCodec } from '../../src/kvproto/resource-groups.js'
 import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'

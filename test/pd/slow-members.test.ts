@@ -1,6 +1,6 @@
 // All PD members slow down together. The leader must stay and serve, and an election must still end.
 import type { Slowdown } from '../../src/sim/cluster/plan.js'
-import { slowAll } from '../../src/sim/cluster/slowdown.js'
+import { slowAll } from '../../src/sim/cluster/faults/slowdown.js'
 import { isLong } from '../long.js'
 import { DegradedPd } from './degraded-kit.js'
 

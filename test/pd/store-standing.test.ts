@@ -1,10 +1,10 @@
 /** The part of the verdict that the checkers read. */
 import t from 'tap'
 import { defaultPdConfig } from '../../src/pd/config.js'
-import { RegionRecord } from '../../src/pd/core/region-record.js'
+import { RegionRecord } from '../../src/pd/core/regions/region-record.js'
 import { checkReplicas } from '../../src/pd/core/replica-checker.js'
-import { standingOf } from '../../src/pd/core/store-verdict.js'
-import type { Standing } from '../../src/pd/core/store-verdict.js'
+import { standingOf } from '../../src/pd/core/stores/store-verdict.js'
+import type { Standing } from '../../src/pd/core/stores/store-verdict.js'
 import { beat, peer, store } from './samples.js'
 import { storeAt, storesOf } from './scheduling/rules-model.js'
 

@@ -1,13 +1,13 @@
-/** Today's `karst cluster` manages a cluster that a release has deployed. The hosts are those of ../cli/cluster/model.ts. */
+/** Today's `karst cluster` manages a cluster that a release has deployed. The hosts are those of ../deploy/model.ts. */
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
-import { ClusterFolder } from '../../src/cli/cluster/folder.js'
-import { configPathOf, hostPaths } from '../../src/cli/cluster/layout.js'
-import { deploy, renewCertificates, restart, status, upgrade } from '../../src/cli/cluster/operations.js'
-import { Model, release as packageOf } from '../cli/cluster/model.js'
+import { ClusterFolder } from '../../src/deploy/folder.js'
+import { configPathOf, hostPaths } from '../../src/deploy/layout.js'
+import { deploy, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
+import { Model, release as packageOf } from '../deploy/model.js'
 import { folder } from '../cli/kit.js'
 import { unpack } from './archive.js'
 import type { RecordedHosts } from './data-cluster.js'

@@ -35,7 +35,7 @@ export async function writeTidbDatabase(
   folder: string,
   phase: Phase,
 ): Promise<Map<number, number>> {
-  const { TidbProcess, tidbProgram } = await import('../../src/server/tidb/tidb-process.js')
+  const { TidbProcess, tidbProgram } = await import('../../src/supervisor/tidb-process.js')
   const { connectSql, scalar } = await import('../compat/tidb/kit.js')
   mkdirSync(folder, { recursive: true })
   // A region for each system table would only make the recording larger.

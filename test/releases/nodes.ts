@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karstProcess, serve } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'

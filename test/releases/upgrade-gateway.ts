@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
+import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
 import { OpenEndpoint } from '../gateway/open-endpoint.js'

@@ -14,7 +14,7 @@ import {
 } from '../../src/index.js'
 import type { Cluster, ClusterOptions, KarstClient } from '../../src/index.js'
 import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
-import type { Connection } from '../../src/server/connection.js'
+import type { Connection } from '../../src/client/connect/connection.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { RegionRoute, RequestContext, RpcName, Requests, Responses } from '../../src/wire/messages.js'
 import { isLong } from '../long.js'

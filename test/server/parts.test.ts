@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
-import { Closers } from '../../src/server/process/closers.js'
-import { createFailpoints, parseFailpoint } from '../../src/server/process/failpoints.js'
-import { createLog, formatLine } from '../../src/server/process/logging.js'
-import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
-import { RealEnv } from '../../src/server/process/real-env.js'
+import { Closers } from '../../src/runtime/process/closers.js'
+import { createFailpoints, parseFailpoint } from '../../src/runtime/process/failpoints.js'
+import { createLog, formatLine } from '../../src/runtime/process/logging.js'
+import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
+import { RealEnv } from '../../src/runtime/process/real-env.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
@@ -178,7 +178,7 @@ t.test('preferred ports are used if they are free, and no port is returned twice
 t.test('reserved ports are not given to another process, nor twice to this one', async t => {
   const some = (): Promise<number[]> => loopbackPorts(new Array<number>(200).fill(0))
   const own = [...(await some()), ...(await some())]
-  const program = `import { loopbackPorts } from '${new URL('../../src/server/network/loopback-ports.js', import.meta.url).href}'
+  const program = `import { loopbackPorts } from '${new URL('../../src/runtime/network/loopback-ports.js', import.meta.url).href}'
     for (let at = 0; at < 50; at++) console.log((await loopbackPorts(new Array(100).fill(0))).join('\\n'))`
   const theirs = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' })
     .trim()

@@ -1,7 +1,7 @@
 // The parts of the liveness phase: the choice of the healthy machines, and the slow event loop.
 import t from 'tap'
 import type { PeerRole } from '../../src/common/cluster/region.js'
-import type { Machine } from '../../src/sim/cluster/degradations.js'
+import type { Machine } from '../../src/sim/cluster/faults/degradations.js'
 import { holdsQuorums } from '../../src/sim/cluster/healthy-part.js'
 import { drawPlan } from '../../src/sim/cluster/run.js'
 import { degradations } from '../../src/sim/cluster/plan.js'

@@ -1,8 +1,8 @@
 /** A store that shares its node and its disk with others. */
 import t from 'tap'
 import { storeId } from '../../src/common/ids.js'
-import { nodeLabel } from '../../src/common/cluster/nodes.js'
-import { withinCapacity, withShare } from '../../src/server/store/capacity.js'
+import { nodeLabel } from '../../src/meta/nodes.js'
+import { withinCapacity, withShare } from '../../src/datadir/capacity.js'
 import { StoreTopology } from '../../src/server/store/store-topology.js'
 import { DiskWatch } from '../../src/store/health/disk-watch.js'
 import { PeerPaths } from '../../src/transport/peers/peer-paths.js'

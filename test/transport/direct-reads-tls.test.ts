@@ -1,7 +1,7 @@
 /** `readDirectly` under TLS. */
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { TestAuthority } from '../../src/server/network/test-authority.js'
+import { TestAuthority } from '../../src/security/test-authority.js'
 import { checkDirectReads } from './direct-reads-check.js'
 
 const files = new TestAuthority(t.testdir()).create().issue('node')

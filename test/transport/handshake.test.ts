@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto'
 import t from 'tap'
 import { err } from '../../src/common/result.js'
-import { clusterSecretOf } from '../../src/server/network/cluster-secret.js'
+import { clusterSecretOf } from '../../src/security/cluster-secret.js'
 import { AcceptorHandshake, DiallerHandshake, helloMismatch, nonceBytes } from '../../src/transport/auth/handshake.js'
 import { createRaftLinks } from '../../src/transport/peers/raft-links.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'

@@ -16,8 +16,8 @@ import {
   joinedHistory,
   noIngests,
   withNote,
-} from '../../src/common/files/ingest-history.js'
-import type { IngestHistory } from '../../src/common/files/ingest-history.js'
+} from '../../src/meta/files/ingest-history.js'
+import type { IngestHistory } from '../../src/meta/files/ingest-history.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { fc } from '../fast-check.js'
 

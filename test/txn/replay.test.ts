@@ -4,15 +4,15 @@ import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { Row } from '../../src/common/encoding/rows.js'
-import { gcPauseBarrier, gcPauseOwners } from '../../src/common/files/gc-pause.js'
+import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
 import {
   decodeIngestHistory,
   encodeIngestHistory,
   joinedHistory,
   noIngests,
   withNote,
-} from '../../src/common/files/ingest-history.js'
-import { replayedRow, ReplayKind } from '../../src/common/files/replayed-rows.js'
+} from '../../src/meta/files/ingest-history.js'
+import { replayedRow, ReplayKind } from '../../src/meta/files/replayed-rows.js'
 import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'

@@ -3,7 +3,7 @@
  * backup of this cluster from one of a copy of it, which has the same id and must not become a base. And the location then shows that
  * it should have that log, even when all of the log's files are gone.
  */
-import type { StorageLocation } from '../../common/files/external-storage.js'
+import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { logCodec } from '../../engine/log-codec.js'

@@ -11,7 +11,7 @@ import {
   S3ServiceException,
 } from '@aws-sdk/client-s3'
 import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
-import type { ByteRange } from '../../common/files/external-storage.js'
+import type { ByteRange } from '../../meta/files/external-storage.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
 import { openClient } from './s3-client.js'

@@ -1,7 +1,7 @@
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { EncryptedStorage } from '../../backup/storage/encrypted.js'
-import { MasterKeyError, readKeyFile } from '../../server/encryption/master-key.js'
+import { MasterKeyError, readKeyFile } from '../../security/encryption/master-key.js'
 import { usageError } from '../output.js'
 
 /** Applies `--key-file`, if it is given. */

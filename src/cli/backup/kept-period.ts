@@ -1,6 +1,6 @@
 /** The period of `prune --keep`. `6m` is six minutes, which a user who meant months must find out before anything is deleted. */
 import { InvalidArgumentError } from 'commander'
-import { describeDuration, parseDurationMs } from '../../server/config/units.js'
+import { describeDuration, parseDurationMs } from '../../config/units.js'
 import { isConfirmed } from '../confirm.js'
 import { CommandError, exitCodes, printNote } from '../output.js'
 

@@ -4,7 +4,7 @@ import type { WantedPoint } from '../../backup/log/intervals.js'
 import { composeTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
-import { parseDurationMs } from '../../server/config/units.js'
+import { parseDurationMs } from '../../config/units.js'
 
 export interface TypedPoint {
   readonly wanted: WantedPoint

@@ -2,9 +2,9 @@
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import { BackupError } from '../../backup/errors.js'
 import { ignore } from '../../common/assert.js'
-import { error, eventOf, info } from '../../server/events/draft.js'
-import type { Draft } from '../../server/events/draft.js'
-import { plainEnv as env } from '../../server/events/reporter.js'
+import { error, eventOf, info } from '../../health/events/draft.js'
+import type { Draft } from '../../health/events/draft.js'
+import { plainEnv as env } from '../../health/events/reporter.js'
 import { withLink } from './link.js'
 import type { LinkOptions } from './link.js'
 

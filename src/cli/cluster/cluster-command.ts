@@ -4,8 +4,8 @@ import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
 import { integerOption } from '../arguments.js'
 import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
-import { readPackage } from './debian-package.js'
-import { ClusterFolder, createFolder, topologyPath } from './folder.js'
+import { readPackage } from '../../deploy/debian-package.js'
+import { ClusterFolder, createFolder, topologyPath } from '../../deploy/folder.js'
 import {
   deploy,
   reload,
@@ -17,8 +17,8 @@ import {
   status,
   stop,
   upgrade,
-} from './operations.js'
-import { registerResetPassword } from './services/reset-password-command.js'
+} from '../../deploy/operations.js'
+import { registerResetPassword } from './reset-password-command.js'
 import { change, dashboardOf, defaultFolder, hostArgument, subcommandsOf, worldOf } from './subcommand.js'
 import type { ChangeOptions, Options } from './subcommand.js'
 import { registerTrustCommands } from './trust-command.js'

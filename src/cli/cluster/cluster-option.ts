@@ -1,8 +1,8 @@
 /** `--cluster DIR` of the commands that connect to a cluster. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { tlsVariables } from '../../server/network/command-tls.js'
-import { ports, withPort } from './layout.js'
+import { tlsVariables } from '../../security/command-tls.js'
+import { ports, withPort } from '../../deploy/layout.js'
 
 export const clusterVariable = 'KARST_CLUSTER'
 const connectingCommands = ['kv', 'ctl', 'backup', 'top']
@@ -18,7 +18,7 @@ export function addClusterOption(command: Command): void {
   command.hook('preAction', async () => {
     const { cluster: folder = '' } = command.optsWithGlobals<{ readonly cluster?: string }>()
     if (folder === '') return
-    const { addressesOf, adminFiles, mustState, secretPath } = await import('./state.js')
+    const { addressesOf, adminFiles, mustState, secretPath } = await import('../../deploy/state.js')
     const state = mustState(folder)
     const supply = (name: string, value: unknown): void => {
       if (command.getOptionValueSource(name) !== 'cli') command.setOptionValue(name, value)

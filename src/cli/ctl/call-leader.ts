@@ -1,6 +1,6 @@
 import { errorText } from '../../common/error-text.js'
 import { peerId } from '../../common/ids.js'
-import type { Connection } from '../../server/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../../wire/messages.js'
 import { CommandError } from '../output.js'
 import { pause, timeLeftMs } from '../time-limit.js'

@@ -1,7 +1,7 @@
 /** `karst ctl`: registers the subcommands that inspect and manage a cluster. */
 import type { Command } from 'commander'
 import { physicalOf, storeId } from '../../common/ids.js'
-import { diskLabel } from '../../common/cluster/nodes.js'
+import { diskLabel } from '../../meta/nodes.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { addressesOption, durationOption } from '../arguments.js'
 import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'

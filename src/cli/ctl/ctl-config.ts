@@ -2,7 +2,7 @@
 import { Argument } from 'commander'
 import type { Command } from 'commander'
 import { errorText } from '../../common/error-text.js'
-import type { Connection } from '../../server/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import { CommandError, exitCodes, printJson, printLine, printTable, safe, usageError } from '../output.js'

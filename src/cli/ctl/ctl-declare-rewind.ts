@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { declareRewind } from '../../server/pd/declare-rewind.js'
-import { RecoveryRefusedError } from '../../server/pd/unsafe-recovery.js'
+import { declareRewind } from '../../recovery/declare-rewind.js'
+import { RecoveryRefusedError } from '../../recovery/unsafe-recovery.js'
 import { CommandError, printJson, printLine } from '../output.js'
 import { pause } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'

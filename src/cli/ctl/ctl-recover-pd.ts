@@ -1,18 +1,18 @@
 import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { Command } from 'commander'
-import { keyspacesOf } from '../../common/cluster/keyspaces.js'
+import { keyspacesOf } from '../../meta/keyspaces.js'
 import { shellWord } from '../../common/shell.js'
 import type { Rebuild } from '../../pd/core/rebuild.js'
-import type { PdSettings } from '../../server/config/pd-schema.js'
-import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
-import type { Surveyed } from '../../server/pd/pd-rebuild.js'
-import { inheritOwner } from '../../server/data/folder-owner.js'
-import type { LogStorage } from '../../server/data/storage.js'
+import type { PdSettings } from '../../config/pd-schema.js'
+import { pdSchema, pdSettings } from '../../config/pd-schema.js'
+import type { Surveyed } from '../../recovery/pd-rebuild.js'
+import { inheritOwner } from '../../runtime/files/folder-owner.js'
+import type { LogStorage } from '../../datadir/storage.js'
 import { addressesOption } from '../arguments.js'
-import { tlsSettings } from '../../server/config/security-fields.js'
-import type { TlsSettings } from '../../server/config/security-fields.js'
-import { commandTls } from '../../server/network/command-tls.js'
+import { tlsSettings } from '../../config/security-fields.js'
+import type { TlsSettings } from '../../config/security-fields.js'
+import { commandTls } from '../../security/command-tls.js'
 import { addNodeOptions, readNodeOptions } from '../node/node-options.js'
 import type { NodeOptions } from '../node/node-options.js'
 import { CommandError, exitCodes, printJson, printLine, usageError } from '../output.js'
@@ -71,7 +71,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
   // Loaded here because they bring all of PD, which no other ctl command needs.
   const { membersOf } = await import('../../server/pd/pd-member.js')
   const { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } = await import(
-    '../../server/pd/pd-rebuild.js'
+    '../../recovery/pd-rebuild.js'
   )
   const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
   const surveyCluster = async (
@@ -89,7 +89,7 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
     const isDone = options.yes === true || options.force === true
     if (!isDone) return print(settings, found, rebuild, options)
     mustBeSure(rebuild, options)
-    const { openLogOnDisk } = await import('../../server/data/storage.js')
+    const { openLogOnDisk } = await import('../../datadir/storage.js')
     const setOwner = inheritOwner(settings.dataDir)
     const storage = await openLogOnDisk('pd', settings.dataDir, { encryption: settings.encryption })
     try {

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { userKey } from '../../client/txn/errors.js'
 import { toHex } from '../../common/encoding/bytes.js'
-import type { Connection } from '../../server/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
 import type { Requests, StoreMeta } from '../../wire/messages.js'
 import { slowKeptMs, slowRequestsMax, worstOf } from '../../wire/latency-messages.js'
 import type { SlowRequest } from '../../wire/latency-messages.js'

@@ -1,8 +1,8 @@
 /** Reads the input of `ctl placement set`, and converts the formats of pd-ctl and `placement show --json` to the one that PD accepts. */
 import { isObject } from '../../common/encoding/json.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
-import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../server/data/text-file.js'
-import type { TextLine } from '../../server/data/text-file.js'
+import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../runtime/files/text-file.js'
+import type { TextLine } from '../../runtime/files/text-file.js'
 import { CommandError, usageError } from '../output.js'
 
 /** Whether the text is invalid JSON regardless of what follows it. */

@@ -1,8 +1,8 @@
 /** `karst node`: runs the stores of one host. */
 import type { Command } from 'commander'
-import type { LiveConfig } from '../../server/config/live.js'
-import { nodeSchema } from '../../server/config/node-schema.js'
-import type { Supervisor } from '../../server/node/supervisor.js'
+import type { LiveConfig } from '../../config/live.js'
+import { nodeSchema } from '../../config/node-schema.js'
+import type { Supervisor } from '../../supervisor/supervisor.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { reportFailure } from '../failures.js'
@@ -39,9 +39,9 @@ export function register(program: Command): void {
 async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
   const [{ runNode }, { Supervisor }, { createLog }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
-    import('../../server/node/supervisor.js'),
-    import('../../server/process/logging.js'),
-    import('../../server/network/cluster-secret.js'),
+    import('../../supervisor/supervisor.js'),
+    import('../../runtime/process/logging.js'),
+    import('../../security/cluster-secret.js'),
   ])
   const secret = openClusterSecret(config.values.text('security.cluster-secret-file'))
   const log = createLog(config.log)

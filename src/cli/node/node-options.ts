@@ -2,12 +2,12 @@ import { existsSync } from 'node:fs'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { nearest } from '../../common/did-you-mean.js'
-import type { Field, Schema, Value } from '../../server/config/fields.js'
-import { LiveConfig } from '../../server/config/live.js'
-import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../server/config/load.js'
-import type { ConfigInput, ConfigMistake, ConfigValues } from '../../server/config/load.js'
-import { tlsSettings } from '../../server/config/security-fields.js'
-import { readLines, TextFileError } from '../../server/data/text-file.js'
+import type { Field, Schema, Value } from '../../config/fields.js'
+import { LiveConfig } from '../../config/live.js'
+import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../config/load.js'
+import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load.js'
+import { tlsSettings } from '../../config/security-fields.js'
+import { readLines, TextFileError } from '../../runtime/files/text-file.js'
 import { CommandError, exitCodes, printJson, printLine, printNote } from '../output.js'
 
 export interface NodeOptions {
@@ -158,7 +158,7 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
 async function checkTls(values: ConfigValues): Promise<readonly string[]> {
   const tls = tlsSettings(values)
   if (tls === undefined) return []
-  const { checkTlsFiles } = await import('../../server/network/node-certificate.js')
+  const { checkTlsFiles } = await import('../../security/node-certificate.js')
   const { mistake, warnings } = await checkTlsFiles(tls)
   if (mistake !== undefined) throw mistakesError([{ where: 'security', text: mistake }])
   return warnings
@@ -182,7 +182,7 @@ async function readConfigFiles(
   mistakes: ConfigMistake[],
 ): Promise<NonNullable<ConfigInput['files']>> {
   if (paths.length === 0) return []
-  const { readTomlLines } = await import('../../server/config/toml.js')
+  const { readTomlLines } = await import('../../config/toml.js')
   return paths.flatMap(path => {
     try {
       return [{ path, toml: readTomlLines(readLines(path)) }]

@@ -1,9 +1,9 @@
 /** `karst pd`: runs one PD member. */
 import type { Command } from 'commander'
-import type { LiveConfig } from '../../server/config/live.js'
-import type { ConfigValues } from '../../server/config/load.js'
-import { pdSchema, pdSettings } from '../../server/config/pd-schema.js'
-import { tlsSettings } from '../../server/config/security-fields.js'
+import type { LiveConfig } from '../../config/live.js'
+import type { ConfigValues } from '../../config/load.js'
+import { pdSchema, pdSettings } from '../../config/pd-schema.js'
+import { tlsSettings } from '../../config/security-fields.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { printJson } from '../output.js'
@@ -43,15 +43,15 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
     import('../../server/pd/pd-member.js'),
-    import('../../server/process/logging.js'),
-    import('../../server/data/storage.js'),
-    import('../../server/network/cluster-secret.js'),
+    import('../../runtime/process/logging.js'),
+    import('../../datadir/storage.js'),
+    import('../../security/cluster-secret.js'),
     import('../../engine/native-raft-log.js'),
   ])
   const settings = pdSettings(values)
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
-  await (await import('../../server/data/space-wait.js')).waitForSpace(settings.name, settings.dataDir)
+  await (await import('../../runtime/files/space-wait.js')).waitForSpace(settings.name, settings.dataDir)
   const log = createLog(config.log)
   for (const text of values.warnings) log(settings.name, 'warn', 'config.warning', { text })
   return await runNode({

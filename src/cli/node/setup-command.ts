@@ -1,7 +1,7 @@
 /** `karst setup`: compiles the addon ahead of time, and shows what the installation uses. */
 import { addonPath, loadAddon } from '#first-use'
 import type { Command } from 'commander'
-import { karstVersion } from '../../server/version.js'
+import { karstVersion } from '../../runtime/version.js'
 import { socketLibraryStatus } from '../../transport/sockets/server-library.js'
 import { printJson, printLine } from '../output.js'
 

@@ -1,12 +1,12 @@
 /** `--start-check`: tries what a start needs from the host. It writes nothing and takes no lock, so the server may be running. */
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { encryptionSettings } from '../../server/config/encryption-fields.js'
-import type { ConfigMistake, ConfigValues } from '../../server/config/load.js'
-import { DataKeys } from '../../server/encryption/data-keys.js'
-import { readSecretFile } from '../../server/network/cluster-secret.js'
-import { slotPattern } from '../../server/node/record.js'
-import { StartupError } from '../../server/process/startup-error.js'
+import { encryptionSettings } from '../../config/encryption-fields.js'
+import type { ConfigMistake, ConfigValues } from '../../config/load.js'
+import { DataKeys } from '../../security/encryption/data-keys.js'
+import { readSecretFile } from '../../security/cluster-secret.js'
+import { slotPattern } from '../../supervisor/record.js'
+import { StartupError } from '../../runtime/process/startup-error.js'
 
 const { R_OK, W_OK, X_OK } = constants
 const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code

@@ -1,10 +1,10 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import type { LiveConfig } from '../../server/config/live.js'
-import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
-import { tlsSettings } from '../../server/config/security-fields.js'
-import { memoryOptionsOf, tuningOf } from '../../server/config/tuning-fields.js'
-import type { NodeLink } from '../../server/node/node-link.js'
+import type { LiveConfig } from '../../config/live.js'
+import { storeSchema, storeSettings } from '../../config/store-schema.js'
+import { tlsSettings } from '../../config/security-fields.js'
+import { memoryOptionsOf, tuningOf } from '../../config/tuning-fields.js'
+import type { NodeLink } from '../../supervisor/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
 import { exitCodes, printJson } from '../output.js'
@@ -52,7 +52,7 @@ export function register(program: Command): void {
 
 /** Runs the store as a child of `karst node`. A startup error is sent to the node, which reports it. */
 async function runInNode(): Promise<number> {
-  const link = await (await import('../../server/node/node-link.js')).NodeLink.open()
+  const link = await (await import('../../supervisor/node-link.js')).NodeLink.open()
   try {
     link.checkFolder()
     return await run(link.config, { failpoint: link.start.failpoints }, [], link)
@@ -72,17 +72,17 @@ async function run(
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
     import('../../server/process/run-node.js'),
     import('../../server/store/store-node.js'),
-    import('../../server/process/logging.js'),
-    import('../../server/data/storage.js'),
+    import('../../runtime/process/logging.js'),
+    import('../../datadir/storage.js'),
     // Preload the engines in parallel, because the store needs them immediately.
-    import('../../server/network/cluster-secret.js'),
+    import('../../security/cluster-secret.js'),
     import('../../engine/native-raft-log.js'),
     import('../../engine/rocks-engine.js'),
   ])
   const settings = storeSettings(values)
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
-  await (await import('../../server/data/space-wait.js')).waitForSpace('store', settings.dataDir)
+  await (await import('../../runtime/files/space-wait.js')).waitForSpace('store', settings.dataDir)
   const log = createLog(config.log, link === undefined)
   for (const text of [...values.warnings, ...warnings]) log('store', 'warn', 'config.warning', { text })
   // These load the addon, which the other commands do not need.

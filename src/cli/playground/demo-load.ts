@@ -3,7 +3,7 @@ import type { KarstClient } from '../../client/client.js'
 import { toTxnKey } from '../../client/txn/keys.js'
 import { ignore } from '../../common/assert.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
-import type { Connection } from '../../server/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
 import { regionFrom } from '../ctl/ctl-scatter.js'
 
 /** Rows per table. The demo overwrites them, so it can run indefinitely. */

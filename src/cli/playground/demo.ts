@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../../common/assert.js'
 import type { Fault, Playground } from '../../dashboard/api.js'
-import type { Connection } from '../../server/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
 import { DemoLoad, hotItem, prepareDemo } from './demo-load.js'
 import type { Stress } from './demo-load.js'
 

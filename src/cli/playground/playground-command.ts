@@ -1,8 +1,8 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { faults } from '../../dashboard/api.js'
-import { commandTls } from '../../server/network/command-tls.js'
-import { StoreFaults } from '../../server/store/store-faults.js'
+import { commandTls } from '../../security/command-tls.js'
+import { StoreFaults } from '../../server/process/store-faults.js'
 import { twoCitiesNetwork } from '../../verify/zones/three-zones.js'
 import { integerOption } from '../arguments.js'
 import { CommandError, exitCodes } from '../output.js'
@@ -200,8 +200,8 @@ async function takeControl(
   signal: AbortSignal,
 ): Promise<void> {
   const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
-    import('../../server/connection.js'),
-    import('../../server/process/logging.js'),
+    import('../../client/connect/connection.js'),
+    import('../../runtime/process/logging.js'),
     import('./demo.js'),
   ])
   if (signal.aborted) return
@@ -245,9 +245,9 @@ async function settle(
   tls: PlaygroundTls | undefined,
 ): Promise<string | undefined> {
   const [{ openConnection }, { untilSettled }, { noLog }] = await Promise.all([
-    import('../../server/connection.js'),
+    import('../../client/connect/connection.js'),
     import('../../server/settled.js'),
-    import('../../server/process/logging.js'),
+    import('../../runtime/process/logging.js'),
   ])
   const connection = openConnection({
     name: 'playground',

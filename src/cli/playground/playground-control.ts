@@ -1,7 +1,7 @@
 import { regionId } from '../../common/ids.js'
 import type { Action, Fault, Note, Playground, PlaygroundState } from '../../dashboard/api.js'
-import type { Connection } from '../../server/connection.js'
-import { slowDiskMs } from '../../server/store/store-faults.js'
+import type { Connection } from '../../client/connect/connection.js'
+import { slowDiskMs } from '../../server/process/store-faults.js'
 import type { ZoneNetwork } from '../../verify/zones/zone-network.js'
 import { callLeader } from '../ctl/call-leader.js'
 

@@ -2,8 +2,8 @@
 import type { ChildProcess } from 'node:child_process'
 import { ignore } from '../../common/assert.js'
 import type { Action, Playground, PlaygroundState } from '../../dashboard/api.js'
-import { StoreFaults } from '../../server/store/store-faults.js'
-import type { InnerFault } from '../../server/store/store-faults.js'
+import { StoreFaults } from '../../server/process/store-faults.js'
+import type { InnerFault } from '../../server/process/store-faults.js'
 import { usageError } from '../output.js'
 
 /** A request from PD. Without an action, it only asks for the state. */

@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { CertificateFiles } from '../../server/network/test-authority.js'
-import { TidbProcess, tidbProgram } from '../../server/tidb/tidb-process.js'
+import type { CertificateFiles } from '../../security/test-authority.js'
+import { TidbProcess, tidbProgram } from '../../supervisor/tidb-process.js'
 
 export interface PlaygroundTidbOptions {
   /** The path of tidb-server, or true for the pinned version. */

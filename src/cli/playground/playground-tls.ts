@@ -2,8 +2,8 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { TestAuthority } from '../../server/network/test-authority.js'
-import type { CertificateFiles } from '../../server/network/test-authority.js'
+import { TestAuthority } from '../../security/test-authority.js'
+import type { CertificateFiles } from '../../security/test-authority.js'
 import { expiryMsOf } from '../../transport/tls/credentials.js'
 
 const names = ['node', 'tidb', 'admin', 'writer', 'reader'] as const

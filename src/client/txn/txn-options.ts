@@ -1,4 +1,4 @@
-import type { Labels } from '../../common/cluster/labels.js'
+import type { Labels } from '../../meta/labels.js'
 import { checkOptions, checkPriority, checkSignal, timeoutMsMax, toReadFrom, toTimeoutMs } from '../arguments.js'
 import type { Priority, ReadFrom } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'

@@ -8,7 +8,7 @@ import { readU64, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import { isNameRefused } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
-import type { Backoff } from '../backoff.js'
+import type { Backoff } from '../flow/backoff.js'
 import {
   AbortedError,
   ClosedError,

@@ -1,7 +1,7 @@
 /** Decodes the changes of a watch whose keys have a codec. */
 import { copyBytes } from '../../common/encoding/bytes.js'
-import { andThen } from '../value-codecs.js'
-import type { ValueFamily } from '../value-keys.js'
+import { andThen } from '../values/value-codecs.js'
+import type { ValueFamily } from '../values/value-keys.js'
 import type { Change } from './watch-feed.js'
 
 /** Converts a change for the consumer. undefined skips the change, and an exception ends the watch. */

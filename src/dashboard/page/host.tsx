@@ -1,5 +1,5 @@
 /** The page of one host: its stores, disks, version, restarts, CPU, memory and encryption. */
-import { diskLabel } from '../../common/cluster/nodes.js'
+import { diskLabel } from '../../meta/nodes.js'
 import type { StoreRow } from '../api.js'
 import { bytesText, hostsOf, isSilent, leadersOf, plural, printable, uptimeText } from '../format.js'
 import { History } from './history.js'

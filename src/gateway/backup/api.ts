@@ -42,7 +42,7 @@ export type ExportOutcome<Saved> = Result<
   ServerError
 >
 
-/** A store's export of key ranges as SST files. src/server/export implements it. */
+/** A store's export of key ranges as SST files. src/backup/export implements it. */
 export interface Exports {
   /** This store's replicas. */
   peers(): readonly PeerInfo[]

@@ -4,7 +4,7 @@ import { compareBytes, emptyBytes, equalBytes, toHex } from '../../common/encodi
 import type { Env } from '../../common/env.js'
 import { isRegionError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'

@@ -1,5 +1,5 @@
 /** Decides which clients may name a storage location in a request. */
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { locationOf } from '../../kvproto/backup/locations.js'
 import { isFromLoopback, isProxied } from '../../transport/auth/loopback.js'
 import type { StorageBackend } from '../../kvproto/generated/backup.js'

@@ -1,6 +1,6 @@
 /** The definition of a log backup task names a location, and has its credentials. Every etcd call passes through these checks. */
 import { emptyBytes, startsWith, textKey } from '../../common/encoding/bytes.js'
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { taskPrefix, taskPrefixBytes } from '../../logbackup/etcd-keys.js'
 import { decodeTask } from '../../logbackup/task-info.js'
 import type { KeyValue, PutRequest, RangeResponse, RequestOp } from '../../pd/api.js'

@@ -1,5 +1,5 @@
 /** TiDB's resource groups. They are stored under the keys that its controller watches, and token-stream.ts enforces their limits. */
-import { groupPriority } from '../../common/cluster/resource-control.js'
+import { groupPriority } from '../../meta/resource-control.js'
 import { prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { deleteKeys, putKey, putKeyIfPresent, readKeys } from '../../pd/api.js'
 import { GroupMode } from '../../kvproto/generated/resource_manager.js'

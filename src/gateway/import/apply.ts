@@ -2,7 +2,7 @@
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { isRegionError } from '../../common/errors.js'
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { logCodec } from '../../engine/log-codec.js'
 import { damaged, LogFormatError } from '../../logbackup/format/codec.js'
 import { entriesOf } from '../../logbackup/format/entries.js'

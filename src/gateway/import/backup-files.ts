@@ -1,5 +1,5 @@
 /** What Download needs to know about a request and the backup's other files before it stages one. */
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { ExternalStorage } from '../../kvproto/backup/storage.js'
 import type { DownloadRequest } from '../../kvproto/generated/import_sstpb.js'
 

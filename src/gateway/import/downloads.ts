@@ -1,9 +1,9 @@
 /** Download: stages an SST file of a TiKV backup, with its keys rewritten and its rows converted. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import { ExternalStorageError } from '../../common/files/external-storage.js'
-import { restoredValueBytesMax, stagedRowLimits } from '../../common/files/staged-rows.js'
-import type { TikvFile } from '../../common/files/tikv-file.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
+import { restoredValueBytesMax, stagedRowLimits } from '../../meta/files/staged-rows.js'
+import type { TikvFile } from '../../meta/files/tikv-file.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { fileCipherOf } from '../../kvproto/backup/cipher.js'

@@ -2,7 +2,7 @@
 import { compareBytes, concatBytes, emptyBytes, startsWith, toHex } from '../../common/encoding/bytes.js'
 import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { replayedRow, ReplayKind } from '../../common/files/replayed-rows.js'
+import { replayedRow, ReplayKind } from '../../meta/files/replayed-rows.js'
 import { damaged } from '../../logbackup/format/codec.js'
 import { decodeCommitRecord, splitVersionKey } from '../../logbackup/format/entries.js'
 import type { KVMeta, RewriteRule } from '../../kvproto/generated/import_sstpb.js'

@@ -8,7 +8,7 @@
  */
 import { isObject } from '../../common/encoding/json.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { isCommitKind, ReplayKind } from '../../common/files/replayed-rows.js'
+import { isCommitKind, ReplayKind } from '../../meta/files/replayed-rows.js'
 import { hashFieldOf, objectOf, TidbMeta } from '../../logbackup/store/tidb-meta.js'
 import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import { tidbCodecOf } from '../../logbackup/store/task-keys.js'

@@ -3,7 +3,7 @@ import { compareBytes, emptyBytes, startsWith, toHex } from '../../common/encodi
 import type { Ts } from '../../common/ids.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { stagedRowLimits } from '../../common/files/staged-rows.js'
+import { stagedRowLimits } from '../../meta/files/staged-rows.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { keyspaceOf, storedValue, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { RequestContext } from '../../wire/messages.js'

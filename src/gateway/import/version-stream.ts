@@ -1,6 +1,6 @@
 /** The batches of a Write stream, on their way to the native thread that decodes, checks and stages their rows. */
 import type { KeyCodec } from '../../common/keys/key-codec.js'
-import type { WrittenRows } from '../../common/files/staged-rows.js'
+import type { WrittenRows } from '../../meta/files/staged-rows.js'
 import type * as pb from '../../kvproto/generated/import_sstpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import { codecOf } from '../../kvproto/proto-codec.js'

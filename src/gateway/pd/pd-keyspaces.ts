@@ -1,7 +1,7 @@
 /** PD's `Keyspace` service. */
 import { keyspacePages } from '../../client/keyspace-names.js'
-import { defaultKeyspace, keyspacesOf, keyspaceStates, noKeyspaceText } from '../../common/cluster/keyspaces.js'
-import type { RegistrySource } from '../../common/cluster/registry.js'
+import { defaultKeyspace, keyspacesOf, keyspaceStates, noKeyspaceText } from '../../meta/keyspaces.js'
+import type { RegistrySource } from '../../meta/registry.js'
 import { errorText } from '../../common/error-text.js'
 import { KeyspaceState } from '../../kvproto/generated/keyspacepb.js'
 import type { KeyspaceMeta, KeyspaceService } from '../../kvproto/generated/keyspacepb.js'

@@ -1,5 +1,5 @@
 import type { KarstClient } from '../../client/client.js'
-import type { RegistrySource } from '../../common/cluster/registry.js'
+import type { RegistrySource } from '../../meta/registry.js'
 import type { Env } from '../../common/env.js'
 import type { EtcdMember, PdClient } from '../../pd/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'

@@ -1,6 +1,6 @@
 /** BR's `--crypter.method`: each file is encrypted as a whole with AES-CTR, under BR's key and an IV of its own. */
 import { copyBytes } from '../../common/encoding/bytes.js'
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { CipherInfo } from '../generated/backup.js'
 
 /** AES-CTR over a whole file, with a key of 16, 24 or 32 bytes. */

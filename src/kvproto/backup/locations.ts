@@ -1,6 +1,6 @@
 /** The storage locations in BR's requests and log backup tasks. */
-import { ExternalStorageError } from '../../common/files/external-storage.js'
-import type { S3Location, StorageLocation } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
+import type { S3Location, StorageLocation } from '../../meta/files/external-storage.js'
 import type { S3, StorageBackend } from '../generated/backup.js'
 
 /** @throws ExternalStorageError */

@@ -1,5 +1,5 @@
 /** The keys of an encrypted log backup, as a task or an Apply request names them. */
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { StreamBackupTaskSecurityConfig } from '../generated/backup.js'
 import type { FileEncryptionInfo, MasterKey } from '../generated/encryptionpb.js'
 import type { Sent } from '../proto-codec.js'

@@ -1,5 +1,5 @@
-/** A store's external storage. src/server/external implements it. */
-import type { StorageLocation } from '../../common/files/external-storage.js'
+/** A store's external storage. src/backup/external implements it. */
+import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { FileCipher } from './cipher.js'
 import type { LogCiphers } from './log-keys.js'
 

@@ -1,5 +1,5 @@
 import { ignore } from '../../common/assert.js'
-import { boundsOfGaps } from '../../common/cluster/tso-gaps.js'
+import { boundsOfGaps } from '../../meta/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
 import { physicalOf } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'

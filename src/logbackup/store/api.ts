@@ -1,6 +1,6 @@
 /** What a store's log backup needs from its host, and offers to the gateway. */
 import type { Env } from '../../common/env.js'
-import type { StorageLocation } from '../../common/files/external-storage.js'
+import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import type { LogCiphers } from '../../kvproto/backup/log-keys.js'
 import type { ExternalStorage } from '../../kvproto/backup/storage.js'

@@ -1,6 +1,6 @@
 /** The form in which conditions are reported: as problems, events, metrics, and obstacles to a stop. */
-import { adviceFor, conditionTable, conditionText, groupOf, problemKindsWith } from '../../common/cluster/conditions.js'
-import type { Condition, Subject } from '../../common/cluster/conditions.js'
+import { adviceFor, conditionTable, conditionText, groupOf, problemKindsWith } from '../../meta/conditions.js'
+import type { Condition, Subject } from '../../meta/conditions.js'
 import type { HealthProblem } from '../../wire/messages.js'
 
 export interface Finding extends Condition {

@@ -2,7 +2,7 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { measures, rowLength, trafficRowsMax } from '../../common/cluster/traffic.js'
 import type { Measure, Traffic } from '../../common/cluster/traffic.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
-import type { RegionRecord } from './region-record.js'
+import type { RegionRecord } from './regions/region-record.js'
 
 /** Traffic per second. */
 export type Rates = Readonly<Record<Measure, number>>

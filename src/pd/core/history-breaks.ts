@@ -2,8 +2,8 @@
  * PD's record of the breaks in the cluster's history (docs/design/recovery.md#breaks-in-the-history). It is kept among the run-time
  * settings, which earlier releases replicate and ignore. So it needs no new format, and no client of the etcd store can delete it.
  */
-import { boundsOfGaps, gapsOfBounds, joinedGaps } from '../../common/cluster/tso-gaps.js'
-import type { TsoGap } from '../../common/cluster/tso-gaps.js'
+import { boundsOfGaps, gapsOfBounds, joinedGaps } from '../../meta/tso-gaps.js'
+import type { TsoGap } from '../../meta/tso-gaps.js'
 import type { PdCommand } from './commands.js'
 import type { Tuning } from './schedule/tuning.js'
 

@@ -1,6 +1,6 @@
 /** Which changes of a keyspace are allowed. The states and their transitions are those of TiKV's PD, but archiving can be undone. */
-import { defaultKeyspace, keyspaceIdMax, noKeyspaceText } from '../../common/cluster/keyspaces.js'
-import type { Keyspace, Keyspaces, KeyspaceState } from '../../common/cluster/keyspaces.js'
+import { defaultKeyspace, keyspaceIdMax, noKeyspaceText } from '../../meta/keyspaces.js'
+import type { Keyspace, Keyspaces, KeyspaceState } from '../../meta/keyspaces.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { Requests } from '../../wire/messages.js'

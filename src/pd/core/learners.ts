@@ -1,6 +1,6 @@
 import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import type { RegionRecord } from './region-record.js'
+import type { RegionRecord } from './regions/region-record.js'
 
 /** The learner that is being added to the region, preferring the one that is already tracked. */
 function joiningOf(region: RegionRecord, known: PeerId | undefined, staying: number): PeerRef | undefined {

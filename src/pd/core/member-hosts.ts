@@ -1,9 +1,9 @@
 /** Which of PD's members run on the hosts of which nodes, and whether PD keeps its quorum when such a host stops. */
 import { listText } from '../../common/error-text.js'
-import { hostNameOf } from '../../common/cluster/host-name.js'
-import { labelOf } from '../../common/cluster/labels.js'
-import { diskLabel } from '../../common/cluster/nodes.js'
-import type { NodeView } from './nodes.js'
+import { hostNameOf } from '../../meta/host-name.js'
+import { labelOf } from '../../meta/labels.js'
+import { diskLabel } from '../../meta/nodes.js'
+import type { NodeView } from './stores/nodes.js'
 
 /** A voter of PD's Raft group, as the leader sees it. */
 export interface PdVoter {

@@ -1,10 +1,10 @@
 import { peerId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { Operator } from '../../wire/messages.js'
-import type { OperatorPlan } from './operator-steps.js'
+import type { OperatorPlan } from './operators/operator-steps.js'
 import { borderRefusal } from './placement.js'
 import type { PlacementConfig } from './placement.js'
-import type { RegionRecord } from './region-record.js'
+import type { RegionRecord } from './regions/region-record.js'
 import { keyspaceIn, spaceOf } from '../../common/tenant.js'
 import { keyBytes, keyText } from './key-text.js'
 
@@ -89,7 +89,7 @@ export function validateMerge(
   return source.down.length > 0 ? `a replica of region ${source.regionId} does not respond` : illText(target, rules)
 }
 
-/** The transactional keys of a keyspace with a grant share no region with other keys (server/store/tenant-regions.ts). */
+/** The transactional keys of a keyspace with a grant share no region with other keys (tenancy/store/tenant-regions.ts). */
 export function tenantRefusal(
   source: RegionRecord,
   target: RegionRecord,

@@ -1,8 +1,8 @@
 import type { StoreId } from '../../common/ids.js'
 import { damagedDownSeconds } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import type { RegionRecord } from './region-record.js'
-import type { StoreView } from './store-view.js'
+import type { RegionRecord } from './regions/region-record.js'
+import type { StoreView } from './stores/store-view.js'
 
 export interface PeerView {
   readonly peer: PeerRef

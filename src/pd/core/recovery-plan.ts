@@ -4,9 +4,9 @@ import { epochIsStale, haveMajority } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type { ReplicaReport } from '../../wire/maintenance-messages.js'
-import { allKeys, KeyCover } from './key-cover.js'
-import type { Span } from './key-cover.js'
-import { RegionTree } from './region-tree.js'
+import { allKeys, KeyCover } from './regions/key-cover.js'
+import type { Span } from './regions/key-cover.js'
+import { RegionTree } from './regions/region-tree.js'
 
 export interface Survivor extends ReplicaReport {
   readonly storeId: StoreId

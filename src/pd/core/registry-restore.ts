@@ -1,8 +1,8 @@
 /** What a restore adds to the registry, and what a rebuilt PD takes over from the stores' copies. */
-import { keyspaceOfEntry, keyspacesOf } from '../../common/cluster/keyspaces.js'
-import type { Keyspaces } from '../../common/cluster/keyspaces.js'
-import { Registry } from '../../common/cluster/registry.js'
-import type { RegistryChange } from '../../common/cluster/registry.js'
+import { keyspaceOfEntry, keyspacesOf } from '../../meta/keyspaces.js'
+import type { Keyspaces } from '../../meta/keyspaces.js'
+import { Registry } from '../../meta/registry.js'
+import type { RegistryChange } from '../../meta/registry.js'
 import type { RequestError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'

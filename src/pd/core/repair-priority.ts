@@ -2,9 +2,9 @@ import type { StoreId } from '../../common/ids.js'
 import { votes } from '../../common/cluster/region.js'
 import { peerViewOf } from './peer-view.js'
 import { rulesOf } from './placement.js'
-import type { RegionRecord } from './region-record.js'
+import type { RegionRecord } from './regions/region-record.js'
 import type { ReplicaConfig } from './replica-checker.js'
-import type { StoreView } from './store-view.js'
+import type { StoreView } from './stores/store-view.js'
 
 /** The patrol revisits a region that is still waiting within this time. */
 const rememberedMs = 2_500

@@ -36,7 +36,7 @@ const leadMsMax = (count: number): number => 100 - 5 * Math.floor(Math.log2(coun
 /**
  * Where timestamps continue after a restart of all of PD: at the bound, plus half the time since it was saved. An earlier start from the
  * same data has lost its lead at that rate, so it has issued nothing above the result. A copy of the folders that is put back within
- * seconds therefore skips the original's timestamps, and does not issue them again (common/cluster/tso-gaps.ts).
+ * seconds therefore skips the original's timestamps, and does not issue them again (meta/tso-gaps.ts).
  */
 export const coldStartMs = (boundMs: number, wallMs: number, { saveIntervalMs }: TsoConfig): number =>
   boundMs + Math.min(saveIntervalMs, Math.max(0, wallMs - (boundMs - saveIntervalMs)) / 2)

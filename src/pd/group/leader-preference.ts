@@ -1,6 +1,6 @@
 import { compareDistances } from '../../common/cluster/distance.js'
 import type { Env } from '../../common/env.js'
-import { Stability } from '../../common/cluster/stability.js'
+import { Stability } from '../../meta/stability.js'
 import type { Locality } from '../../raft/driver.js'
 import { raftTiming } from '../../raft/timing.js'
 import type { Responses } from '../../wire/messages.js'

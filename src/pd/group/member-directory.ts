@@ -1,5 +1,5 @@
 import type { PdMember } from '../core/records.js'
-import type { Condition } from '../../common/cluster/conditions.js'
+import type { Condition } from '../../meta/conditions.js'
 
 /**
  * The addresses of PD's members. Any source can be stale: the configuration after a member has moved, the replicated state

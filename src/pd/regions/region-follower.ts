@@ -3,7 +3,7 @@ import type { Clock } from '../../common/env.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { SyncPosition } from '../../wire/member-messages.js'
-import { RegionTree } from '../core/region-tree.js'
+import { RegionTree } from '../core/regions/region-tree.js'
 
 /** The polling interval of a follower that is up to date. One that is behind fetches a page every tick. */
 const pauseMs = 250

@@ -3,9 +3,9 @@ import type { StoreId } from '../../common/ids.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { LedRegions } from '../../wire/messages.js'
-import { RegionFeed } from '../core/region-feed.js'
-import type { RegionRecord } from '../core/region-record.js'
-import type { RegionTree } from '../core/region-tree.js'
+import { RegionFeed } from '../core/regions/region-feed.js'
+import type { RegionRecord } from '../core/regions/region-record.js'
+import type { RegionTree } from '../core/regions/region-tree.js'
 
 const knobs = {
   /** Regions processed in one event-loop turn, which takes a few milliseconds. */

@@ -1,11 +1,11 @@
 import type { ServerError } from '../../common/errors.js'
-import { defaultHostParents } from '../../common/cluster/nodes.js'
+import { defaultHostParents } from '../../meta/nodes.js'
 import { hasFeature } from '../../wire/features.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
-import type { NodeChange } from '../core/node-state.js'
-import type { NodeView } from '../core/nodes.js'
+import type { NodeChange } from '../core/stores/node-state.js'
+import type { NodeView } from '../core/stores/nodes.js'
 import { evictionOf } from '../core/schedule/scheduler-names.js'
 
 export interface NodeKeeperPort {

@@ -1,7 +1,7 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Operator, Responses } from '../../wire/messages.js'
-import { isBegun } from '../core/operator-steps.js'
-import type { RegionTree } from '../core/region-tree.js'
+import { isBegun } from '../core/operators/operator-steps.js'
+import type { RegionTree } from '../core/regions/region-tree.js'
 import { Lazy } from './replica-scheduler.js'
 import type { ReplicaScheduler } from './replica-scheduler.js'
 

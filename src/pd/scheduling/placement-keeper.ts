@@ -18,8 +18,8 @@ import type { PlacementChange, PlacementState } from '../core/rules/placement-st
 import { defaultRule, ruleName } from '../core/rules/rule.js'
 import { unmatchedRefusal, unmatchedText } from '../core/rules/unmatched.js'
 import { settingsAt } from '../core/schedule/temporary-settings.js'
-import { changedLabels, validateLabels, validateStrictLabels } from '../core/store-labels.js'
-import type { StoreView } from '../core/store-view.js'
+import { changedLabels, validateLabels, validateStrictLabels } from '../core/stores/store-labels.js'
+import type { StoreView } from '../core/stores/store-view.js'
 import { raisedValues } from '../member-settings.js'
 
 export interface PlacementPorts {

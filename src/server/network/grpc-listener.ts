@@ -5,9 +5,9 @@ import type { Client } from '../../common/flow/quota.js'
 import { identityOf } from '../../common/roles.js'
 import { refuse, tlsHandshakeRecord } from '../../transport/tls/acceptor.js'
 import type { TlsAcceptor } from '../../transport/tls/acceptor.js'
-import { hostOf, portOf } from './advertise.js'
-import type { CountedLog } from './counted-log.js'
-import { grpcConnectionsMax, openFilesMax } from '../process/open-files.js'
+import { hostOf, portOf } from '../../runtime/network/advertise.js'
+import type { CountedLog } from '../../runtime/network/counted-log.js'
+import { grpcConnectionsMax, openFilesMax } from '../../runtime/process/open-files.js'
 
 /** The start of HTTP/2's connection preface. No method of HTTP/1.1 begins with it. */
 const http2Preface = 'PRI'

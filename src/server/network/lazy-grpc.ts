@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
 import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'
-import { hostOf, isAnyHost, portOf } from './advertise.js'
+import { hostOf, isAnyHost, portOf } from '../../runtime/network/advertise.js'
 import { listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
-import { StartupError } from '../process/startup-error.js'
+import { StartupError } from '../../runtime/process/startup-error.js'
 
 type Server = Pick<GrpcServer, 'accept' | 'close'>
 

@@ -11,20 +11,20 @@ import type { RpcHandlers } from '../../transport/api.js'
 import { transportLimits } from '../../transport/limits.js'
 import { WsListener } from '../../transport/sockets/ws-listener.js'
 import { probe } from '../../transport/sockets/port-probe.js'
-import { hostOf } from './advertise.js'
-import { openConnection } from '../connection.js'
-import type { Connection } from '../connection.js'
-import type { DiagnosedNode } from '../diagnostics/service.js'
-import { refusalLog } from './counted-log.js'
-import type { CountedLog } from './counted-log.js'
+import { hostOf } from '../../runtime/network/advertise.js'
+import { openConnection } from '../../client/connect/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
+import type { DiagnosedNode } from '../../health/diagnostics/service.js'
+import { refusalLog } from '../../runtime/network/counted-log.js'
+import type { CountedLog } from '../../runtime/network/counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { Protocols } from './grpc-listener.js'
-import type { StatusServer } from '../http/status-http.js'
+import type { StatusServer } from '../../http/status-http.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
-import type { NodeTls } from './node-tls.js'
-import { hostList } from './host-list.js'
-import { OpenSet } from './open-set.js'
-import type { LogSink } from '../process/logging.js'
+import type { NodeTls } from '../../security/node-tls.js'
+import { hostList } from '../../runtime/network/host-list.js'
+import { OpenSet } from '../../runtime/network/open-set.js'
+import type { LogSink } from '../../runtime/process/logging.js'
 
 const starting = 'HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n\r\nPD is starting\n'
 
@@ -146,7 +146,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
     return this.#opened.keep(
       new LazyGrpc(this.#env, async () => {
         const { pdServices } = await import('../../gateway/pd/pd-services.js')
-        const { addDiagnostics } = await import('../diagnostics/service.js')
+        const { addDiagnostics } = await import('../../health/diagnostics/service.js')
         const { client, channel } = this.#connect(member)
         return addDiagnostics(
           pdServices({

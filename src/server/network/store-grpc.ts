@@ -16,18 +16,18 @@ import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import { dialProblem } from '../../transport/tls/tls-errors.js'
 import type { StoreMeta } from '../../wire/messages.js'
-import { advertised, hostOf, portOf, secondPortStep } from './advertise.js'
-import type { StoreSettings } from '../config/store-schema.js'
-import { openConnection } from '../connection.js'
-import type { Connection } from '../connection.js'
-import type { DiagnosedNode } from '../diagnostics/service.js'
-import { refusalLog } from './counted-log.js'
+import { advertised, hostOf, portOf, secondPortStep } from '../../runtime/network/advertise.js'
+import type { StoreSettings } from '../../config/store-schema.js'
+import { openConnection } from '../../client/connect/connection.js'
+import type { Connection } from '../../client/connect/connection.js'
+import type { DiagnosedNode } from '../../health/diagnostics/service.js'
+import { refusalLog } from '../../runtime/network/counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
 import type { GrpcListener, Protocols } from './grpc-listener.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
-import type { NodeTls } from './node-tls.js'
-import { OpenSet } from './open-set.js'
-import type { LogSink } from '../process/logging.js'
+import type { NodeTls } from '../../security/node-tls.js'
+import { OpenSet } from '../../runtime/network/open-set.js'
+import type { LogSink } from '../../runtime/process/logging.js'
 
 /** The timeout of UnsafeDestroyRange. No client waits longer. */
 const destroyTimeoutMs = 5 * 60_000
@@ -176,7 +176,7 @@ export class StoreGrpc {
             .map(store => addressOn(port, store))
         const reservedPrefix = (): Uint8Array => (hidden && isHiding() ? hidden.raw(emptyBytes) : emptyBytes)
         const { external, staging, txnPages, folder } = this.#host
-        const { addDiagnostics } = await import('../diagnostics/service.js')
+        const { addDiagnostics } = await import('../../health/diagnostics/service.js')
         return addDiagnostics(
           storeServices({
             admission: this.#host.admission,

@@ -1,6 +1,6 @@
 import { hostname, networkInterfaces } from 'node:os'
 import { ignore } from '../../common/assert.js'
-import { bootId } from '../data/files.js'
+import { bootId } from '../../runtime/files/files.js'
 
 const namesMax = 64
 

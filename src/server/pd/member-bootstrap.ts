@@ -5,9 +5,9 @@ import type { JoinResponse } from '../../pd/group/membership.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
-import { withoutScheme } from '../config/fields.js'
-import type { PdIdentity, PdIdentityKeeper } from './pd-identity.js'
-import { StartupError } from '../process/startup-error.js'
+import { withoutScheme } from '../../config/fields.js'
+import type { PdIdentity, PdIdentityKeeper } from '../../datadir/pd-identity.js'
+import { StartupError } from '../../runtime/process/startup-error.js'
 
 export interface BootstrapOptions {
   readonly env: Env

@@ -1,11 +1,11 @@
 import { HungDiskError, OutdatedError, StorageError } from '../../common/errors.js'
-import type { LiveConfig } from '../config/live.js'
-import { formatLine } from './logging.js'
-import type { NodeLog } from './logging.js'
-import { redactText } from './redaction.js'
-import { openServiceManager } from './service-manager.js'
-import type { Reported } from './service-manager.js'
-import { StartupError } from './startup-error.js'
+import type { LiveConfig } from '../../config/live.js'
+import { formatLine } from '../../runtime/process/logging.js'
+import type { NodeLog } from '../../runtime/process/logging.js'
+import { redactText } from '../../runtime/process/redaction.js'
+import { openServiceManager } from '../../runtime/process/service-manager.js'
+import type { Reported } from '../../runtime/process/service-manager.js'
+import { StartupError } from '../../runtime/process/startup-error.js'
 
 export interface Runnable extends Reported {
   readonly name: string

@@ -1,8 +1,8 @@
 import { setFlagsFromString } from 'node:v8'
 import { addon } from '../../engine/native.js'
-import { defaultTuning } from '../config/tuning-fields.js'
-import { measureBusyTime } from './busy-clock.js'
-import { detectCompetition } from './shared-cores.js'
+import { defaultTuning } from '../../config/tuning-fields.js'
+import { measureBusyTime } from '../../runtime/process/busy-clock.js'
+import { detectCompetition } from '../../runtime/process/shared-cores.js'
 
 /**
  * Sets up a process that runs one store. Call it once, before the store starts: V8's flags must not change later.

@@ -9,10 +9,10 @@ import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
-import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from './identity.js'
-import { howToReplace } from './identity.js'
-import { loadPdPosition } from './pd-position.js'
-import { StartupError } from '../process/startup-error.js'
+import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from '../../datadir/store-identity.js'
+import { howToReplace } from '../../datadir/store-identity.js'
+import { loadPdPosition } from '../../datadir/pd-position.js'
+import { StartupError } from '../../runtime/process/startup-error.js'
 
 export interface JoinOptions {
   readonly env: Env

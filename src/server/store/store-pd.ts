@@ -1,7 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
-import type { LedSummary } from '../../common/cluster/led-regions.js'
+import type { LedSummary } from '../../meta/led-regions.js'
 import type { Region } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
@@ -11,8 +11,8 @@ import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import type { HeartbeatsDone, StorePd } from '../../store/api.js'
 import type { RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
-import { loadPdPosition, savePdPosition } from './pd-position.js'
-import type { V1Transactions } from './v1-transactions.js'
+import { loadPdPosition, savePdPosition } from '../../datadir/pd-position.js'
+import type { V1Transactions } from '../requests/v1-transactions.js'
 
 const knobs = {
   /** One request carries at most this many region heartbeats. */

@@ -13,7 +13,7 @@ import { ingestFiles } from '../../txn/ingest/ingest-files.js'
 import { ingestRows } from '../../txn/ingest/old-rows.js'
 import { stageRows } from '../../txn/ingest/stage-rows.js'
 import type { Txns } from '../../txn/txn-service.js'
-import { surveyLocks } from '../pd/lock-survey.js'
+import { surveyLocks } from './lock-survey.js'
 import { localRoutes } from './local-routes.js'
 
 /** The most split keys in one SplitRegion request. */

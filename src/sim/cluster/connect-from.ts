@@ -1,6 +1,6 @@
 import { KarstClient } from '../../client/client.js'
 import type { ClientOptions } from '../../client/client.js'
-import type { OpenTunnel } from '../../client/detour.js'
+import type { OpenTunnel } from '../../client/routing/detour.js'
 import { createPdClient } from '../../client/pd-client.js'
 import type { WarningSink } from '../../client/warnings.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'

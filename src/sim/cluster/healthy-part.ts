@@ -2,7 +2,7 @@
 import type { Region } from '../../common/cluster/region.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import type { SimRandom } from '../random.js'
-import type { Machine } from './degradations.js'
+import type { Machine } from './faults/degradations.js'
 import { voterSets } from './hosts.js'
 import type { ClusterWorld } from './world.js'
 

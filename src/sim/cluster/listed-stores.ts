@@ -1,4 +1,4 @@
-import { conditionTable } from '../../common/cluster/conditions.js'
+import { conditionTable } from '../../meta/conditions.js'
 import type { StoreHost } from './store-host.js'
 import type { ClusterWorld } from './world.js'
 

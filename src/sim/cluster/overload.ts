@@ -17,7 +17,7 @@ import { rawKeyspaceOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
 import { channelsFrom, connectFrom } from './connect-from.js'
-import { termsOf } from './liveness.js'
+import { termsOf } from './checks/liveness.js'
 import type { Burst, ClusterPlan } from './plan.js'
 import type { ClusterWorld } from './world.js'
 

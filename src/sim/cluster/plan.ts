@@ -8,7 +8,7 @@ import type { FaultKind, FaultPlan } from '../faults.js'
 import { describePlan, drawFaults } from '../faults.js'
 import type { GeoPlan } from '../geography.js'
 import type { SimRandom } from '../random.js'
-import type { DiskFaultPlan } from './disk-faults.js'
+import type { DiskFaultPlan } from './faults/disk-faults.js'
 
 /** Everything that a seed decides before its cluster starts. */
 export interface ClusterPlan {

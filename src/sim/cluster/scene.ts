@@ -15,7 +15,7 @@ import type { SimRandom } from '../random.js'
 import type { Scheduler } from '../scheduler.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import type { Trace } from '../trace.js'
-import type { ClusterOracles, StoreMachine } from './oracles.js'
+import type { ClusterOracles, StoreMachine } from './checks/oracles.js'
 import type { ClusterPlan } from './plan.js'
 import type { Times } from './times.js'
 

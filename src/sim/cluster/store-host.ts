@@ -1,15 +1,15 @@
 import type { EarlyAdmission, WaitingRequest } from '../../common/flow/waiting-request.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import { nodeLabel } from '../../common/cluster/nodes.js'
+import { nodeLabel } from '../../meta/nodes.js'
 import type { Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
 import type { RaftLog } from '../../engine/api.js'
 import type { LogBackupHost } from '../../logbackup/store/api.js'
-import { IdentityKeeper } from '../../server/store/identity.js'
-import type { StoreIdentity } from '../../server/store/identity.js'
+import { IdentityKeeper } from '../../datadir/store-identity.js'
+import type { StoreIdentity } from '../../datadir/store-identity.js'
 import { StoreAssembly } from '../../server/store/store-assembly.js'
-import { surveyHandler } from '../../server/store/store-survey.js'
+import { surveyHandler } from '../../recovery/store-survey.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RaftLinks, RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RangeReads } from '../../txn/api.js'
@@ -19,7 +19,7 @@ import { rowOf } from '../../wire/requests.js'
 import { describeMessage } from '../describe-message.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
-import { NoisyLinks } from './noisy-links.js'
+import { NoisyLinks } from './faults/noisy-links.js'
 import type { Scene } from './scene.js'
 import { describeSettings, drawStoreSettings } from './timings.js'
 
@@ -201,7 +201,7 @@ export class StoreHost {
     }
   }
 
-  /** If the log is corrupt, follows the advice in server/data/storage.ts and starts a new store on an empty disk. */
+  /** If the log is corrupt, follows the advice in datadir/storage.ts and starts a new store on an empty disk. */
   #openLog(env: SimEnv): RaftLog {
     const { world, disk, node } = this
     const open = (): RaftLog =>

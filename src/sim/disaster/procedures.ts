@@ -1,16 +1,10 @@
 /** The recovery procedures of docs/operations.md, with the code of `karst ctl`. */
 import { composeTs } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import { declareRewind } from '../../server/pd/declare-rewind.js'
-import {
-  nextGeneration,
-  rebuildFrom,
-  rebuildRefusal,
-  surveyStores,
-  writeRebuiltPd,
-} from '../../server/pd/pd-rebuild.js'
-import type { Surveyed } from '../../server/pd/pd-rebuild.js'
-import { RecoveryRefusedError, UnsafeRecovery } from '../../server/pd/unsafe-recovery.js'
+import { declareRewind } from '../../recovery/declare-rewind.js'
+import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } from '../../recovery/pd-rebuild.js'
+import type { Surveyed } from '../../recovery/pd-rebuild.js'
+import { RecoveryRefusedError, UnsafeRecovery } from '../../recovery/unsafe-recovery.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { ownFeatures, spoken } from '../../wire/features.js'

@@ -1,5 +1,5 @@
 /** The storage of a simulated log backup. */
-import { ExternalStorageError } from '../../common/files/external-storage.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
 import type { LogBackupHost, LogBackupSettings } from '../../logbackup/store/api.js'
 import { TaskRun } from '../../logbackup/store/task-run.js'

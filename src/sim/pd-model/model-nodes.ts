@@ -1,5 +1,5 @@
 /** Modelled nodes with several stores each, and measures of their placement. */
-import { nodeLabel } from '../../common/cluster/nodes.js'
+import { nodeLabel } from '../../meta/nodes.js'
 import type { ModelStore } from './model-store.js'
 import { regionBytes } from './model-store.js'
 import type { PdModel } from './model.js'

@@ -1,5 +1,5 @@
 import type { StoreId } from '../../common/ids.js'
-import { markOf } from '../../common/cluster/led-regions.js'
+import { markOf } from '../../meta/led-regions.js'
 import type { Traffic } from '../../common/cluster/traffic.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { LedRegions, StoreStats } from '../../wire/messages.js'

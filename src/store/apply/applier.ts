@@ -12,8 +12,8 @@ import {
   joinedHistory,
   noIngests,
   withNote,
-} from '../../common/files/ingest-history.js'
-import type { IngestHistory } from '../../common/files/ingest-history.js'
+} from '../../meta/files/ingest-history.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { Knobs, KnobValues } from '../../common/knobs.js'

@@ -3,8 +3,8 @@ import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { StorageError } from '../../common/errors.js'
 import { logIndex, peerId, regionId, term, ts } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId, Term, Ts } from '../../common/ids.js'
-import { decodeIngestHistory, encodeIngestHistory, noIngests } from '../../common/files/ingest-history.js'
-import type { IngestHistory } from '../../common/files/ingest-history.js'
+import { decodeIngestHistory, encodeIngestHistory, noIngests } from '../../meta/files/ingest-history.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { readRegion, writeRegion } from '../../common/cluster/region-codec.js'
 import type { Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
@@ -84,7 +84,7 @@ const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merge
 const applyKind = 1
 const regionKind = 2
 const keyPrefix = 1
-/** Prefix 2 holds the store's identity (server/store/identity.ts). */
+/** Prefix 2 holds the store's identity (datadir/store-identity.ts). */
 const mergePrefix = 3
 const ingestPrefix = 4
 

@@ -1,5 +1,5 @@
-/** A store's detectors: pure functions from its measurements to signs of conditions (common/cluster/conditions.ts). */
-import type { Sign } from '../../common/cluster/condition-tracker.js'
+/** A store's detectors: pure functions from its measurements to signs of conditions (meta/conditions.ts). */
+import type { Sign } from '../../meta/condition-tracker.js'
 import type { DiskWatch } from './disk-watch.js'
 
 /** What a store has measured at one poll. A latency of 0 is unmeasured. */

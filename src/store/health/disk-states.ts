@@ -1,5 +1,5 @@
 import type { StoreId } from '../../common/ids.js'
-import { DiskState } from '../../common/cluster/conditions.js'
+import { DiskState } from '../../meta/conditions.js'
 import { haveMajority } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { Message } from '../../raft/types.js'

@@ -1,6 +1,6 @@
 import { HungDiskError } from '../../common/errors.js'
-import type { Sign } from '../../common/cluster/condition-tracker.js'
-import { adviceFor, conditionTable, DiskState } from '../../common/cluster/conditions.js'
+import type { Sign } from '../../meta/condition-tracker.js'
+import { adviceFor, conditionTable, DiskState } from '../../meta/conditions.js'
 import type { EngineStats } from '../../engine/api.js'
 import { storeLimits } from '../config.js'
 import { diskMsOf } from '../heartbeat/load-report.js'

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../common/ids.js'
-import type { Sign } from '../../common/cluster/condition-tracker.js'
-import { conditionTable, DiskState } from '../../common/cluster/conditions.js'
+import type { Sign } from '../../meta/condition-tracker.js'
+import { conditionTable, DiskState } from '../../meta/conditions.js'
 import { haveMajority, keepsVote } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { HandOver } from '../peer/hand-over.js'

@@ -69,7 +69,7 @@ export class Quarantine {
 
   /**
    * Fails a request that read a malformed record. A new replica would probably have the same record, so this one is replaced only if a
-   * consistency check shows that it differs from the others (server/store/bad-records.ts).
+   * consistency check shows that it differs from the others (recovery/bad-records.ts).
    */
   #badRecord(regionId: RegionId, reason: string): ServerError {
     const { env, peers } = this.#shared

@@ -1,6 +1,6 @@
 import type { LogIndex } from '../../common/ids.js'
-import { markOf } from '../../common/cluster/led-regions.js'
-import type { LedSummary } from '../../common/cluster/led-regions.js'
+import { markOf } from '../../meta/led-regions.js'
+import type { LedSummary } from '../../meta/led-regions.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'

@@ -1,7 +1,7 @@
 import { assert } from '../../common/assert.js'
 import { copyBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
-import type { IngestHistory } from '../../common/files/ingest-history.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { isJoint, peerOnStore } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { LogStateKind } from '../../engine/api.js'

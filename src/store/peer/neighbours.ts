@@ -1,7 +1,7 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { haveMajority } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
-import { Stability } from '../../common/cluster/stability.js'
+import { Stability } from '../../meta/stability.js'
 import type { StoreDependencies } from '../api.js'
 import { storeLimits } from '../config.js'
 

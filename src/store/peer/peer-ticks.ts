@@ -1,4 +1,4 @@
-import { DiskState } from '../../common/cluster/conditions.js'
+import { DiskState } from '../../meta/conditions.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import { pendingPeersOf } from './followers.js'

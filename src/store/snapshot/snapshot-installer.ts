@@ -1,6 +1,6 @@
 import { assert } from '../../common/assert.js'
 import type { LogIndex } from '../../common/ids.js'
-import type { IngestHistory } from '../../common/files/ingest-history.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { regionsOverlap, votes } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { Cf, LogStateKind } from '../../engine/api.js'

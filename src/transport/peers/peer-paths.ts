@@ -1,5 +1,5 @@
 import type { StoreId } from '../../common/ids.js'
-import { labelOf } from '../../common/cluster/labels.js'
+import { labelOf } from '../../meta/labels.js'
 import type { PeerLink, StoreMeta } from '../../wire/messages.js'
 import { Counters } from '../counters.js'
 import { PeerPath } from './peer-path.js'

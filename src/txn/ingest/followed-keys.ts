@@ -1,8 +1,8 @@
 /** Compares the keys of an ingest with the ranges of running streams. All functions are pure. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RequestError } from '../../common/errors.js'
-import { sharedBytes } from '../../common/files/ingest-history.js'
-import type { Span } from '../../common/files/ingest-history.js'
+import { sharedBytes } from '../../meta/files/ingest-history.js'
+import type { Span } from '../../meta/files/ingest-history.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
 

@@ -4,8 +4,8 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { composeTs } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import { encodeIngestNote, isOpen, overlaps, recoveryTs } from '../../common/files/ingest-history.js'
-import type { IngestNote, Span } from '../../common/files/ingest-history.js'
+import { encodeIngestNote, isOpen, overlaps, recoveryTs } from '../../meta/files/ingest-history.js'
+import type { IngestNote, Span } from '../../meta/files/ingest-history.js'
 import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
@@ -106,7 +106,7 @@ function fewOf(ranges: readonly Span[]): Span[] {
 }
 
 /**
- * The only writer of the regions' ingest histories (common/files/ingest-history.ts). A region's ingests run in rounds:
+ * The only writer of the regions' ingest histories (meta/files/ingest-history.ts). A region's ingests run in rounds:
  *
  *   open their ranges ─► write the versions ─► all are visible ─► get a timestamp from PD ─► close the ranges ─► respond
  *

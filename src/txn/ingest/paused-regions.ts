@@ -1,7 +1,7 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
-import { encodeIngestNote } from '../../common/files/ingest-history.js'
+import { encodeIngestNote } from '../../meta/files/ingest-history.js'
 import { peerId } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { singleKey } from '../../common/keys/key-range.js'

@@ -1,8 +1,8 @@
 /** KvReplay: writes the versions of a backup's log through Raft, in any order. See docs/design/replay.md. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { notPausedReason, pauseEndedReason } from '../../common/files/gc-pause.js'
-import { isCommitKind } from '../../common/files/replayed-rows.js'
+import { notPausedReason, pauseEndedReason } from '../../meta/files/gc-pause.js'
+import { isCommitKind } from '../../meta/files/replayed-rows.js'
 import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/key-range.js'

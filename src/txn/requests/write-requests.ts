@@ -28,7 +28,7 @@ import { reply } from './responses.js'
 import type { Done, Respond } from './responses.js'
 import type { Adapt } from './command-runner.js'
 
-/** What common/cluster/guards.ts says of a key's keyspace. */
+/** What meta/guards.ts says of a key's keyspace. */
 export interface Guards {
   readonly covers: (key: Uint8Array) => boolean
   readonly since: (key: Uint8Array) => Ts | undefined

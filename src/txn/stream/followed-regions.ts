@@ -1,7 +1,7 @@
 import type { Env, Timer } from '../../common/env.js'
 import { peerId } from '../../common/ids.js'
 import type { LogIndex, RegionId, Ts } from '../../common/ids.js'
-import { isDestruction, isOpen, overlaps } from '../../common/files/ingest-history.js'
+import { isDestruction, isOpen, overlaps } from '../../meta/files/ingest-history.js'
 import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { commitsIn } from '../../mvcc/changes.js'

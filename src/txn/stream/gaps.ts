@@ -1,6 +1,6 @@
 /** Checks a subscription's position against GC, the last upgrade and the region's ingest history. All functions are pure. */
-import { ingestsIn, isOpen, mayHaveDestruction } from '../../common/files/ingest-history.js'
-import type { IngestedRange, IngestHistory, Span } from '../../common/files/ingest-history.js'
+import { ingestsIn, isOpen, mayHaveDestruction } from '../../meta/files/ingest-history.js'
+import type { IngestedRange, IngestHistory, Span } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { BulkWrite, StreamError } from './api.js'

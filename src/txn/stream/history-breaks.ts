@@ -2,10 +2,10 @@
  * Checks whether a position lies in a history that the cluster has left (docs/design/recovery.md#breaks-in-the-history). Feeds, watches,
  * log backup and exports share these checks. All functions are pure.
  */
-import { gapAt } from '../../common/cluster/tso-gaps.js'
-import type { Rewinds, TsoGap } from '../../common/cluster/tso-gaps.js'
-import { ingestsIn, isRecovery } from '../../common/files/ingest-history.js'
-import type { IngestHistory, Span } from '../../common/files/ingest-history.js'
+import { gapAt } from '../../meta/tso-gaps.js'
+import type { Rewinds, TsoGap } from '../../meta/tso-gaps.js'
+import { ingestsIn, isRecovery } from '../../meta/files/ingest-history.js'
+import type { IngestHistory, Span } from '../../meta/files/ingest-history.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsNext, tsPrevious } from '../../common/keys/ts-codec.js'

@@ -8,8 +8,8 @@
  */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { overlaps } from '../../common/files/ingest-history.js'
-import type { IngestedRange, Span } from '../../common/files/ingest-history.js'
+import { overlaps } from '../../meta/files/ingest-history.js'
+import type { IngestedRange, Span } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
 import { tsPrevious } from '../../common/keys/ts-codec.js'

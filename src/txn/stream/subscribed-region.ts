@@ -1,5 +1,5 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
-import type { Span } from '../../common/files/ingest-history.js'
+import type { Span } from '../../meta/files/ingest-history.js'
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'

@@ -1,8 +1,8 @@
 /** `karst ctl node` checks PD's quorum itself, because PD's leader may not know yet that a member is down. */
 import t from 'tap'
-import { quorumObstacles } from '../../../src/cli/ctl/pd-quorum.js'
-import { Nodes } from '../../../src/pd/core/nodes.js'
-import type { Connection } from '../../../src/server/connection.js'
+import { quorumObstacles } from '../../../src/health/pd-quorum.js'
+import { Nodes } from '../../../src/pd/core/stores/nodes.js'
+import type { Connection } from '../../../src/client/connect/connection.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
 
 const stores = ['a', 'b', 'c'].map(

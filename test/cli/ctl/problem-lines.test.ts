@@ -1,9 +1,9 @@
 /** How `karst ctl status` groups the problems that PD's region census finds. */
 import t from 'tap'
-import { problemLines } from '../../../src/cli/ctl/problem-lines.js'
-import { RegionCensus } from '../../../src/pd/core/region-census.js'
-import type { RegionVerdict } from '../../../src/pd/core/region-census.js'
-import type { RegionTree } from '../../../src/pd/core/region-tree.js'
+import { problemLines } from '../../../src/health/problem-lines.js'
+import { RegionCensus } from '../../../src/pd/core/regions/region-census.js'
+import type { RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
+import type { RegionTree } from '../../../src/pd/core/regions/region-tree.js'
 
 const healthy = { hasLeader: true, voters: 3, votersWanted: 3, violations: [], learners: 0, isPending: false }
 const stopped = { kind: 'store-no-answer', subject: 3, text: 'store 3 does not respond at h3:20160' }

@@ -2,7 +2,7 @@ import { wireKeyOf } from '../../../src/client/table/sources.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import type { Cluster, KarstClient } from '../../../src/index.js'
-import type { Connection } from '../../../src/server/connection.js'
+import type { Connection } from '../../../src/client/connect/connection.js'
 
 export const itemsDefinition = {
   name: 'items',

@@ -1,7 +1,7 @@
 /** Bank transfers through two TiDB servers, with audits meanwhile and a check of every balance afterwards. */
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
-import type { TidbProcess } from '../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../src/supervisor/tidb-process.js'
 import { connectSql, rows, scalar } from './kit.js'
 import type { Sql, Testbed } from './kit.js'
 

@@ -1,7 +1,7 @@
 /** go-tpc, which test/compat/go-tpc/go.mod pins. */
 import { join } from 'node:path'
 import { packageRoot } from '#package'
-import type { TidbProcess } from '../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../src/supervisor/tidb-process.js'
 import { runProgram } from './programs.js'
 
 const go = (args: readonly string[]): Promise<string> =>

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { physicalOf } from '../../../src/common/ids.js'
-import { stagedRowLimits } from '../../../src/common/files/staged-rows.js'
+import { stagedRowLimits } from '../../../src/meta/files/staged-rows.js'
 import { readTs, tsBytes } from '../../../src/common/keys/ts-codec.js'
 import type { StagedFile } from '../../../src/engine/api.js'
 import { readBatch } from '../../../src/engine/batch-writer.js'

@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util'
 import { packageRoot } from '#package'
 import { hasCommand } from '#scripts/install/system-packages.mjs'
 import { findRuntime } from '#scripts/package/node-runtime.mjs'
-import { tidbProgram } from '../../../src/server/tidb/tidb-process.js'
+import { tidbProgram } from '../../../src/supervisor/tidb-process.js'
 import { buildRelease } from '../../releases/releases.js'
 import { run } from './machines.js'
 

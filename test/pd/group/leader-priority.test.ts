@@ -1,6 +1,6 @@
 // The replicated leader priorities of PD's members, and the wait before leaders return to a node.
 import t from 'tap'
-import { Stability } from '../../../src/common/cluster/stability.js'
+import { Stability } from '../../../src/meta/stability.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
 import { decodeProposal, encodeProposal } from '../../../src/pd/core/commands.js'
 import type { PdCommand } from '../../../src/pd/core/commands.js'

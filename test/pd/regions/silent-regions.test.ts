@@ -2,7 +2,7 @@
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
-import { markOf } from '../../../src/common/cluster/led-regions.js'
+import { markOf } from '../../../src/meta/led-regions.js'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
 import type { RegionBeat, Responses } from '../../../src/wire/messages.js'
 import { Group, mustOk, World } from '../kit.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { nodeLabel } from '../../../src/common/cluster/nodes.js'
+import { nodeLabel } from '../../../src/meta/nodes.js'
 import type { PdConfig } from '../../../src/pd/config.js'
 import { markNewCluster } from '../../../src/pd/resource-groups.js'
 import { ModelLoad } from '../../../src/sim/pd-model/model-load.js'

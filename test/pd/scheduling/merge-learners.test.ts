@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { RegionRoute } from '../../../src/wire/messages.js'
 import { validateMerge, mergePlan } from '../../../src/pd/core/merge-checker.js'
-import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import { play } from '../cluster-kit.js'
 import { beat, peer } from '../samples.js'
 import { isLong } from '../../long.js'

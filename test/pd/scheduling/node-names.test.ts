@@ -1,6 +1,6 @@
 import t from 'tap'
-import { defaultHostLabel } from '../../../src/common/cluster/nodes.js'
-import { Nodes, noNodeText } from '../../../src/pd/core/nodes.js'
+import { defaultHostLabel } from '../../../src/meta/nodes.js'
+import { Nodes, noNodeText } from '../../../src/pd/core/stores/nodes.js'
 import { store } from '../samples.js'
 
 const on = (id: number, address: string, host: string, nodeId: string): ReturnType<typeof store> =>

@@ -1,12 +1,12 @@
 /** What PD's replicated state records about nodes: their grouping, that there were three, maintenance and removal. */
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
-import type { Labels } from '../../../src/common/cluster/labels.js'
-import { defaultHostParents, groupByNode, nodeLabel } from '../../../src/common/cluster/nodes.js'
+import type { Labels } from '../../../src/meta/labels.js'
+import { defaultHostParents, groupByNode, nodeLabel } from '../../../src/meta/nodes.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
 import { decodeProposal, encodeProposal } from '../../../src/pd/core/commands.js'
 import type { PdCommand } from '../../../src/pd/core/commands.js'
-import { noNodeText } from '../../../src/pd/core/nodes.js'
+import { noNodeText } from '../../../src/pd/core/stores/nodes.js'
 import { hostParentsOf } from '../../../src/pd/scheduling/node-keeper.js'
 import { features, ownFeatures } from '../../../src/wire/features.js'
 

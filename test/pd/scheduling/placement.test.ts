@@ -1,8 +1,8 @@
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
 import { leaderRefusal, moveRefusal } from '../../../src/pd/core/placement.js'
-import { RegionRecord } from '../../../src/pd/core/region-record.js'
-import type { StoreView } from '../../../src/pd/core/store-view.js'
+import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
+import type { StoreView } from '../../../src/pd/core/stores/store-view.js'
 import { beat, peer } from '../samples.js'
 import { storeAt } from './rules-model.js'
 

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { peerId, storeId } from '../../../src/common/ids.js'
 import type { StoreId } from '../../../src/common/ids.js'
-import { votersOf } from '../../../src/pd/core/operator-steps.js'
+import { votersOf } from '../../../src/pd/core/operators/operator-steps.js'
 import type { ModelStore } from '../../../src/sim/pd-model/model-store.js'
 import type { Operator, RegionRoute } from '../../../src/wire/messages.js'
 import { play } from '../cluster-kit.js'

@@ -1,11 +1,11 @@
 import type { storeId } from '../../../src/common/ids.js'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
-import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import type { ReplicaStep } from '../../../src/pd/core/replica-checker.js'
-import { noSpaceKnown } from '../../../src/pd/core/store-space.js'
-import { storeViewOf } from '../../../src/pd/core/store-view.js'
-import type { StoreView, ViewFacts } from '../../../src/pd/core/store-view.js'
+import { noSpaceKnown } from '../../../src/pd/core/stores/store-space.js'
+import { storeViewOf } from '../../../src/pd/core/stores/store-view.js'
+import type { StoreView, ViewFacts } from '../../../src/pd/core/stores/store-view.js'
 import { beat, peer, store } from '../samples.js'
 
 export const storeAt = (

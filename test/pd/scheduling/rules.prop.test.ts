@@ -13,7 +13,7 @@ import type { PlacementChange } from '../../../src/pd/core/rules/placement-state
 import { ruleRoles } from '../../../src/pd/core/rules/rule.js'
 import type { LabelConstraint, PlacementRule } from '../../../src/pd/core/rules/rule.js'
 import { violationsOf } from '../../../src/pd/core/rules/violations.js'
-import type { StoreView } from '../../../src/pd/core/store-view.js'
+import type { StoreView } from '../../../src/pd/core/stores/store-view.js'
 import { rounds } from '../../long.js'
 import { RegionModel, storeAt, storesOf } from './rules-model.js'
 import { peer } from '../samples.js'

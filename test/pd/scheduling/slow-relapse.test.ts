@@ -1,6 +1,6 @@
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
-import type { Nodes } from '../../../src/pd/core/nodes.js'
+import type { Nodes } from '../../../src/pd/core/stores/nodes.js'
 import { SlowStores } from '../../../src/pd/core/schedule/slow-stores.js'
 import type { StoreLoad } from '../../../src/wire/schedule-messages.js'
 

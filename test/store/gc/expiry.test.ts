@@ -11,7 +11,7 @@ import { casOperandLength, rawEvaluator, writeCasOperand } from '../../../src/ra
 import { ApplyOp } from '../../../src/store/api.js'
 import type { ApplyEvaluator, StoreConfig } from '../../../src/store/api.js'
 import { entryHeaderBytes } from '../../../src/store/apply/entry.js'
-import { RegionAudit } from '../../../src/sim/cluster/region-audit.js'
+import { RegionAudit } from '../../../src/sim/cluster/checks/region-audit.js'
 import type { OracleFailure } from '../../../src/sim/failure.js'
 import type { Machine } from '../kit.js'
 import { StoreCluster } from '../kit.js'

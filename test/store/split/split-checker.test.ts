@@ -12,7 +12,7 @@ import type { StoreConfig } from '../../../src/store/api.js'
 import { validateStoreConfig, defaultStoreConfig } from '../../../src/store/config.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { isSmall } from '../../../src/pd/core/merge-checker.js'
-import { RegionRecord } from '../../../src/pd/core/region-record.js'
+import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import { StoreCluster } from '../kit.js'
 
 const small = { regionSplitBytes: 20_000, regionMaxBytes: 30_000, splitCheckMs: 100 }

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
-import { zstd } from '../../../src/server/network/zstd.js'
+import { zstd } from '../../../src/runtime/network/zstd.js'
 import { attemptOf } from '../../../src/transport/api.js'
 import { Link } from '../../../src/transport/outgoing/link.js'
 import { LinkLog } from '../../../src/transport/link-log.js'

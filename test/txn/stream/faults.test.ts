@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { compareBytes, fromUtf8, textKey } from '../../../src/common/encoding/bytes.js'
-import type { Span } from '../../../src/common/files/ingest-history.js'
+import type { Span } from '../../../src/meta/files/ingest-history.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { tsNext } from '../../../src/common/keys/ts-codec.js'
 import { KarstError } from '../../../src/client/errors.js'

@@ -1,6 +1,6 @@
 import { measures } from '../../../common/cluster/traffic.js'
 import type { Measure } from '../../../common/cluster/traffic.js'
-import type { RegionTree } from '../region-tree.js'
+import type { RegionTree } from '../regions/region-tree.js'
 import type { HeatColumn } from './heat-column.js'
 import { coveredMsOf, floorTo, minuteMs, stepMs, stepsKeptMs } from './heat-history.js'
 import type { HeatHistory } from './heat-history.js'

@@ -16,13 +16,13 @@
  * If the stores of a node serve different placement rules, those of each rule divide the whole line, so that every copyset serves all
  * rules.
  */
-import { labelOf } from '../../../common/cluster/labels.js'
-import { nodeLabel } from '../../../common/cluster/nodes.js'
+import { labelOf } from '../../../meta/labels.js'
+import { nodeLabel } from '../../../meta/nodes.js'
 import { keepsVote } from '../../../common/cluster/region.js'
 import type { StoreId } from '../../../common/ids.js'
-import type { NodeView } from '../nodes.js'
-import type { RegionRecord } from '../region-record.js'
-import type { StoreView } from '../store-view.js'
+import type { NodeView } from '../stores/nodes.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import type { StoreView } from '../stores/store-view.js'
 import { allows } from './constraints.js'
 import type { KeyRules } from './layout.js'
 import { isVoting } from './rule.js'

@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../common/ids.js'
-import { placeOf } from '../../../common/cluster/labels.js'
-import type { Labels } from '../../../common/cluster/labels.js'
-import type { StoreView } from '../store-view.js'
+import { placeOf } from '../../../meta/labels.js'
+import type { Labels } from '../../../meta/labels.js'
+import type { StoreView } from '../stores/store-view.js'
 import { matches } from './constraints.js'
 import type { LabelConstraint } from './rule.js'
 

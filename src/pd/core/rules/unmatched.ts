@@ -4,11 +4,11 @@
  * and role. Its replicas stay where they are, and new ones go where the key's other rules allow. A learner rule is suspended, because no
  * quorum depends on it.
  */
-import { labelOf } from '../../../common/cluster/labels.js'
-import type { Labels } from '../../../common/cluster/labels.js'
+import { labelOf } from '../../../meta/labels.js'
+import type { Labels } from '../../../meta/labels.js'
 import { listText } from '../../../common/error-text.js'
 import type { StoreId } from '../../../common/ids.js'
-import type { StoreView } from '../store-view.js'
+import type { StoreView } from '../stores/store-view.js'
 import { constraintsText, matches } from './constraints.js'
 import { keyRules } from './layout.js'
 import type { KeyRules } from './layout.js'

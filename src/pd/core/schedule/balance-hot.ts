@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../common/ids.js'
 import { busyPercentMin, requestsOf } from '../../../wire/schedule-messages.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { stillBusyPercent } from './busy-stores.js'
 import type { Decisions } from './decisions.js'
 import { Leveller } from './leveller.js'

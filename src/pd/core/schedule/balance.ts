@@ -1,7 +1,7 @@
 /** The balance-leader and balance-region schedulers, which even out leader counts and data size across stores. */
 import type { RegionId } from '../../../common/ids.js'
-import type { RegionRecord } from '../region-record.js'
-import { weightOf } from '../store-regions.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import { weightOf } from '../stores/store-regions.js'
 import { heatGuard, isLoaded } from './balance-hot.js'
 import { stillBusyPercent } from './busy-stores.js'
 import { spaceAfter } from './filters.js'

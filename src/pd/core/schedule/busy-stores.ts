@@ -1,7 +1,7 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
 import { busiestMax, busyPercentMin, requestsOf } from '../../../wire/schedule-messages.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
-import type { RegionTree } from '../region-tree.js'
+import type { RegionTree } from '../regions/region-tree.js'
 
 /** A report averages over about this long, so one that arrives sooner after a change is ignored. */
 export const reportWindowMs = 5_000

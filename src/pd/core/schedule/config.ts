@@ -1,4 +1,4 @@
-/** Names in backticks are the configuration keys under `schedule.`, which server/config/schedule-schema.ts documents. */
+/** Names in backticks are the configuration keys under `schedule.`, which config/schedule-schema.ts documents. */
 export interface ScheduleConfig {
   /**
    * `leader-schedule-limit`: concurrent transfers to or from one store. TiKV's limit is per cluster, which does not scale with its size.

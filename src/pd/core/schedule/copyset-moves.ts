@@ -4,7 +4,7 @@
  */
 import type { StoreId } from '../../../common/ids.js'
 import { leaderRefusal, moveRefusal } from '../placement.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { voterStoresOf } from '../rules/copysets.js'
 import type { Copysets } from '../rules/copysets.js'
 import { grantRefusal, leaderTargetRefusal, moveDelay, replicaTargetRefusal, unstableRefusal } from './filters.js'

@@ -1,8 +1,8 @@
 /** The schedulers evict-leader, evict-slow-store, evict-stopping-store and grant-leader. None of them waits for a cooldown. */
 import type { StoreId } from '../../../common/ids.js'
-import { planOf } from '../operator-steps.js'
+import { planOf } from '../operators/operator-steps.js'
 import { leaderPenalties, rulesOf } from '../placement.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import type { Decisions } from './decisions.js'
 import { busyRefusal, transfereeRefusal, leaderTargetRefusal, transferRefusal } from './filters.js'
 import { transferStep } from './moves.js'

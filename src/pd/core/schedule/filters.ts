@@ -3,12 +3,12 @@
  * lasting, and a *delay* ends when other moves finish.
  */
 import type { StoreId } from '../../../common/ids.js'
-import { conditionTable } from '../../../common/cluster/conditions.js'
+import { conditionTable } from '../../../meta/conditions.js'
 import { peerViewOf } from '../peer-view.js'
 import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
-import type { RegionRecord } from '../region-record.js'
-import { hasSpaceFor, isLowSpace, spaceText } from '../store-space.js'
-import type { StoreSpace } from '../store-space.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import { hasSpaceFor, isLowSpace, spaceText } from '../stores/store-space.js'
+import type { StoreSpace } from '../stores/store-space.js'
 import type { Round } from './round.js'
 import { meanOf } from './store-sums.js'
 import type { StoreSums } from './store-sums.js'

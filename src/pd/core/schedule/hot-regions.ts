@@ -1,8 +1,8 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
 import { busiestMax, requestsOf } from '../../../wire/schedule-messages.js'
 import type { Flow, RegionFlow, StoreLoad } from '../../../wire/schedule-messages.js'
-import type { RegionRecord } from '../region-record.js'
-import type { RegionTree } from '../region-tree.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import type { RegionTree } from '../regions/region-tree.js'
 import { BusyStores } from './busy-stores.js'
 
 /** After a transfer, clients need this long to find the new leader, and only then does its average reflect the region's load. */

@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../common/ids.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { swapsDelay, swapsRefusal, waysToFollow, withinCopyset } from './copyset-moves.js'
 import type { Swap } from './copyset-moves.js'
 import type { Decisions } from './decisions.js'

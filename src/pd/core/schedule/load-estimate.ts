@@ -2,7 +2,7 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
 import { busyPercentMin } from '../../../wire/schedule-messages.js'
 import type { Flow } from '../../../wire/schedule-messages.js'
-import type { RegionTree } from '../region-tree.js'
+import type { RegionTree } from '../regions/region-tree.js'
 import { reportWindowMs } from './busy-stores.js'
 import type { Report } from './busy-stores.js'
 

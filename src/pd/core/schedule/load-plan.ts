@@ -2,7 +2,7 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
 import { loadSharesMax } from '../../../wire/schedule-messages.js'
 import { leaderRefusal, moveRefusal } from '../placement.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { swapsRefusal, waysToFollow, withinCopyset } from './copyset-moves.js'
 import { grantRefusal, leaderTargetRefusal, replicaTargetRefusal } from './filters.js'
 import type { LoadEstimate, RegionCost } from './load-estimate.js'

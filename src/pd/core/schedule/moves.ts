@@ -1,12 +1,12 @@
 import { peerId } from '../../../common/ids.js'
 import type { PeerRef } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
-import { areRivals } from '../nodes.js'
-import { planOf, replacePlan } from '../operator-steps.js'
-import type { OperatorPlan } from '../operator-steps.js'
+import { areRivals } from '../stores/nodes.js'
+import { planOf, replacePlan } from '../operators/operator-steps.js'
+import type { OperatorPlan } from '../operators/operator-steps.js'
 import { moveRefusal } from '../placement.js'
-import type { RegionRecord } from '../region-record.js'
-import { nodesIn } from '../store-view.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import { nodesIn } from '../stores/store-view.js'
 import {
   busyRefusal,
   grantRefusal,

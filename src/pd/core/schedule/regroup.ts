@@ -5,7 +5,7 @@
  */
 import type { StoreId } from '../../../common/ids.js'
 import { rulesOf } from '../placement.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { voterStoresOf } from '../rules/copysets.js'
 import { standIns, swapsDelay, swapsInto, swapsRefusal } from './copyset-moves.js'
 import type { Swap } from './copyset-moves.js'

@@ -1,6 +1,6 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { labelOf } from '../../../common/cluster/labels.js'
-import { diskLabel } from '../../../common/cluster/nodes.js'
+import { labelOf } from '../../../meta/labels.js'
+import { diskLabel } from '../../../meta/nodes.js'
 import { rulesOf } from '../placement.js'
 import { allows, constraintsText, isTogether } from '../rules/constraints.js'
 import type { KeyRules } from '../rules/layout.js'

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../common/ids.js'
 import { keyBytes } from '../key-text.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { heatGuard } from './balance-hot.js'
 import type { Decisions } from './decisions.js'
 import { Leveller } from './leveller.js'

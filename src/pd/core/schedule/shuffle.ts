@@ -1,6 +1,6 @@
 /** shuffle-leader, shuffle-region and random-merge: random moves for tests. They obey placement rules and limits, but not cooldowns. */
 import { keyBytes } from '../key-text.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import type { Decisions } from './decisions.js'
 import { busyRefusal } from './filters.js'
 import type { Move } from './moves.js'

@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../common/ids.js'
 import { slowMsMin } from '../../../wire/schedule-messages.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
-import type { Nodes } from '../nodes.js'
+import type { Nodes } from '../stores/nodes.js'
 import type { SchedulingChange } from './scheduling-state.js'
 
 const slowScore = 100

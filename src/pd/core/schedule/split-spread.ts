@@ -1,5 +1,5 @@
 import type { RegionId } from '../../../common/ids.js'
-import type { RegionRecord } from '../region-record.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { stillBusyPercent } from './busy-stores.js'
 import type { Decisions } from './decisions.js'
 import { transferLeader } from './moves.js'

@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../common/ids.js'
 import { haveMajority, votes } from '../../../common/cluster/region.js'
 import type { PeerRef } from '../../../common/cluster/region.js'
-import type { NodeView } from '../nodes.js'
+import type { NodeView } from '../stores/nodes.js'
 import type { Round } from './round.js'
 import { evictionOf } from './scheduler-names.js'
 

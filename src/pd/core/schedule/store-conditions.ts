@@ -1,16 +1,16 @@
 import type { StoreId } from '../../../common/ids.js'
-import type { ConditionKind } from '../../../common/cluster/conditions.js'
+import type { ConditionKind } from '../../../meta/conditions.js'
 import { keepsVote } from '../../../common/cluster/region.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 import type { StoreLoad } from '../../../wire/schedule-messages.js'
-import type { Nodes } from '../nodes.js'
-import type { RegionRecord } from '../region-record.js'
-import type { RegionTree } from '../region-tree.js'
-import type { StoreLiveness } from '../store-liveness.js'
-import { isLowSpace, noSpaceKnown } from '../store-space.js'
-import type { SpaceConfig } from '../store-space.js'
-import { leaderBarAmong, verdictsOf } from '../store-verdict.js'
-import type { StoreFacts, StoreVerdict } from '../store-verdict.js'
+import type { Nodes } from '../stores/nodes.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import type { RegionTree } from '../regions/region-tree.js'
+import type { StoreLiveness } from '../stores/store-liveness.js'
+import { isLowSpace, noSpaceKnown } from '../stores/store-space.js'
+import type { SpaceConfig } from '../stores/store-space.js'
+import { leaderBarAmong, verdictsOf } from '../stores/store-verdict.js'
+import type { StoreFacts, StoreVerdict } from '../stores/store-verdict.js'
 import { evictionOf } from './scheduler-names.js'
 import type { SchedulingState } from './scheduling-state.js'
 import { SlowStores } from './slow-stores.js'
@@ -44,7 +44,7 @@ const unknownStore: StoreVerdict = {
   slowScore: 0,
 }
 
-/** Gathers the facts for the stores' verdicts (../store-verdict.ts), and keeps the verdicts until a fact changes. */
+/** Gathers the facts for the stores' verdicts (../stores/store-verdict.ts), and keeps the verdicts until a fact changes. */
 export class StoreConditions {
   readonly slow: SlowStores
   readonly refusals = new TransferRefusals()

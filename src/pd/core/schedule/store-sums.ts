@@ -1,10 +1,10 @@
 import type { StoreId } from '../../../common/ids.js'
 import type { Operator } from '../../../wire/messages.js'
 import { requestsOf } from '../../../wire/schedule-messages.js'
-import type { RegionRecord } from '../region-record.js'
-import type { RegionTree } from '../region-tree.js'
-import { weightOf } from '../store-regions.js'
-import type { StoreView } from '../store-view.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import type { RegionTree } from '../regions/region-tree.js'
+import { weightOf } from '../stores/store-regions.js'
+import type { StoreView } from '../stores/store-view.js'
 import type { HotRegions } from './hot-regions.js'
 
 /** A store's totals as they will be once all running operators have finished. */

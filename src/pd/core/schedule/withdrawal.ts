@@ -1,5 +1,5 @@
 import { scatterName } from '../../../wire/schedule-messages.js'
-import type { PendingOperator } from '../operators.js'
+import type { PendingOperator } from '../operators/operators.js'
 import { peerViewOf } from '../peer-view.js'
 import type { Round } from './round.js'
 

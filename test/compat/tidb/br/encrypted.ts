@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { filesIn, filesWith } from '../../../server/encryption/kit.js'
+import { filesIn, filesWith } from '../../../security/encryption/kit.js'
 import { metricOf } from '../faults.js'
 import { connectSql, scalar } from '../kit.js'
 import type { Testbed } from '../kit.js'

@@ -1,6 +1,6 @@
 /** The application of a migration. It writes until it is stopped, and knows what the database must hold. */
 import assert from 'node:assert/strict'
-import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { sleep } from '../../../../src/verify/waiting.js'
 import { connectSql, rows } from '../kit.js'
 import type { Sql } from '../kit.js'

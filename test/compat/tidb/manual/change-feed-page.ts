@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
-import { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { freePorts } from '../../../../src/verify/free-ports.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { karstProcess } from '../../../cli/kit.js'

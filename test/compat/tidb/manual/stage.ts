@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { installTidb } from '#scripts/install/tidb.mjs'
-import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { PageShell } from '../../../docs/page-shell.js'
 import { expectEntries, Ledger } from '../../../e2e/ledger.js'
 import { connectSql, rows, Testbed } from '../kit.js'

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { installTidb } from '#scripts/install/tidb.mjs'
-import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { connectSql, scalar } from '../kit.js'
 import type { Testbed } from '../kit.js'
 import { runProgram } from '../programs.js'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { TidbProcess } from '../../../../src/server/tidb/tidb-process.js'
+import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { connectSql, rows, scalar } from '../kit.js'
 import type { Sql } from '../kit.js'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Ts } from '../../../../src/common/ids.js'
 import type { Cluster } from '../../../../src/server/cluster.js'
-import type { Connection } from '../../../../src/server/connection.js'
+import type { Connection } from '../../../../src/client/connect/connection.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { OpenEndpoint } from '../../../gateway/open-endpoint.js'
 import { scanTidb } from '../../../releases/stored-contents.js'

@@ -1,0 +1,158 @@
+import { randomUUID } from 'node:crypto'
+import { constants, mkdir, open, realpath, rename, rm } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
+import { isAbsolute, join } from 'node:path'
+import { ignore } from '../../common/assert.js'
+import { ExternalStorageError } from '../../meta/files/external-storage.js'
+import type { ByteRange, ExternalStorageErrorCode } from '../../meta/files/external-storage.js'
+import { isCode } from '../../runtime/files/files.js'
+import type { Backend, Consumer } from './backend.js'
+
+/** Rejects if a request may not use a path. @param path  has no symbolic links @param shown  as the request named it */
+export type PathCheck = (path: string, shown: string) => Promise<void>
+
+const chunkBytes = 512 << 10
+const asFolder = constants.O_RDONLY | constants.O_DIRECTORY
+/** Open without blocking, because opening a named pipe would otherwise block a thread. */
+const asFile = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY
+
+/** A path that leads to an open file, whatever has happened to its name since. */
+const pathOf = (handle: FileHandle): string => `/proc/self/fd/${handle.fd}`
+
+const errorCodes: Readonly<Record<string, ExternalStorageErrorCode>> = {
+  ENOENT: 'missing',
+  EACCES: 'denied',
+  EPERM: 'denied',
+  EROFS: 'denied',
+  ENOTDIR: 'invalid',
+  ELOOP: 'invalid',
+  ENAMETOOLONG: 'invalid',
+}
+
+function failure(action: string, shown: string, error: unknown): ExternalStorageError {
+  if (error instanceof ExternalStorageError) return error
+  const { code = '', message } = error as NodeJS.ErrnoException
+  const advice = code === 'ENOENT' ? '. Every store needs the same directory at this path' : ''
+  // Use only the start of the error's message, because the rest names the descriptor's path.
+  return new ExternalStorageError(
+    errorCodes[code] ?? 'failed',
+    `cannot ${action} ${shown}: ${message.split(',')[0]}${advice}`,
+  )
+}
+
+/**
+ * A directory that other users may change at any time. So each file and folder is checked after it has been opened, and is then used
+ * through its descriptor: a link that is swapped in later has no effect.
+ */
+export class DirectoryBackend implements Backend {
+  readonly #root: string
+  readonly #check: PathCheck
+
+  private constructor(root: string, check: PathCheck) {
+    this.#root = root
+    this.#check = check
+  }
+
+  /** The directory must exist. A store that lacks the shared file system then fails, instead of writing to its own disk. */
+  static async open(root: string, check: PathCheck): Promise<DirectoryBackend> {
+    if (!isAbsolute(root) || root.includes('\0')) {
+      throw new ExternalStorageError(
+        'invalid',
+        `cannot use the directory ${JSON.stringify(root)}: give an absolute path`,
+      )
+    }
+    const backend = new DirectoryBackend(root, check)
+    try {
+      await (await backend.#open(root, asFolder, root)).close()
+    } catch (error) {
+      throw failure('use', root, error)
+    }
+    return backend
+  }
+
+  describe(name: string): string {
+    return this.#root.replace(/\/*$/, '/') + name
+  }
+
+  async write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    const shown = this.describe(name)
+    const parts = name.split('/')
+    const last = parts.pop()!
+    const folders: FileHandle[] = []
+    try {
+      folders.push(await this.#open(this.#root, asFolder, shown))
+      for (const part of parts) {
+        const path = join(pathOf(folders.at(-1)!), part)
+        await mkdir(path).catch((error: unknown) => {
+          if (!isCode(error, 'EEXIST')) throw error
+        })
+        folders.push(await this.#open(path, asFolder, shown))
+      }
+      const target = join(pathOf(folders.at(-1)!), last)
+      await this.#check(join(await realpath(pathOf(folders.at(-1)!)), last), shown)
+      await replaceFile(target, bytes, signal)
+      for (const folder of folders) await folder.sync()
+    } catch (error) {
+      throw failure('write', shown, error)
+    } finally {
+      await Promise.all(folders.map(folder => folder.close()))
+    }
+  }
+
+  async stream(name: string, consume: Consumer, _signal: AbortSignal, range?: ByteRange): Promise<void> {
+    const shown = this.describe(name)
+    const file = await this.#open(shown, asFile, shown).catch((error: unknown) => {
+      throw failure('read', shown, error)
+    })
+    try {
+      await consume(chunksOf(file, shown, range))
+    } finally {
+      await file.close()
+    }
+  }
+
+  close(): void {}
+
+  async #open(path: string, flags: number, shown: string): Promise<FileHandle> {
+    const expected = await realpath(path)
+    await this.#check(expected, shown)
+    const handle = await open(path, flags)
+    try {
+      const actual = await realpath(pathOf(handle))
+      if (actual !== expected) await this.#check(actual, shown)
+      return handle
+    } catch (error) {
+      await handle.close()
+      throw error
+    }
+  }
+}
+
+async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+  const temporary = join(target, '..', `${randomUUID()}.tmp`)
+  const file = await open(temporary, 'wx', 0o600)
+  try {
+    await file.writeFile(bytes, { signal })
+    await file.sync()
+    // A sync can hang for long, and the caller may have written a newer file of this name since it gave up.
+    signal.throwIfAborted()
+    await rename(temporary, target)
+  } catch (error) {
+    await rm(temporary, { force: true }).catch((second: unknown) => {
+      ignore(second, 'the first error is reported')
+    })
+    throw error
+  } finally {
+    await file.close()
+  }
+}
+
+async function* chunksOf(file: FileHandle, shown: string, range: ByteRange | undefined): AsyncIterable<Buffer> {
+  try {
+    if (!(await file.stat()).isFile())
+      throw new ExternalStorageError('invalid', `cannot read ${shown}: it is not a regular file`)
+    yield* file.createReadStream({ autoClose: false, highWaterMark: chunkBytes, ...range })
+  } catch (error) {
+    throw failure('read', shown, error)
+  }
+}

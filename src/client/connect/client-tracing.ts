@@ -1,0 +1,29 @@
+/** Publishes a client's requests and transactions on `diagnostics_channel`. */
+import { tracingChannel } from 'node:diagnostics_channel'
+import type { TraceChannel, Tracing } from '../tracing.js'
+
+const nothing = (): void => undefined
+
+function traceChannel<Message extends object>(name: string): TraceChannel<Message> {
+  const channel = tracingChannel<unknown, Message>(name)
+  const { start, end, asyncStart, asyncEnd, error } = channel
+  return {
+    // The tracing channel has a getter of its own only since Node 20.13.
+    get hasSubscribers() {
+      return (
+        start.hasSubscribers ||
+        end.hasSubscribers ||
+        asyncStart.hasSubscribers ||
+        asyncEnd.hasSubscribers ||
+        error.hasSubscribers
+      )
+    },
+    trace: <T>(message: Message, run: (end: (error?: unknown) => void) => T): T =>
+      channel.traceCallback(run, 0, message, undefined, nothing) as T,
+  }
+}
+
+export const clientTracing: Tracing = {
+  requests: traceChannel('karst:request'),
+  transactions: traceChannel('karst:transaction'),
+}

@@ -1,0 +1,666 @@
+import { unreachable } from '../../common/assert.js'
+import type { Env, Timer } from '../../common/env.js'
+import { isRegionError } from '../../common/errors.js'
+import type { RequestError, ServerError } from '../../common/errors.js'
+import { extend } from '../../common/extend.js'
+import type { StoreId } from '../../common/ids.js'
+import type { PeerRef } from '../../common/cluster/region.js'
+import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import { PdRefusedError } from '../../pd/api.js'
+import type { CallFailure, CallResult, RpcChannel } from '../../transport/api.js'
+import { noExtras } from '../../wire/context.js'
+import type { RequestContext, RequestExtras, RpcName, Requests, Responses } from '../../wire/messages.js'
+import { rowOf } from '../../wire/requests.js'
+import type { Priority, ReadFrom } from '../arguments.js'
+import { Backoff } from '../flow/backoff.js'
+import type { BackoffKind } from '../flow/backoff.js'
+import {
+  AbortedError,
+  ClosedError,
+  ClusterMismatchError,
+  givenMsOf,
+  InvalidArgumentError,
+  LimitExceededError,
+  MissedIngestError,
+  OverloadedError,
+  PdUnreachableError,
+  TimeoutError,
+  PermissionDeniedError,
+  RefusedError,
+  TooOldError,
+  UndeterminedError,
+  UnsupportedError,
+} from '../errors.js'
+import type { KarstError, TimeLimit } from '../errors.js'
+import type { QueueEntry } from '../flow/call-queue.js'
+import type { Counts } from '../counts.js'
+import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
+import type { Lane } from '../flow/lane.js'
+import type { LocalStores } from './local-stores.js'
+import { Rank } from '../progress.js'
+import type { FirstCall, Progress } from '../progress.js'
+import type { Refusals } from '../refusals.js'
+import type { RegionCache, Route } from './region-cache.js'
+import { reactTo } from './region-errors.js'
+import type { Reaction } from './region-errors.js'
+import type { RetryPauses } from '../flow/retry-pauses.js'
+import type { Place, RouteFinder } from './route-finder.js'
+import type { StorePool } from './store-pool.js'
+import type { ResponseTime } from '../flow/response-time.js'
+import type { RequestMessage, Tracing } from '../tracing.js'
+
+/**
+ * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when
+ * its outcome is unknown.
+ */
+export type CallKind = 'read' | 'write' | 'idempotentWrite'
+
+/** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
+export type ReadSource = ReadFrom | 'local'
+
+export interface CallSettings extends TimeLimit {
+  readonly kind: CallKind
+  /** The time limit for the whole call, including region lookups and retries. */
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  /** For retryable requests: how long to wait without progress before trying another peer. Default: 2 s for reads, otherwise no limit. */
+  readonly attemptMs?: number
+  /**
+   * For a request that the store ends itself when it makes no progress: how long to wait for its response while the
+   * store responds to pings. What an attempt takes beyond `attemptMs` does not count against `timeoutMs`.
+   */
+  readonly waitMs?: number | undefined
+  /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
+  readonly readFrom?: ReadSource | undefined
+  readonly priority?: Priority | undefined
+  /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
+  readonly responseTime?: ResponseTime | undefined
+  /** Shared by the requests of one transaction, scan or batch. */
+  readonly progress?: Progress | undefined
+}
+
+/** The settings for a further request of the same call. */
+export const withTimeLeft = (settings: CallSettings, timeoutMs: number): CallSettings => ({
+  ...settings,
+  timeoutMs,
+  givenMs: givenMsOf(settings),
+})
+
+/** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
+export type Build<N extends RpcName> = (context: RequestContext, route: Route) => Requests[N] | undefined
+
+export type Outcome<N extends RpcName> =
+  | { readonly kind: 'done'; readonly value: Responses[N]; readonly route: Route }
+  /** `build` rejected the route, so plan again. `mayHaveHappened`: an earlier attempt of an idempotent write has an unknown outcome. */
+  | { readonly kind: 'reroute'; readonly mayHaveHappened: boolean }
+  | { readonly kind: 'failed'; readonly error: KarstError }
+
+export interface CallParts {
+  readonly env: Env
+  readonly cache: RegionCache
+  readonly finder: RouteFinder
+  readonly pool: StorePool
+  readonly aborts: AbortWatch
+  readonly localStores: LocalStores
+  readonly retries: RetryPauses
+  readonly refusals: Refusals
+  readonly counts: Counts
+  readonly tracing?: Tracing | undefined
+  readonly isMaintenance?: boolean | undefined
+}
+
+/** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
+const readAttemptMs = 2000
+/** An attempt gets at least this long for each request ahead of it. Repeating a queued request would only lengthen the store's queue. */
+const queuedRequestMs = 1
+/** Nothing is sent with less time left than this, because a write would most likely end undetermined. */
+const attemptMsMin = 10
+/** With less time left, a write is not retried on a full disk. Space rarely returns so soon, and a late response would hide the cause. */
+const diskFullLeftMsMin = 800
+const noResponse = 'no response'
+const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
+const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> = {
+  normal: undefined,
+  low: { ...noExtras, priority: 'low' },
+  high: { ...noExtras, priority: 'high' },
+}
+/** Errors that mean only that this replica cannot serve the read now. They say nothing about the route. */
+const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
+  'ReadIndexNotReady',
+  'DataIsNotReady',
+  'ServerIsBusy',
+  'RegionNotInitialized',
+  'StaleCommand',
+  'MaxTimestampNotSynced',
+  'DeadlineExceeded',
+])
+/** A replica that takes this long to fail a read has probably waited for a leader that it cannot reach. */
+const slowReplicaMs = 500
+/** The most consecutive retries without a back-off. More would spin between stores that redirect to each other. */
+const hopsMax = 4
+/** The deadlines of requests that were made together differ by less than this. */
+const sameDeadlineMs = 10
+/** Once the retry budget is used up, a refused request waits at least this long, and only a patient call can afford that. */
+const unbudgetedRetryMs = 1_000
+const queueIsLong = 'too many calls are queued in the client'
+
+/**
+ * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
+ * response leads to `#finish`, or to another `#attempt`, at once or after a back-off.
+ */
+export class RegionCall<N extends RpcName> {
+  readonly #parts: CallParts
+  readonly #name: N
+  readonly #place: Place
+  readonly #build: Build<N>
+  readonly #settings: CallSettings
+  readonly #done: (outcome: Outcome<N>) => void
+  #message: RequestMessage | undefined
+  #deadlineMs: number
+  #backoff: Backoff | undefined
+  #hops = 0
+  /** The attempts that ran out of time. */
+  #lateAttempts = 0
+  #isFinished = false
+  #isSent = false
+  /** The last attempt went to an overloaded store, with less than half of the call's time. */
+  #isSentLate = false
+  /** Set while the attempt is a replica read, which the peer serves whether or not it leads. */
+  #replica: PeerRef | undefined
+  #replicaAtMs = 0
+  #skipsReplicas = false
+  /** An earlier attempt of an idempotent write has an unknown outcome. */
+  #mayHaveHappened = false
+  #obstacle = noResponse
+  #pdError: unknown
+  /** Set while the call is queued in a lane. */
+  #queued: { readonly lane: Lane; readonly entry: QueueEntry; readonly storeId: StoreId } | undefined
+  /** Set while other requests of the same transaction or batch wait for this one. */
+  #asFirst: FirstCall | undefined
+  /** The store that refused the last attempt for overload. */
+  #refusedBy: StoreId | undefined
+  #timer: Timer | undefined
+  #pause: Timer | undefined
+  #onAbort: (() => void) | undefined
+  #onClose: (() => void) | undefined
+
+  constructor(
+    parts: CallParts,
+    name: N,
+    place: Place,
+    build: Build<N>,
+    settings: CallSettings,
+    done: (outcome: Outcome<N>) => void,
+  ) {
+    this.#parts = parts
+    this.#name = name
+    this.#place = place
+    this.#build = build
+    this.#settings = settings
+    this.#done = done
+    this.#deadlineMs = parts.env.clock.monotonicMs() + settings.timeoutMs
+  }
+
+  /**
+   * A write's limit doubles with each late attempt. On slow disks it waits longer than the limit for its latches, and each retry
+   * would join the end of that queue again, behind its own transaction's heartbeats.
+   */
+  get #attemptMs(): number {
+    const { attemptMs, kind } = this.#settings
+    return kind === 'read' ? (attemptMs ?? readAttemptMs) : (attemptMs ?? Infinity) * 2 ** this.#lateAttempts
+  }
+
+  /** `done` runs once. It runs synchronously only if `build` rejects the first route, the signal is aborted or no time is left. */
+  start(message?: RequestMessage): void {
+    this.#message = message
+    if (this.#settings.signal?.aborted) this.#abort()
+    else this.#attempt()
+  }
+
+  #attempt(): void {
+    const route = this.#parts.finder.find(this.#place)
+    if (route === undefined) return this.#load()
+    this.#approach(route)
+  }
+
+  #approach(route: Route): void {
+    const { pool, cache, finder } = this.#parts
+    this.#replica = this.#replicaOf(route)
+    const peer = this.#replica ?? route.leader ?? route.target(storeId => pool.isSuspect(storeId))
+    if (peer === undefined) {
+      cache.invalidate(route)
+      return this.#wait('regionMiss', 'the region has no voters')
+    }
+    const channel = pool.ready(peer.storeId)
+    if (channel !== undefined) return this.#send(channel, route, peer)
+    this.#arm()
+    pool.connect(peer.storeId, connected => {
+      if (this.#isFinished) return
+      if (connected !== undefined) return this.#send(connected, route, peer)
+      if (pool.isClosed) return this.#fail(new ClosedError())
+      // One store may only be behind the others in its settings or grants.
+      const refusals = route.region.peers.map(({ storeId }) => pool.nameRefusalOf(storeId))
+      if (!refusals.includes(undefined)) return this.#fail(new PermissionDeniedError(refusals[0]!))
+      this.#leave(route, peer)
+      // The cached route may lack a store that joined the region later, so refresh it from PD.
+      if (route.missed()) finder.refresh(route)
+      this.#hop('storeLost', `store ${peer.storeId} is unreachable`)
+    })
+  }
+
+  /** Chooses the peer for a replica read. Returns undefined to use the leader, as every second attempt does. */
+  #replicaOf(route: Route): PeerRef | undefined {
+    const { readFrom = 'leader' } = this.#settings
+    if (readFrom === 'leader') return undefined
+    this.#skipsReplicas = !this.#skipsReplicas
+    if (!this.#skipsReplicas) return undefined
+    const { env, pool, finder } = this.#parts
+    const isStale = readFrom === 'local'
+    const isUnfit = (storeId: StoreId): boolean => pool.isUnfit(storeId, isStale)
+    this.#replicaAtMs = env.clock.monotonicMs()
+    if (readFrom === 'follower') return route.replica(isUnfit)
+    const follower = route.nearest(isUnfit, storeId => pool.nearness(storeId))
+    const nearest = follower ?? route.leader
+    if (nearest === undefined || pool.hasNearer(nearest.storeId)) finder.review(route, this.#replicaAtMs, isStale)
+    // A partitioned leader has no lease, but it still serves stale reads as a replica.
+    return isStale ? nearest : follower
+  }
+
+  #load(): void {
+    this.#arm()
+    this.#parts.finder.load(
+      this.#place,
+      (route, error) => {
+        if (this.#isFinished) return
+        this.#pdError = error
+        if (route !== undefined) return this.#approach(route)
+        if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+        const denial = pdDenial(error)
+        if (denial !== undefined) return this.#fail(denial)
+        if (error === undefined) this.#wait('pd', 'no region holds the key yet')
+        else this.#wait('pd', error instanceof Error ? error.message : 'PD does not answer')
+      },
+      this.#settings.readFrom === 'local',
+    )
+  }
+
+  #send(channel: RpcChannel, route: Route, peer: PeerRef): void {
+    const { signal, waitMs, responseTime, progress } = this.#settings
+    if (progress?.first !== undefined && progress.first !== this.#asFirst)
+      return this.#follow(progress.first, route, peer)
+    const window = this.#parts.pool.window(peer.storeId)
+    const { priority } = rowOf(this.#name)
+    const lane = window.laneOf(this.#name, priority)
+    if (lane?.isFull === true && priority !== 'finishing') return this.#enqueue(lane, route, peer)
+    if (window.isFull) {
+      this.#obstacle = `too many requests to store ${peer.storeId} are in flight`
+      this.#arm()
+      return window.wait(() => {
+        if (!this.#isFinished) this.#attempt()
+      })
+    }
+    let timeoutMs = this.#settings.timeoutMs
+    if (this.#timer !== undefined || this.#hops > 0) {
+      timeoutMs = Math.ceil(this.#deadlineMs - this.#parts.env.clock.monotonicMs())
+      if (timeoutMs < attemptMsMin) return this.#expire()
+    }
+    // Once the outcome is unknown, another attempt can only help.
+    if (responseTime !== undefined && !this.#mayHaveHappened) {
+      if (timeoutMs < responseTime.marginMs(givenMsOf(this.#settings))) {
+        if (this.#obstacle === noResponse) this.#obstacle = 'too little time was left to commit'
+        return this.#expire()
+      }
+    }
+    const attemptMs = Math.max(this.#attemptMs, window.inFlight * queuedRequestMs)
+    let limitMs = timeoutMs
+    if (timeoutMs > attemptMs) timeoutMs = attemptMs
+    const context = route.context(peer, timeoutMs)
+    let extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
+    if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
+    const isNarrowed = lane?.size.isNarrowed === true
+    if (isNarrowed && progress?.stage === 'served') extras = { ...(extras ?? noExtras), continues: true }
+    const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
+    if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
+    this.#isSent = true
+    if (this.#message !== undefined) {
+      this.#message.attempts++
+      Object.assign(this.#message, { regionId: route.region.regionId, storeId: peer.storeId })
+    }
+    this.#refusedBy = undefined
+    this.#isSentLate = isNarrowed && limitMs <= attemptMs && 2 * limitMs < this.#settings.timeoutMs
+    const waitsForLock = mayWaitForLock(this.#name, request)
+    const isWatched = lane !== undefined && (waitsForLock ? isNarrowed : lane.isWatching)
+    const sentAtMs = responseTime === undefined && !isWatched ? 0 : this.#nowMs
+    const flight = isWatched ? new Flight(lane, channel, sentAtMs, givenMsOf(this.#settings), waitsForLock) : undefined
+    const unwatched = isWatched || waitsForLock ? undefined : lane
+    if (unwatched !== undefined) unwatched.inFlight++
+    if (isNarrowed && priority !== 'finishing') lane.countSent(this.#rank, sentAtMs)
+    if (progress?.stage === 'new') progress.stage = 'admitted'
+    const dueAtMs = waitMs === undefined ? undefined : this.#parts.env.clock.monotonicMs() + timeoutMs
+    if (waitMs !== undefined) timeoutMs = limitMs = waitMs
+    channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
+      this.#isSent = false
+      if (responseTime !== undefined && result.answered && result.result.ok)
+        responseTime.observe(this.#parts.env.clock.monotonicMs() - sentAtMs)
+      if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
+      flight?.observe(result, this.#nowMs)
+      if (!this.#isFinished) this.#take(result, route, peer)
+      window.leave()
+      flight?.leave()
+      unwatched?.leave()
+    })
+    window.enter()
+    if (this.#asFirst !== undefined) this.#releaseFollowers(false)
+  }
+
+  get #nowMs(): number {
+    return this.#parts.env.clock.monotonicMs()
+  }
+
+  get #rank(): Rank {
+    const { progress, priority, kind } = this.#settings
+    if (progress?.stage === 'served') return kind === 'read' ? Rank.served : Rank.committing
+    if (progress?.stage === 'admitted' || priority === 'high') return Rank.admitted
+    return priority === 'low' ? Rank.low : Rank.new
+  }
+
+  /** Waits for a place in the lane, or fails if the call could not be sent in time. */
+  #enqueue(lane: Lane, route: Route, peer: PeerRef): void {
+    const { progress, kind } = this.#settings
+    const { storeId } = peer
+    const isNew = progress?.stage === 'new'
+    const resume = (isInTime: boolean): void => {
+      this.#queued = undefined
+      if (isInTime) this.#resume(route, peer)
+      else this.#refuse(storeId)
+    }
+    const entry = lane.enqueue({
+      rank: this.#rank,
+      limitMs: givenMsOf(this.#settings),
+      deadlineMs: this.#deadlineMs,
+      // A write needs a margin, or its outcome would be unknown. More requests follow a first read.
+      steps: isNew ? 4 : kind === 'read' ? 1.25 : 2,
+      resume,
+    })
+    if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
+    if (entry === undefined) return this.#refuse(storeId)
+    this.#queued = { lane, entry, storeId }
+    this.#obstacle = `too many requests to store ${storeId} are in flight`
+    this.#arm()
+  }
+
+  /** Fails the call soon. If it has waited and its deadline comes sooner, it fails then, with the same error. */
+  #refuse(storeId: StoreId): void {
+    this.#obstacle = queueIsLong
+    this.#refusedBy = storeId
+    const fail = (): void => {
+      if (!this.#isFinished) this.#overloaded(storeId, queueIsLong)
+    }
+    this.#parts.refusals.add(fail, this.#timer === undefined)
+  }
+
+  /** Waits until the first request of the same transaction or batch is sent, and fails with it unless this call has more time. */
+  #follow({ storeId, deadlineMs, followers }: FirstCall, route: Route, peer: PeerRef): void {
+    this.#obstacle = queueIsLong
+    this.#refusedBy = storeId
+    this.#arm()
+    followers.push(isRefused => {
+      if (this.#isFinished) return
+      this.#refusedBy = undefined
+      if (isRefused && this.#deadlineMs < deadlineMs + sameDeadlineMs) this.#overloaded(storeId, queueIsLong)
+      else this.#resume(route, peer)
+    })
+  }
+
+  #releaseFollowers(isRefused: boolean): void {
+    const { followers } = this.#asFirst!
+    this.#asFirst = this.#settings.progress!.first = undefined
+    for (const follower of followers) follower(isRefused)
+  }
+
+  /** Sends to the peer that the call has queued for, unless the route has changed meanwhile. */
+  #resume(route: Route, peer: PeerRef): void {
+    const channel = this.#parts.pool.ready(peer.storeId)
+    if (channel !== undefined && route.isCurrent && (peer === route.leader || peer === this.#replica))
+      this.#send(channel, route, peer)
+    else this.#attempt()
+  }
+
+  /** Retries a request that a store has refused for overload, if the call has the time to wait its turn. */
+  #onOverload(storeId: StoreId, reason: string, backoffMs: number, waitMs: number): void {
+    const nowMs = this.#nowMs
+    const { priority } = rowOf(this.#name)
+    const lane = this.#parts.pool.window(storeId).laneOf(this.#name, priority)
+    lane?.size.cut(nowMs, lane.inFlight)
+    this.#refusedBy = storeId
+    const obstacle = `ServerIsBusy at store ${storeId}: ${reason}`
+    const leftMs = this.#deadlineMs - nowMs
+    // Giving up would leave locks behind, or an unknown outcome.
+    if (lane === undefined || priority === 'finishing' || this.#mayHaveHappened)
+      return this.#wait('busy', obstacle, backoffMs)
+    if (leftMs <= Math.max(backoffMs, waitMs)) return this.#overloaded(storeId, obstacle)
+    if (lane.retries.take(nowMs)) return this.#wait('busy', obstacle, backoffMs)
+    const pauseMs = Math.max(backoffMs, waitMs, unbudgetedRetryMs)
+    if (leftMs < 4 * pauseMs) this.#overloaded(storeId, obstacle)
+    else this.#wait('busy', obstacle, pauseMs)
+  }
+
+  #overloaded(storeId: StoreId, obstacle: string): void {
+    const { pool, counts } = this.#parts
+    const isSilent = pool.ready(storeId)?.isSilent === true
+    const cause = isSilent ? `${obstacle}, and the store does not respond: it may also be down` : obstacle
+    counts.add('client_overloaded_calls_total')
+    this.#fail(pool.window(storeId).overloadedError(this.#nowMs, givenMsOf(this.#settings), `store ${storeId}`, cause))
+  }
+
+  /** Postpones the deadline by the time that has passed since `dueAtMs`. */
+  #discountSince(dueAtMs: number): void {
+    this.#deadlineMs += Math.max(0, this.#parts.env.clock.monotonicMs() - dueAtMs)
+    if (this.#timer !== undefined) this.#watchDeadline()
+  }
+
+  #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
+    if (!result.answered) return this.#onFailure(result.failure, route, peer)
+    const response = result.result
+    if (!response.ok) return this.#onError(response.error, route, peer)
+    const { progress } = this.#settings
+    if (progress !== undefined) progress.stage = 'served'
+    if (route.isContradicted && this.#replica === undefined) this.#parts.cache.confirm(route)
+    this.#finish({ kind: 'done', value: response.value, route })
+  }
+
+  #onFailure(failure: CallFailure, route: Route, peer: PeerRef): void {
+    const reason = `${failure.kind} at store ${peer.storeId}: ${failure.reason}`
+    const isOpen = failure.sent && this.#settings.kind !== 'read'
+    if (failure.kind === 'Aborted') {
+      if (isOpen) this.#mayHaveHappened = true
+      return this.#abort()
+    }
+    if (failure.kind === 'Timeout') this.#lateAttempts++
+    // Such a timeout says nothing about the leader. Without a leader, the route would send all queued calls to the followers.
+    const isOverdue =
+      failure.kind === 'Timeout' && this.#isSentLate && this.#parts.pool.ready(peer.storeId)?.isSilent !== true
+    if (isOverdue) this.#refusedBy = peer.storeId
+    else if (failure.kind !== 'QueueFull') this.#leave(route, peer)
+    if (failure.kind === 'ConnectionLost' || failure.kind === 'Refused') this.#parts.pool.lost(peer.storeId)
+    else if (failure.kind === 'Timeout' && this.#replica !== undefined) this.#parts.pool.doubt(peer.storeId)
+    if (isOpen && !this.#outlives(reason)) return
+    if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+    if (failure.kind === 'QueueFull') return this.#wait('busy', reason)
+    this.#hop(isOpen ? 'undetermined' : 'storeLost', reason)
+  }
+
+  #onError(error: ServerError, route: Route, peer: PeerRef): void {
+    const isReplicaRead = this.#replica !== undefined
+    if (isReplicaRead && this.#isOfReplica(error, route, peer))
+      return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
+    if (isOverload(error)) return this.#onOverload(peer.storeId, error.reason, error.backoffMs, error.estimatedWaitMs)
+    if (isRegionError(error)) {
+      const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
+      // The cached route was stale and the replica is not at fault, so try replica reads again.
+      if (isReplicaRead && !route.isCurrent) this.#skipsReplicas = false
+      return this.#react(reaction)
+    }
+    if (error.kind === 'Undetermined') {
+      if (this.#settings.kind === 'read' || this.#outlives(error.reason)) this.#wait('undetermined', error.reason)
+      return
+    }
+    if (error.kind === 'DeadlineExceeded' && this.#attemptMs < Infinity) {
+      this.#lateAttempts++
+      return this.#wait('stale', `the deadline expired at store ${peer.storeId}`)
+    }
+    if (error.kind === 'DeadlineExceeded') this.#obstacle = `the deadline expired at store ${peer.storeId}`
+    this.#fail(errorOf(error, givenMsOf(this.#settings), this.#obstacle))
+  }
+
+  /** Handles an error that concerns only the replica that was read. @returns false for any other error */
+  #isOfReplica(error: ServerError, route: Route, peer: PeerRef): boolean {
+    const { env, pool, cache, finder } = this.#parts
+    const nowMs = env.clock.monotonicMs()
+    if (error.kind === 'RegionNotFound' || error.kind === 'MismatchPeerId') {
+      if (this.#settings.readFrom === 'local' && cache.doubt(route)) this.#skipsReplicas = false
+      else finder.review(route, nowMs, false)
+      return true
+    }
+    if (error.kind === 'ReadIndexNotReady' && nowMs - this.#replicaAtMs >= slowReplicaMs) pool.doubt(peer.storeId)
+    return (
+      replicaTroubles.has(error.kind) ||
+      (error.kind === 'NotLeader' && error.leader === undefined && peer !== route.leader)
+    )
+  }
+
+  #react(reaction: Reaction): void {
+    if (reaction.then === 'fail') this.#fail(reaction.error)
+    else if (reaction.then === 'hop') this.#hop(reaction.pause, reaction.reason)
+    else this.#wait(reaction.pause, reaction.reason, reaction.leastMs)
+  }
+
+  /** Records an attempt with an unknown outcome. @returns false if that ends the call */
+  #outlives(reason: string): boolean {
+    this.#mayHaveHappened = true
+    if (this.#settings.kind === 'idempotentWrite') return true
+    this.#finish({ kind: 'failed', error: new UndeterminedError(reason) })
+    return false
+  }
+
+  /** Stops treating the peer as the leader. */
+  #leave(route: Route, peer: PeerRef): void {
+    if (route.leader === peer) route.setLeader(undefined)
+  }
+
+  /** Retries at once, but backs off after every `hopsMax` such retries. */
+  #hop(pause: BackoffKind, reason: string): void {
+    this.#hops++
+    if (this.#hops % (hopsMax + 1) === 0) return this.#wait(pause, reason)
+    this.#obstacle = reason
+    if (this.#parts.env.clock.monotonicMs() >= this.#deadlineMs) return this.#expire()
+    this.#parts.retries.add(pause, 0)
+    this.#attempt()
+  }
+
+  #wait(kind: BackoffKind, reason: string, leastMs = 0): void {
+    if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+    this.#obstacle = reason
+    this.#backoff ??= new Backoff(this.#parts.env.random, this.#parts.retries)
+    const leftMs = this.#deadlineMs - this.#parts.env.clock.monotonicMs()
+    if (leftMs <= attemptMsMin) return this.#expire()
+    this.#arm()
+    if (kind === 'diskFull' && leftMs < diskFullLeftMsMin) return
+    // Delays shrink towards the deadline, so that a late recovery is not missed.
+    const pauseMs = Math.min(this.#backoff.nextMs(kind, leastMs), leftMs / 2)
+    this.#pause = this.#parts.env.setTimer(pauseMs, () => {
+      this.#pause = undefined
+      if (!this.#isFinished) this.#attempt()
+    })
+  }
+
+  /** From the first wait on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
+  #arm(): void {
+    if (this.#timer !== undefined) return
+    this.#watchDeadline()
+    this.#onClose = () => {
+      if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
+    }
+    this.#parts.pool.onClose.add(this.#onClose)
+    const { signal } = this.#settings
+    if (signal === undefined) return
+    this.#onAbort = () => {
+      if (!this.#isSent && !this.#isFinished) this.#abort()
+    }
+    this.#parts.aborts.add(signal, this.#onAbort)
+  }
+
+  #watchDeadline(): void {
+    const { env } = this.#parts
+    this.#timer?.cancel()
+    this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
+      if (!this.#isSent && !this.#isFinished) this.#expire()
+    })
+  }
+
+  #abort(): void {
+    this.#fail(new AbortedError({ cause: this.#settings.signal?.reason }))
+  }
+
+  #expire(): void {
+    const queued = this.#queued
+    if (queued !== undefined) {
+      this.#queued = undefined
+      queued.lane.withdraw(queued.entry, true)
+      if (queued.lane.size.isNarrowed) return this.#overloaded(queued.storeId, queueIsLong)
+    }
+    if (this.#refusedBy !== undefined) return this.#overloaded(this.#refusedBy, this.#obstacle)
+    if (this.#pdError !== undefined) {
+      return this.#fail(new PdUnreachableError(this.#obstacle, { cause: this.#pdError }))
+    }
+    this.#fail(new TimeoutError(givenMsOf(this.#settings), this.#obstacle))
+  }
+
+  #fail(error: KarstError): void {
+    const isOpen = this.#mayHaveHappened && !error.isUndetermined
+    this.#finish({ kind: 'failed', error: isOpen ? new UndeterminedError(error.message, { cause: error }) : error })
+  }
+
+  #finish(outcome: Outcome<N>): void {
+    this.#isFinished = true
+    this.#queued?.lane.withdraw(this.#queued.entry, false)
+    this.#queued = undefined
+    this.#timer?.cancel()
+    this.#pause?.cancel()
+    if (this.#onClose) this.#parts.pool.onClose.delete(this.#onClose)
+    if (this.#onAbort) this.#parts.aborts.remove(this.#settings.signal!, this.#onAbort)
+    if (this.#asFirst !== undefined)
+      this.#releaseFollowers(outcome.kind === 'failed' && outcome.error instanceof OverloadedError)
+    this.#done(outcome)
+  }
+}
+
+function errorOf(error: RequestError, timeoutMs: number, obstacle: string): KarstError {
+  switch (error.kind) {
+    case 'LimitExceeded':
+      return new LimitExceededError(error.limit, error.actual, error.max)
+    case 'InvalidArgument':
+      if (error.code === 'MissedIngest') return new MissedIngestError(error.reason)
+      return new InvalidArgumentError(error.reason, error.code && { cause: error.code })
+    case 'ClusterIdMismatch':
+      return new ClusterMismatchError(error.requested, error.actual)
+    case 'DeadlineExceeded':
+      return new TimeoutError(timeoutMs, obstacle)
+    case 'Unimplemented':
+      return new UnsupportedError(error.what)
+    case 'PermissionDenied':
+      return new PermissionDeniedError(error.reason)
+    case 'BelowSafePoint':
+      return new TooOldError(error.safeTs)
+    case 'OtherFailure':
+      return new RefusedError(error.reason)
+    default:
+      return unreachable(error, 'request error')
+  }
+}
+
+/** The error to end a call with if PD has denied its route lookup, as it does for a keyspace that the certificate has no grant for. */
+export function pdDenial(error: unknown): PermissionDeniedError | undefined {
+  const refusal = error instanceof PdRefusedError ? error.error : undefined
+  return refusal?.kind === 'PermissionDenied' ? new PermissionDeniedError(refusal.reason) : undefined
+}

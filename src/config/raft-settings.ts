@@ -1,0 +1,76 @@
+/** Builds the settings of a store's regions from its configuration. */
+import type { StoreConfig } from '../store/api.js'
+import { defaultStoreConfig as initial } from '../store/config.js'
+import type { ConfigValues } from './load.js'
+
+type SplitConfig = Pick<
+  StoreConfig,
+  | 'regionSplitBytes'
+  | 'regionMaxBytes'
+  | 'regionSplitKeys'
+  | 'regionMaxKeys'
+  | 'splitCheckMs'
+  | 'splitRequestsMin'
+  | 'splitDetectSeconds'
+>
+
+function splitConfig(values: ConfigValues): SplitConfig {
+  const coprocessor = (name: string): number => values.number(`coprocessor.region-${name}`)
+  const [regionSplitBytes, regionSplitKeys] = [coprocessor('split-size'), coprocessor('split-keys')]
+  return {
+    regionSplitBytes,
+    regionMaxBytes: coprocessor('max-size') || 1.5 * regionSplitBytes,
+    regionSplitKeys,
+    regionMaxKeys: coprocessor('max-keys') || 1.5 * regionSplitKeys,
+    splitRequestsMin: values.number('split.qps-threshold'),
+    splitDetectSeconds: values.number('split.detect-times'),
+    splitCheckMs: values.number('raftstore.split-region-check-tick-interval'),
+  }
+}
+
+export function raftConfig(values: ConfigValues): StoreConfig {
+  const raftstore = (name: string): number => values.number(`raftstore.${name}`)
+  return {
+    tickMs: raftstore('raft-base-tick-interval'),
+    heartbeatTicks: raftstore('raft-heartbeat-ticks'),
+    electionTicksMin: raftstore('raft-election-timeout-ticks'),
+    leaseTicks: raftstore('vote-guard-ticks'),
+    leaseMs: raftstore('raft-store-max-leader-lease'),
+    raftMessageBytesMax: raftstore('raft-max-size-per-msg'),
+    raftInflightMessagesMax: raftstore('raft-max-inflight-msgs'),
+    uncommittedBytesMax: raftstore('raft-max-uncommitted-size'),
+    lazyAppendMs: raftstore('lazy-append-interval'),
+    groupCommitMs: raftstore('group-commit-wait'),
+    groupCommitMargin: initial.groupCommitMargin,
+    proposalsPendingMax: raftstore('proposals-pending-max'),
+    applyPendingBytesMax: raftstore('apply-pending-size-limit'),
+    writesPendingBytesMax: values.number('storage.scheduler-pending-write-threshold'),
+    memtableBytesMax: values.number('storage.flow-control.memtables-size-limit'),
+    compactionBytesMax: values.number('storage.flow-control.soft-pending-compaction-bytes-limit'),
+    logGcTickMs: raftstore('raft-log-gc-tick-interval'),
+    logGcCountLimit: raftstore('raft-log-gc-count-limit'),
+    logGcBytesLimit: raftstore('raft-log-gc-size-limit'),
+    idleFlushMs: raftstore('idle-flush-interval'),
+    snapshotChunkBytes: values.number('server.snap-chunk-size'),
+    ingestBytesPerSecond: values.number('import.max-bytes-per-sec'),
+    stagedBytesMax: values.number('import.max-staged-size'),
+    ingestIdleMs: values.number('import.staged-file-timeout'),
+    snapshotBytesPerSecond: values.number('server.snap-io-max-bytes-per-sec'),
+    snapshotConcurrencyMax: values.number('server.concurrent-send-snap-limit'),
+    regionHeartbeatMs: raftstore('pd-heartbeat-tick-interval'),
+    storeHeartbeatMs: raftstore('pd-store-heartbeat-tick-interval'),
+    hibernateAfterMs: values.boolean('raftstore.hibernate-regions')
+      ? raftstore('hibernate-timeout')
+      : Number.MAX_SAFE_INTEGER,
+    peerStaleMs: raftstore('peer-stale-state-check-interval'),
+    reserveDiskBytes: Math.min(
+      values.number('storage.reserve-space'),
+      Math.floor(raftstore('capacity') / 4) || Infinity,
+    ),
+    ...splitConfig(values),
+    stopQuietMs: values.number('server.graceful-shutdown-quiet-time'),
+    ttlCheckMs: values.number('storage.ttl-check-poll-interval'),
+    gcCheckMs: values.number('gc.check-interval'),
+    consistencyCheckMs: raftstore('consistency-check-interval'),
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * What a store keeps for a PD that is rebuilt from the stores, besides its position (pd-position.ts). Without it, the new PD could not
+ * report that a log backup has stopped, and would let consumers continue from an abandoned history. Earlier releases ignore the record.
+ */
+import { ByteReader, ByteWriter } from '../common/encoding/byte-codec.js'
+import { equalBytes } from '../common/encoding/bytes.js'
+import { regionId } from '../common/ids.js'
+import { LogStateKind } from '../engine/api.js'
+import type { RaftLog } from '../engine/api.js'
+import type { Responses } from '../wire/messages.js'
+
+interface PdFacts {
+  readonly hadLogTask: boolean
+  readonly tsoGapsMs: readonly number[]
+  readonly rewoundMs?: number | undefined
+}
+
+const storeRecord = regionId(0)
+const version = 1
+const flagBits = { logTask: 1, rewound: 2 } as const
+const noFacts: PdFacts = { hadLogTask: false, tsoGapsMs: [] }
+
+/** @throws StorageError('corruption') */
+export function loadPdFacts(log: RaftLog): PdFacts {
+  const bytes = log.state(storeRecord, LogStateKind.PdFacts)
+  if (bytes === undefined || bytes.length === 0) return noFacts
+  const reader = new ByteReader(bytes, 'facts from PD', 'varint')
+  reader.version(version)
+  const flags = reader.u8()
+  const rewound = (flags & flagBits.rewound) !== 0 && { rewoundMs: reader.uint() }
+  const tsoGapsMs: number[] = []
+  while (!reader.isAtEnd) tsoGapsMs.push(reader.uint())
+  return { hadLogTask: (flags & flagBits.logTask) !== 0, tsoGapsMs, ...rewound }
+}
+
+function encode({ hadLogTask, tsoGapsMs, rewoundMs }: PdFacts): Uint8Array {
+  const flags = (hadLogTask ? flagBits.logTask : 0) | (rewoundMs === undefined ? 0 : flagBits.rewound)
+  const writer = new ByteWriter('varint').u8(version).u8(flags)
+  if (rewoundMs !== undefined) writer.uint(rewoundMs)
+  for (const ms of tsoGapsMs) writer.uint(ms)
+  return writer.finish()
+}
+
+/** Writes only what has changed. */
+export function savePdFacts(log: RaftLog, response: Responses['StoreHeartbeat']): void {
+  const { hasLogTask, hasEndedLogTask, tsoGapsMs = [], rewoundMs } = response
+  const bytes = encode({ hadLogTask: hasLogTask === true || hasEndedLogTask === true, tsoGapsMs, rewoundMs })
+  if (equalBytes(bytes, log.state(storeRecord, LogStateKind.PdFacts) ?? encode(noFacts))) return
+  const batch = log.batch()
+  batch.state(storeRecord, LogStateKind.PdFacts, bytes)
+  log.append(batch, true, () => {})
+}

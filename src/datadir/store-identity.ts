@@ -1,0 +1,269 @@
+import { join } from 'node:path'
+import { fromUtf8, utf8 } from '../common/encoding/bytes.js'
+import type { Random } from '../common/env.js'
+import { regionId, storeId } from '../common/ids.js'
+import type { StoreId } from '../common/ids.js'
+import { Cf, LogStateKind } from '../engine/api.js'
+import type { Engine, RaftLog } from '../engine/api.js'
+import { BatchWriter } from '../engine/batch-writer.js'
+import type { KeyView } from '../gateway/keys/key-view.js'
+import type { StoreIncarnation } from '../pd/api.js'
+import { refuseNewerIdentity } from '../runtime/files/data-version.js'
+import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
+import { StartupError } from '../runtime/process/startup-error.js'
+
+/**
+ * A store's identity. It is kept in three places: the Raft log, which is authoritative; STORE.json, a readable copy; and the
+ * engine, so that one store's log cannot be combined with another's data.
+ */
+export interface StoreIdentity {
+  readonly clusterId: bigint
+  readonly storeId: StoreId
+}
+
+/** The first region, which is offered to PD but may not be written yet. After a crash the offer is repeated. */
+export interface BootstrapIntent {
+  readonly regionId: number
+  readonly peerId: number
+}
+
+interface IdentityFile {
+  readonly format: 1
+  readonly clusterId: string
+  readonly storeId: number
+  readonly bootstrap?: BootstrapIntent
+  /** Only in the Raft log's record: the last incarnation that PD confirmed, followed by later ones that it may know. */
+  readonly lives?: readonly number[]
+  /** Only in the record: the highest PD generation that this store has accepted. */
+  readonly pdGeneration?: number
+  /** Only in the record: the last known addresses of PD's members, because all those in `--pd` may have left. */
+  readonly pdAddresses?: readonly string[]
+  /** Only in the record: the key view that the cluster has recorded for its standard ports. */
+  readonly standardView?: KeyView | undefined
+}
+
+const storeRecord = regionId(0)
+/** The most incarnations kept. Each start that PD did not confirm adds one. */
+const incarnationsMax = 32
+/** A new incarnation exceeds the previous ones by a random step up to this, so that copies of a folder get different ones. */
+const incarnationStepMax = 2 ** 26
+
+/** @param previous  the earlier incarnations that the folder records */
+export const nextIncarnation = (previous: readonly number[], random: Random): number =>
+  Math.max(0, ...previous) + 1 + random.below(incarnationStepMax)
+
+/** The key of the identity mark: in CF raft, after the keys of regions (store/state-records). */
+const markKey = Uint8Array.of(2)
+
+/** Loads and saves a store's identity, and checks that its three copies agree. */
+export class IdentityKeeper {
+  readonly #log: RaftLog
+  readonly #engine: Engine
+  readonly #path: string | undefined
+  #file: IdentityFile | undefined
+
+  /** @param folder  undefined for an in-memory store, which has no file */
+  constructor(parts: { readonly raftLog: RaftLog; readonly engine: Engine; readonly folder: string | undefined }) {
+    const { folder } = parts
+    this.#log = parts.raftLog
+    this.#engine = parts.engine
+    this.#path = folder === undefined ? undefined : join(folder, 'STORE.json')
+    this.#file = this.#readFile()
+  }
+
+  /** @returns undefined for a new folder @throws StartupError('dataDirDamaged') if the log, the file and the engine disagree */
+  load(): StoreIdentity | undefined {
+    const record = this.#readRecord()
+    const file = this.#file
+    if (record === undefined && file !== undefined) {
+      throw new StartupError(
+        'dataDirDamaged',
+        `${this.#path} says store ${file.storeId}, but the raft log beside it is empty: ` +
+          `the data of store ${file.storeId} is lost. ${howToReplace(file.storeId)}`,
+      )
+    }
+    const mark = this.#readMark()
+    if (record === undefined) {
+      if (mark !== undefined && this.#engineHasRegions()) {
+        throw new StartupError(
+          'dataDirDamaged',
+          `the data says store ${mark.storeId}, but the raft log beside it is empty: store ` +
+            `${mark.storeId} has lost its Raft state. ${howToReplace(mark.storeId)}`,
+        )
+      }
+      return undefined
+    }
+    if (mark === undefined) {
+      throw new StartupError(
+        'dataDirDamaged',
+        `the raft log says store ${record.storeId}, but the data beside it is gone. ` + howToReplace(record.storeId),
+      )
+    }
+    if (mark.clusterId !== record.clusterId || mark.storeId !== record.storeId) {
+      throw new StartupError(
+        'dataDirDamaged',
+        `the raft log says store ${record.storeId} of cluster ${record.clusterId}, the data ` +
+          `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder. ` +
+          'Put each `raft` and `db` back where it was.',
+      )
+    }
+    if (file !== undefined && (file.clusterId !== record.clusterId || file.storeId !== record.storeId)) {
+      throw new StartupError(
+        'dataDirDamaged',
+        `${this.#path} says store ${file.storeId} of cluster ${file.clusterId}, the raft log ` +
+          `says store ${record.storeId} of cluster ${record.clusterId}: parts of two stores are mixed in this folder. ${restoreFile}`,
+      )
+    }
+    if (file === undefined) {
+      const { format, clusterId, storeId: id, bootstrap } = record
+      this.#write({ format, clusterId, storeId: id, ...(bootstrap && { bootstrap }) })
+    }
+    return { clusterId: BigInt(record.clusterId), storeId: storeId(record.storeId) }
+  }
+
+  /** Resolves when the identity is durable. It writes the engine's mark first, then the record, and then the file. */
+  async save(identity: StoreIdentity, bootstrap: BootstrapIntent | undefined): Promise<void> {
+    const file: IdentityFile = {
+      format: 1,
+      clusterId: identity.clusterId.toString(),
+      storeId: identity.storeId,
+      ...(bootstrap && { bootstrap }),
+    }
+    await this.#writeMark(file)
+    const { lives, pdGeneration, standardView } = this.#readRecord() ?? {}
+    await this.#writeRecord({ ...file, ...(lives && { lives }), ...(pdGeneration && { pdGeneration }), standardView })
+    this.#write(file)
+  }
+
+  /**
+   * Starts a new incarnation, and persists it with the earlier ones that PD may know before PD hears of it. Two copies of a
+   * folder get different incarnations. PD accepts one, and then refuses the other copy, which does not know that one. So each
+   * incarnation that PD accepts is higher than the last, and other nodes can tell which of two is newer without PD.
+   */
+  async beginIncarnation(random: Random): Promise<StoreIncarnation> {
+    const previous = this.#readRecord()?.lives ?? []
+    const incarnation = nextIncarnation(previous, random)
+    const [known, ...tried] = previous
+    await this.#writeIncarnations(
+      known === undefined ? [incarnation] : [known, ...tried.slice(1 - incarnationsMax), incarnation],
+    )
+    return { incarnation, previous }
+  }
+
+  /** Records that PD has accepted this incarnation. */
+  async confirmIncarnation(incarnation: number): Promise<void> {
+    await this.#writeIncarnations([incarnation])
+  }
+
+  /** The last incarnation that PD certainly accepted. */
+  get confirmedIncarnation(): number | undefined {
+    return this.#readRecord()?.lives?.[0]
+  }
+  /** The highest PD generation that this store has accepted; 0 if it knows of no rebuild of PD. */
+  get pdGeneration(): number {
+    return this.#readRecord()?.pdGeneration ?? 0
+  }
+
+  /** Persists the generation. Await it before promising to reject older PDs. */
+  async obeyPd(generation: number): Promise<void> {
+    const record = this.#readRecord()
+    if (record !== undefined && generation > this.pdGeneration)
+      await this.#writeRecord({ ...record, pdGeneration: generation })
+  }
+
+  get pdAddresses(): readonly string[] {
+    return this.#readRecord()?.pdAddresses ?? []
+  }
+
+  async rememberPd(pdAddresses: readonly string[]): Promise<void> {
+    const record = this.#readRecord()
+    if (record !== undefined && pdAddresses.join() !== this.pdAddresses.join())
+      await this.#writeRecord({ ...record, pdAddresses })
+  }
+
+  get standardView(): KeyView | undefined {
+    return this.#readRecord()?.standardView
+  }
+
+  async rememberStandardView(standardView: KeyView | undefined): Promise<void> {
+    const record = this.#readRecord()
+    if (record !== undefined && standardView !== record.standardView)
+      await this.#writeRecord({ ...record, standardView })
+  }
+
+  async #writeIncarnations(lives: readonly number[]): Promise<void> {
+    await this.#writeRecord({ ...this.#readRecord()!, lives })
+  }
+
+  async #writeRecord(record: IdentityFile): Promise<void> {
+    const batch = this.#log.batch()
+    batch.state(storeRecord, LogStateKind.Store, utf8(JSON.stringify(record)))
+    await new Promise<void>(resolve => {
+      this.#log.append(batch, true, resolve)
+    })
+  }
+
+  get intent(): BootstrapIntent | undefined {
+    return this.#file?.bootstrap ?? this.#readRecord()?.bootstrap
+  }
+
+  #write(file: IdentityFile): void {
+    this.#file = file
+    if (this.#path !== undefined) writeFileDurably(this.#path, `${JSON.stringify(file, undefined, 2)}\n`)
+  }
+
+  #readMark(): IdentityFile | undefined {
+    const bytes = this.#engine.getPersisted(Cf.Raft, markKey)
+    return bytes === undefined ? undefined : parse(fromUtf8(bytes), 'the identity record of the data')
+  }
+
+  #engineHasRegions(): boolean {
+    return (
+      this.#engine.scan({ cf: Cf.Raft, start: new Uint8Array(0), end: markKey, rowsMax: 1, bytesMax: 1 }).rows.length >
+      0
+    )
+  }
+
+  async #writeMark(file: IdentityFile): Promise<void> {
+    const { clusterId, storeId } = file
+    const known = this.#readMark()
+    if (known !== undefined && known.clusterId === clusterId && known.storeId === storeId) return
+    const mark: IdentityFile = { format: 1, clusterId, storeId }
+    // The store may already be running, so this goes through the engine's queue, after the store's own batches.
+    this.#engine.submit(new BatchWriter().put(Cf.Raft, markKey, utf8(JSON.stringify(mark))).finish(), () => {})
+    await new Promise<void>(resolve => {
+      this.#engine.flush(resolve)
+    })
+  }
+
+  #readRecord(): IdentityFile | undefined {
+    const bytes = this.#log.state(storeRecord, LogStateKind.Store)
+    return bytes === undefined || bytes.length === 0
+      ? undefined
+      : parse(fromUtf8(bytes), 'the identity record of the raft log')
+  }
+
+  #readFile(): IdentityFile | undefined {
+    const text = this.#path === undefined ? undefined : readFileIfThere(this.#path)
+    return text === undefined ? undefined : parse(text, this.#path ?? '', `. ${restoreFile}`)
+  }
+}
+
+const restoreFile = 'Delete STORE.json: the store restores it from its Raft log.'
+
+export const howToReplace = (id: number): string =>
+  `If the data cannot be restored, take store ${id} offline (\`karst ctl store offline ${id}\`), unless this folder is a copy ` +
+  'and the store runs elsewhere, and start this node on an empty --data-dir; it then joins under a new id.'
+
+function parse(text: string, what: string, advice = ''): IdentityFile {
+  refuseNewerIdentity(text, what)
+  try {
+    const file = JSON.parse(text) as IdentityFile
+    if (file.format === 1 && /^\d+$/.test(file.clusterId) && Number.isSafeInteger(file.storeId)) return file
+  } catch (error) {
+    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}${advice}`, {
+      cause: error,
+    })
+  }
+  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id${advice}`)
+}

@@ -1,0 +1,104 @@
+/** tls/trust.json: which certificates the cluster accepts, and how far a change of that has come. */
+import { createHash } from 'node:crypto'
+import type { Role } from '../common/roles.js'
+import type { AccessList } from '../security/access-list.js'
+import { tenantsOf } from './topology-grants.js'
+import { addonCertificates, instanceOf } from './layout.js'
+import type { Topology } from './topology.js'
+
+/**
+ * The phases of a change of the CA. Each is recorded before its first effect.
+ * - `trusting`: the hosts get a CA file with both CAs.
+ * - `waiting`: the clients' certificates are from the new CA, and the operator hands them out.
+ * - `switching`: the hosts get certificates from the new CA.
+ * - `dropping`: the hosts get a CA file with only the new CA.
+ */
+export const caPhases = ['trusting', 'waiting', 'switching', 'dropping'] as const
+export type CaPhase = (typeof caPhases)[number]
+
+export interface Trust extends Omit<AccessList, 'roles'> {
+  /** Whether all hosts have the common name `node`. Release 0.5.0 needs that, because it has no access list. */
+  readonly sharesName: boolean
+  /** The addons' names that were in the role lists when the hosts got their own. They stay there, which saves a restart. */
+  readonly listed: AccessList['roles']
+  /** Withdrawals that not all hosts have confirmed. The certificates that replace them are installed first. */
+  readonly pending: AccessList['withdrawn']
+  readonly caPhase: CaPhase | null
+  /** The SHA-256 of each earlier CA file, which a host that was skipped may still have. */
+  readonly earlierCas: readonly string[]
+}
+
+/** That of a folder of 0.5.0, which has no such file. */
+export const initialTrust: Trust = {
+  sharesName: true,
+  listed: {},
+  withdrawn: {},
+  withdrawnIssuers: [],
+  pending: {},
+  caPhase: null,
+  earlierCas: [],
+}
+
+export const sharedName = 'node'
+export const forever = '9999-12-31T23:59:59Z'
+const commonNameCharsMax = 64
+
+export const hasReached = ({ caPhase }: Trust, phase: CaPhase): boolean =>
+  caPhase !== null && caPhases.indexOf(caPhase) >= caPhases.indexOf(phase)
+
+/** Whether the package of this version reads the access list. */
+export const hasAccessList = (version: string): boolean => version.localeCompare('0.6', 'en', { numeric: true }) >= 0
+
+/** The hosts' names are matched by their beginning, so a host that was down while another was added accepts it too. */
+export const accessText = ({ withdrawn, withdrawnIssuers }: Trust): string => {
+  const admin = [...(Object.hasOwn(withdrawn, sharedName) ? [] : [sharedName]), 'node-*', 'tidb@*']
+  const list: AccessList = { roles: { admin, 'read-only': ['monitor@*'] }, withdrawn, withdrawnIssuers }
+  return `${JSON.stringify(list, null, 2)}\n`
+}
+
+/** X.509 limits a common name, so a long one ends in a digest. */
+const fitted = (name: string): string =>
+  name.length <= commonNameCharsMax
+    ? name
+    : `${name.substring(0, commonNameCharsMax - 17)}.${createHash('sha256').update(name).digest('hex').substring(0, 16)}`
+
+export interface WantedCertificate {
+  /** Its name in the folder. */
+  readonly name: string
+  readonly commonName: string
+  /** Its subject alternative names. */
+  readonly hosts: readonly string[]
+  /** The host on which it is installed. Absent for a client's, which the operator hands out. */
+  readonly address?: string
+}
+
+export function wantedCertificates(topology: Topology, { sharesName }: Trust): WantedCertificate[] {
+  const ofHost = (name: string, commonName: string, address: string): WantedCertificate => ({
+    name,
+    commonName: fitted(commonName),
+    hosts: [address],
+    address,
+  })
+  const hostsOf = (name: string): readonly string[] => [
+    ...(name === 'tidb' ? topology.tidbHosts : []),
+    ...(topology.clientHosts.get(name) ?? []),
+  ]
+  return [
+    ...topology.hosts.map(({ address }) =>
+      ofHost(instanceOf(address, 'node'), sharesName ? sharedName : instanceOf(address, 'node'), address),
+    ),
+    ...addonCertificates(topology).map(({ name, kind, address }) => ofHost(name, `${kind}@${address}`, address)),
+    ...[...Object.values(topology.clients).flat(), ...tenantsOf(topology.grants)].map(name => ({
+      name,
+      commonName: name,
+      hosts: hostsOf(name),
+    })),
+  ]
+}
+
+/** The addons' names for the role lists of the settings. */
+export function listedAddons(topology: Topology, { sharesName, listed }: Trust): AccessList['roles'] {
+  const names = (role: Role): string[] =>
+    addonCertificates(topology).flatMap(one => (one.role === role ? fitted(`${one.kind}@${one.address}`) : []))
+  return sharesName ? { admin: names('admin'), 'read-only': names('read-only') } : listed
+}

@@ -1,0 +1,370 @@
+/**
+ * A region's replicated record of where versions were ingested (docs/design/resolved-ts.md). An ingest adds versions at timestamps
+ * that a change stream may already have passed, and this record lets the stream find out. All functions are pure.
+ */
+import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
+import { compareBytes, concatBytes, equalBytes, utf8 } from '../../common/encoding/bytes.js'
+import { ts } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { afterKey } from '../../common/keys/key-range.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import { knob } from '../../common/knobs.js'
+import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
+import type { ReplayedDeletes } from './replayed-deletes.js'
+
+/** A range of engine keys, [start, end). */
+export interface Span {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+
+/** Contains the keys of one ingest, or of several that were coalesced, and perhaps many others. `end` is never empty. */
+export interface IngestedRange extends Span {
+  /** No ingested version has an earlier commit timestamp. */
+  readonly oldestTs: Ts
+  /** A timestamp that PD issued after the versions became visible. It is `tsMax` while the range is *open*: they may still arrive. */
+  readonly ingestedTs: Ts
+  /** Each ingested version has equal start and commit timestamps, which tells it from those of transactions. */
+  readonly isStamped?: true
+}
+
+/** Immutable: every change makes a new object. */
+export interface IngestHistory {
+  /** Ordered by start key. They may overlap. */
+  readonly ranges: readonly IngestedRange[]
+  /** A GC safe point. Ranges that were ingested up to it may have been dropped, so no stream may continue from below it. */
+  readonly floorTs: Ts
+  /**
+   * Set while a log is being replayed into the region: the timestamp of the GC pause (gc-pause.ts) that it runs under.
+   * Versions then arrive in any order, so no replica may collect a Delete or a long value of the region.
+   */
+  readonly gcPauseTs?: Ts
+  /** Where BR has replayed Deletes. It outlives the pause, and is never empty. */
+  readonly deletes?: readonly ReplayedDeletes[]
+}
+
+export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
+
+/** The limits of one region's history. Beyond them, ranges are coalesced, but one of each kind is always allowed. */
+export const ingestedRanges = knob('store.ingest-history.ranges', { usual: 64, least: 1, scope: 'cluster' })
+export const ingestedKeyBytesMax = 64 << 10
+
+// --- queries ---------------------------------------------------------------------------------------------------------
+
+export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
+
+/** A range destruction is recorded as an ingest without versions, which no watch can miss. */
+export const isDestruction = ({ oldestTs }: IngestedRange): boolean => oldestTs === tsMax
+
+/** The `oldestTs` that marks an unsafe recovery. Release 0.5.0 reads it as an ingest, which also stops the streams behind it. */
+export const recoveryTs = ts(1n)
+
+/** An unsafe recovery may have removed versions of any age from the range, so no stream can continue from before `ingestedTs`. */
+export const isRecovery = ({ oldestTs }: IngestedRange): boolean => oldestTs === recoveryTs
+
+/** A destruction that is coalesced with an ingest makes `oldestTs` 0. */
+export const mayHaveDestruction = (range: IngestedRange): boolean => isDestruction(range) || range.oldestTs === tsZero
+
+/** The ranges that overlap the span, whose `end` may be empty for no bound. */
+export const ingestsIn = ({ ranges }: IngestHistory, span: Span): IngestedRange[] =>
+  ranges.filter(one => overlaps(one, span))
+
+/** @param ingested  its end is not empty */
+export const overlaps = (ingested: Span, { start, end }: Span): boolean =>
+  compareBytes(start, ingested.end) < 0 && (end.length === 0 || compareBytes(ingested.start, end) < 0)
+
+/** The length of the prefix that two keys share. The shorter it is, the wider is the gap between them. */
+export function sharedBytes(left: Uint8Array, right: Uint8Array): number {
+  let length = 0
+  while (length < left.length && left[length] === right[length]) length++
+  return length
+}
+
+/** The time of the latest of these ingests: 0 if there is none, and `tsMax` if one is open. */
+export const lastIngestTs = (ranges: readonly IngestedRange[]): Ts =>
+  ranges.reduce((latest, { ingestedTs }) => laterTs(latest, ingestedTs), tsZero)
+
+/**
+ * Whether a stream may have passed versions of this range before they arrived.
+ * @param position  the commit timestamp that the stream has reached
+ * @param seenTs  the stream got there by reading after all ingests up to this time; 0 if that is unknown
+ */
+export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, seenTs: Ts): boolean =>
+  oldestTs <= position && laterTs(position, seenTs) < ingestedTs
+
+// --- changes ---------------------------------------------------------------------------------------------------------
+
+/**
+ * A change that a leader proposes. `open` names the ranges of running watches, which coalescing avoids. `close` ends
+ * all open ranges, and drops those that were ingested up to `safePoint`. `pause` comes in one entry with replayed
+ * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
+ */
+export type IngestNote =
+  | (Span & {
+      readonly kind: 'open'
+      readonly oldestTs: Ts
+      readonly isStamped?: boolean
+      readonly watched?: readonly Span[]
+    })
+  | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
+  | PauseNote
+
+type PauseNote =
+  | {
+      readonly kind: 'pause'
+      readonly pauseTs: Ts
+      readonly oldestTs: Ts
+      readonly deletes?: ReplayedDeletes | undefined
+    }
+  | { readonly kind: 'resume'; readonly pauseTs: Ts }
+
+const withPause = (history: IngestHistory, gcPauseTs = tsZero): IngestHistory =>
+  gcPauseTs > (history.gcPauseTs ?? tsZero) ? { ...history, gcPauseTs } : history
+
+const withDeletes = (history: IngestHistory, more: readonly ReplayedDeletes[] = []): IngestHistory =>
+  more.length === 0 ? history : { ...history, deletes: coalescedDeletes([...(history.deletes ?? []), ...more]) }
+
+export function withNote(history: IngestHistory, note: IngestNote, rangesMax = ingestedRanges.usual): IngestHistory {
+  const { gcPauseTs, ...unpaused } = history
+  if (note.kind === 'pause') return withDeletes(withPause(history, note.pauseTs), note.deletes && [note.deletes])
+  if (note.kind === 'resume') return gcPauseTs !== undefined && gcPauseTs <= note.pauseTs ? unpaused : history
+  return { ...history, ...withRangeNote(history, note, rangesMax) }
+}
+
+function withRangeNote(
+  { ranges, floorTs }: IngestHistory,
+  note: Exclude<IngestNote, PauseNote>,
+  rangesMax: number,
+): IngestHistory {
+  if (note.kind === 'open') {
+    const { start, end, oldestTs, watched } = note
+    const opened = { start, end, oldestTs, ingestedTs: tsMax, ...stampOf(note.isStamped) }
+    return { ranges: bounded([...ranges, opened], rangesMax, watched), floorTs }
+  }
+  const { ingestedTs, safePoint } = note
+  const kept = ranges.map(one => (isOpen(one) ? { ...one, ingestedTs } : one)).filter(one => one.ingestedTs > safePoint)
+  return { ranges: kept, floorTs: kept.length < ranges.length ? laterTs(floorTs, safePoint) : floorTs }
+}
+
+/** The history of a part of a region, after a split or an unsafe recovery. */
+export function historyWithin(
+  history: IngestHistory,
+  { startKey, endKey }: { readonly startKey: Uint8Array; readonly endKey: Uint8Array },
+): IngestHistory {
+  if (history === noIngests) return noIngests
+  // The ranges are not clipped: a region's boundary may be longer than their keys, which would break the size limit.
+  const [{ deletes, ...rest }, span] = [history, { start: startKey, end: endKey }]
+  return withDeletes(
+    { ...rest, ranges: ingestsIn(history, span) },
+    deletes?.filter(one => overlaps(one, span)),
+  )
+}
+
+/** Stands for the end of the last region. It is above every transactional key. */
+const afterTxnKeys = new Uint8Array(16).fill(0xff)
+
+/** The history of a region that an unsafe recovery creates at `now`. The record of that supersedes those of all earlier ingests. */
+export function recoveredHistory(
+  history: IngestHistory,
+  region: { readonly startKey: Uint8Array; readonly endKey: Uint8Array },
+  now: Ts,
+): IngestHistory {
+  const end = region.endKey.length === 0 ? afterTxnKeys : region.endKey
+  const recovery = { start: region.startKey, end, oldestTs: recoveryTs, ingestedTs: now }
+  return { ...historyWithin(history, region), ranges: [recovery] }
+}
+
+/** The history of two merged regions. */
+export function joinedHistory(
+  one: IngestHistory,
+  other: IngestHistory,
+  rangesMax = ingestedRanges.usual,
+): IngestHistory {
+  if (one === noIngests && other === noIngests) return noIngests
+  const joined: IngestHistory = {
+    ranges: bounded([...one.ranges, ...other.ranges], rangesMax),
+    floorTs: laterTs(one.floorTs, other.floorTs),
+  }
+  return [one, other].reduce((all, part) => withDeletes(withPause(all, part.gcPauseTs), part.deletes), joined)
+}
+
+const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
+  ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0)
+
+const stampOf = (isStamped = false): Pick<IngestedRange, 'isStamped'> => (isStamped ? { isStamped } : {})
+
+const byStart = (left: IngestedRange, right: IngestedRange): number =>
+  compareBytes(left.start, right.start) || Number(left.isStamped ?? false) - Number(right.isStamped ?? false)
+
+function kindOf(range: IngestedRange): string {
+  if (range.isStamped) return isOpen(range) ? 'stamped, open' : 'stamped'
+  return isRecovery(range) ? 'recovery' : isDestruction(range) ? 'destruction' : 'ingest'
+}
+
+/**
+ * Sorts the ranges and coalesces them until they fit the limits. Different kinds are mixed only for the limit on bytes, because the result
+ * is as imprecise as the worse of them. A recovery never is: with a later ingest, it would stop the streams that began after it.
+ */
+function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly Span[] = []): IngestedRange[] {
+  for (;;) {
+    ranges.sort(byStart)
+    const isTooLarge = keyBytesOf(ranges) > ingestedKeyBytesMax
+    if (ranges.length <= rangesMax && !isTooLarge) return ranges
+    const alike = [...new Set(ranges.map(kindOf))]
+      .map(kind => ranges.filter(one => kindOf(one) === kind))
+      .reduce((most, some) => (some.length > most.length ? some : most))
+    const some = alike.length === 1 && isTooLarge ? ranges.filter(one => !isRecovery(one)) : alike
+    if (some.length < 2) return ranges
+    const pair = some.every(one => one.isStamped) ? nearestInTime(some) : oldestNeighbours(some, watched)
+    for (const one of pair) ranges.splice(ranges.indexOf(one), 1)
+    ranges.push(coalesced(pair))
+  }
+}
+
+type Pair = readonly [IngestedRange, IngestedRange]
+
+const neighboursOf = (ranges: readonly IngestedRange[]): Pair[] =>
+  ranges.slice(1).map((right, at) => [ranges[at]!, right])
+
+/** A search finds the keys of stamped versions, but not when they arrived. So their ranges give up space, and keep their times. */
+function nearestInTime(ranges: readonly IngestedRange[]): Pair {
+  const distance = (one: Ts, other: Ts): bigint => (one < other ? other - one : one - other)
+  const cost = ([one, other]: Pair): bigint =>
+    distance(one.ingestedTs, other.ingestedTs) + distance(one.oldestTs, other.oldestTs)
+  const inTime = ranges.toSorted((one, other) =>
+    Number(one.ingestedTs - other.ingestedTs || one.oldestTs - other.oldestTs),
+  )
+  return neighboursOf(inTime).reduce((best, pair) => (cost(pair) < cost(best) ? pair : best))
+}
+
+/**
+ * Any other coalesced range can stop the streams between its parts that are behind its time. So the pair that was ingested longest ago
+ * goes first, and a pair that touches a watched range goes last. But a wide gap may hold another table, whose feed is paused. So two
+ * pieces of one round go before that pair if they are closer together.
+ */
+function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly Span[]): Pair {
+  const pairs = neighboursOf(ranges).map(pair => ({ pair, joined: coalesced(pair) }))
+  const unwatched = pairs.filter(({ joined }) => !watched.some(span => overlaps(joined, span)))
+  const candidates = unwatched.length > 0 ? unwatched : pairs
+  const oldest = candidates.reduce((best, one) => (one.joined.ingestedTs < best.joined.ingestedTs ? one : best)).pair
+  const closeness = ([left, right]: Pair): number =>
+    compareBytes(left.end, right.start) >= 0 ? Infinity : sharedBytes(left.end, right.start)
+  return candidates
+    .map(({ pair }) => pair)
+    .filter(([left, right]) => left.ingestedTs === right.ingestedTs)
+    .reduce((best, pair) => (closeness(pair) > closeness(best) ? pair : best), oldest)
+}
+
+const coalesced = ([left, right]: Pair): IngestedRange => ({
+  start: compareBytes(left.start, right.start) < 0 ? left.start : right.start,
+  end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
+  oldestTs:
+    isDestruction(left) !== isDestruction(right)
+      ? tsZero
+      : left.oldestTs < right.oldestTs
+        ? left.oldestTs
+        : right.oldestTs,
+  ingestedTs: laterTs(left.ingestedTs, right.ingestedTs),
+  ...stampOf(left.isStamped && right.isStamped),
+})
+
+// --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
+
+const recordVersion = 1
+const noteKinds = ['open', 'close', 'pause', 'resume'] as const
+
+/*
+ * Release 0.5.0 has no field for `isStamped`. It must read these bytes, and must lose the flag whenever it could make it untrue, which is
+ * when it coalesces ranges. It sorts them by key first, so a record has the flag in its order: the stamped ranges come last, and the first
+ * step back in key order shows where they begin. A copy of the first one, with a slightly later start, ensures that step.
+ */
+function inStoredOrder(ranges: readonly IngestedRange[]): IngestedRange[] {
+  const stamped = ranges.filter(one => one.isStamped)
+  const separator = stamped.slice(0, 1).map(one => ({ ...one, start: afterKey(one.start) }))
+  return [...ranges.filter(one => !one.isStamped), ...separator, ...stamped]
+}
+
+function fromStoredOrder(stored: readonly IngestedRange[]): IngestedRange[] {
+  const steps = neighboursOf(stored).map(([left, right]) => compareBytes(left.start, right.start) > 0)
+  if (!steps.includes(true)) return [...stored]
+  const isSeparator = (one: IngestedRange, next: IngestedRange | undefined): boolean =>
+    next !== undefined &&
+    equalBytes(one.start, afterKey(next.start)) &&
+    equalBytes(one.end, next.end) &&
+    one.oldestTs === next.oldestTs &&
+    one.ingestedTs === next.ingestedTs
+  const [first, last] = [steps.indexOf(true), steps.lastIndexOf(true)]
+  return stored
+    .map((one, at) => ({ ...one, ...stampOf(at > first) }))
+    .filter((one, at) => at !== last || !isSeparator(one, stored[at + 1]))
+    .sort(byStart)
+}
+
+/** A note has the flag as a watched range without keys, which release 0.5.0 ignores. */
+const stampedMark: Span = { start: concatBytes(Uint8Array.of(0xff), utf8('stamped')), end: Uint8Array.of(0) }
+const isStampedMark = ({ start, end }: Span): boolean =>
+  equalBytes(start, stampedMark.start) && equalBytes(end, stampedMark.end)
+
+export function encodeIngestHistory(history: IngestHistory): Uint8Array {
+  const [{ floorTs, gcPauseTs, deletes }, ranges] = [history, inStoredOrder(history.ranges)]
+  const writer = new ByteWriter('wide').u8(recordVersion).u64(floorTs).uint(ranges.length)
+  for (const { start, end, oldestTs, ingestedTs } of ranges)
+    writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
+  if ((gcPauseTs ?? deletes) !== undefined) writer.u64(gcPauseTs ?? tsZero)
+  for (const one of deletes ?? []) writeDeletes(writer, one)
+  return writer.finish()
+}
+
+/** @param bytes  undefined for a region without the record @throws StorageError('corruption') */
+export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistory {
+  if (bytes === undefined) return noIngests
+  const reader = new ByteReader(bytes, 'ingest history', 'wide')
+  reader.version(recordVersion)
+  const floorTs = ts(reader.u64())
+  const ranges: IngestedRange[] = []
+  for (let left = reader.uint(); left > 0; left--)
+    ranges.push({
+      start: reader.bytes(),
+      end: reader.bytes(),
+      oldestTs: ts(reader.u64()),
+      ingestedTs: ts(reader.u64()),
+    })
+  const gcPauseTs = reader.isAtEnd ? undefined : ts(reader.u64())
+  const deletes: ReplayedDeletes[] = []
+  while (!reader.isAtEnd) deletes.push(readDeletes(reader))
+  return withDeletes(withPause({ ranges: fromStoredOrder(ranges), floorTs }, gcPauseTs), deletes)
+}
+
+export function encodeIngestNote(note: IngestNote): Uint8Array {
+  const writer = new ByteWriter('wide').u8(noteKinds.indexOf(note.kind))
+  if (note.kind === 'pause') {
+    writer.u64(note.pauseTs).u64(note.oldestTs)
+    if (note.deletes !== undefined) writeDeletes(writer, note.deletes)
+    return writer.finish()
+  }
+  if (note.kind === 'resume') return writer.u64(note.pauseTs).finish()
+  if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
+  writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
+  const watched = (note.watched ?? []).filter(span => !isStampedMark(span))
+  for (const { start, end } of note.isStamped === true ? [stampedMark] : watched) writer.bytes(start).bytes(end)
+  return writer.finish()
+}
+
+/** @throws StorageError('corruption') */
+export function decodeIngestNote(bytes: Uint8Array): IngestNote {
+  const reader = new ByteReader(bytes, 'ingest note', 'wide')
+  const watched: Span[] = []
+  const kind = reader.choice(noteKinds)
+  if (kind === 'pause') {
+    const [pauseTs, oldestTs] = [ts(reader.u64()), ts(reader.u64())]
+    return { kind, pauseTs, oldestTs, deletes: reader.isAtEnd ? undefined : readDeletes(reader) }
+  }
+  if (kind === 'resume') return { kind, pauseTs: ts(reader.u64()) }
+  const note: IngestNote =
+    kind === 'open'
+      ? { kind: 'open', start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()), watched }
+      : { kind: 'close', ingestedTs: ts(reader.u64()), safePoint: ts(reader.u64()) }
+  while (note.kind === 'open' && !reader.isAtEnd) watched.push({ start: reader.bytes(), end: reader.bytes() })
+  reader.end()
+  return note.kind === 'open' && watched.some(isStampedMark) ? { ...note, watched: [], isStamped: true } : note
+}

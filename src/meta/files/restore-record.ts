@@ -1,0 +1,53 @@
+/** The record of an unfinished restore. `karst backup` writes it (backup/restore-state.ts), and PD reports it as a health problem. */
+import { fromUtf8 } from '../../common/encoding/bytes.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
+import { shellWord } from '../../common/shell.js'
+
+/** The key of the restore record in PD's etcd store. An empty value means that there is none. */
+export const restoreRecordKey = '/karst/unfinished-restore'
+
+export interface RestoreRecord {
+  /** The backup's cluster, timestamp and name. Numbers are decimal. */
+  readonly clusterId: string
+  readonly ts: string
+  readonly name: string
+  /** The backup's location, as arguments of `karst backup`, quoted for a shell. */
+  readonly location: string
+  /** The commit timestamp of the full backup's rows. Each incremental backup takes the next one. */
+  readonly firstTs: string
+  /** Identifies the command that worked on the restore last. */
+  readonly run: string
+  /** Set for a restore to a point in time. `ts` is then the point, and `name` is its base backup. */
+  readonly point?: PointRecord | undefined
+}
+
+export interface PointRecord {
+  /** The timestamp of the GC pause, once the target is ready for the base. */
+  readonly pauseTs?: string
+  /** Set once the base is restored. The log files whose oldest timestamp is lower have been replayed. */
+  readonly nextTs?: string
+}
+
+const fields = [
+  'clusterId',
+  'ts',
+  'name',
+  'location',
+  'firstTs',
+  'run',
+] as const satisfies readonly (keyof RestoreRecord)[]
+
+/** @returns undefined if the bytes are not a restore record */
+export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord | undefined {
+  if (bytes === undefined) return undefined
+  const parsed = parseJson(fromUtf8(bytes))
+  const value = parsed.ok && isObject(parsed.value) ? parsed.value : {}
+  const isRecord = fields.every(field => typeof value[field] === 'string') && /^\d+$/.test(String(value['firstTs']))
+  return isRecord ? (value as unknown as RestoreRecord) : undefined
+}
+
+export const unfinishedRestoreText = ({ name, location, ts, point }: RestoreRecord): string =>
+  `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +
+  'If it is not running, finish it with ' +
+  `\`karst backup restore ${location} ${shellWord(name)}${point ? ` --to ${shellWord(ts)}` : ''}\`, ` +
+  `or delete its rows with \`karst backup abandon ${location}\``

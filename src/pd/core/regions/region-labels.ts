@@ -1,0 +1,177 @@
+/** Region label rules: labels on key ranges. Each rule is a JSON value in the etcd store. */
+import { utf8 } from '../../../common/encoding/bytes.js'
+import { isObject, parseJson } from '../../../common/encoding/json.js'
+import type { KeyHistory } from '../etcd/key-history.js'
+import type { KeyValue } from '../etcd/types.js'
+import { afterAllKeys, keyText } from '../key-text.js'
+
+export interface RegionLabel {
+  readonly key: string
+  readonly value: string
+  /** The strings that the client sent. */
+  readonly ttl?: string
+  readonly startAt?: string
+  /** Wall-clock time. Absent if the label does not expire. */
+  readonly expiresAtMs?: number
+}
+
+/** Engine keys as text. Empty end: no bound. */
+interface Range {
+  readonly start: string
+  readonly end: string
+}
+
+export interface LabelRule {
+  readonly id: string
+  /** Where rules overlap, the label of the higher index wins. */
+  readonly index: number
+  readonly labels: readonly RegionLabel[]
+  readonly ranges: readonly Range[]
+}
+
+const prefix = '/karst/region-label/'
+const span = { start: prefix, end: prefix + afterAllKeys }
+export const labelRuleKey = (id: string): Uint8Array => utf8(prefix + id)
+
+const hasTexts = (value: unknown, ...names: string[]): value is Record<string, unknown> =>
+  isObject(value) && names.every(name => typeof value[name] === 'string')
+const isListOf = (value: unknown, isValid: (one: unknown) => boolean): boolean =>
+  Array.isArray(value) && value.every(isValid)
+const isLabel = (label: unknown): boolean =>
+  hasTexts(label, 'key', 'value') && (label['expiresAtMs'] === undefined || typeof label['expiresAtMs'] === 'number')
+
+/** Any etcd client can write these keys. A value that is not a rule is ignored. */
+function ruleOf({ key, value }: KeyValue): LabelRule | undefined {
+  const parsed = parseJson(new TextDecoder().decode(value))
+  const rule = parsed.ok ? parsed.value : undefined
+  const isRule =
+    hasTexts(rule, 'id') &&
+    typeof rule['index'] === 'number' &&
+    keyText(labelRuleKey(rule['id'] as string)) === keyText(key) &&
+    isListOf(rule['labels'], isLabel) &&
+    isListOf(rule['ranges'], range => hasTexts(range, 'start', 'end'))
+  return isRule ? (rule as unknown as LabelRule) : undefined
+}
+
+/** The value of one label key throughout the key space. */
+class LabelValues {
+  /** Sorted. `#values[at]` holds from `#borders[at]` to the next border. */
+  readonly #borders: readonly string[]
+  readonly #values: (string | undefined)[] = []
+
+  constructor(rules: readonly LabelRule[], key: string) {
+    const spans = rules
+      .toSorted((left, right) => right.index - left.index)
+      .flatMap(({ labels, ranges }) => {
+        const value = labels.find(label => label.key === key)?.value
+        return value === undefined ? [] : ranges.map(({ start, end }) => ({ start, end: end || afterAllKeys, value }))
+      })
+    this.#borders = [...new Set(['', ...spans.flatMap(({ start, end }) => [start, end])])].sort()
+    // Skips the segments that have a value, so that many overlapping rules do not take quadratic time.
+    const next = Array.from({ length: this.#borders.length + 1 }, (_, at) => at)
+    const firstFree = (from: number): number => {
+      let at = from
+      while (next[at] !== at) at = next[at] = next[next[at]!]!
+      return at
+    }
+    for (const { start, end, value } of spans) {
+      for (let at = firstFree(this.#segmentOf(start)), last = this.#segmentOf(end); at < last; at = firstFree(at)) {
+        this.#values[at] = value
+        next[at] = at + 1
+      }
+    }
+  }
+
+  #segmentOf(key: string): number {
+    let [low, high] = [0, this.#borders.length - 1]
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1
+      if (this.#borders[middle]! <= key) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  isDeniedIn({ start, end }: Range): boolean {
+    for (
+      let at = this.#segmentOf(start);
+      at < this.#borders.length && this.#borders[at]! < (end || afterAllKeys);
+      at++
+    ) {
+      if (this.#values[at] === 'deny') return true
+    }
+    return false
+  }
+}
+
+interface View {
+  readonly rules: ReadonlyMap<string, LabelRule>
+  readonly expiredIds: readonly string[]
+  readonly untilMs: number
+  readonly schedule: LabelValues
+  readonly merge: LabelValues
+}
+
+/** The label rules in force, kept up to date with the etcd store and the clock. */
+export class RegionLabels {
+  readonly #history: () => KeyHistory
+  readonly #wallMs: () => number
+  #revision = 0n
+  #stored = new Map<KeyValue, LabelRule | undefined>()
+  #view: View | undefined
+
+  constructor(history: () => KeyHistory, wallMs: () => number) {
+    this.#history = history
+    this.#wallMs = wallMs
+  }
+
+  /** Indexed and sorted by id, without expired labels. */
+  get rules(): ReadonlyMap<string, LabelRule> {
+    return this.#current.rules
+  }
+  /** Rules that are still stored although all their labels have expired. */
+  get expiredIds(): readonly string[] {
+    return this.#current.expiredIds
+  }
+
+  /** Regions are not split at the ends of a rule, so a rule holds for every region that it overlaps. */
+  scheduleRefusal(region: Range): string | undefined {
+    return this.#current.schedule.isDeniedIn(region) ? 'it has the region label schedule=deny' : undefined
+  }
+
+  mergeRefusal(region: Range): string | undefined {
+    return this.#current.merge.isDeniedIn(region)
+      ? 'it has the region label merge_option=deny'
+      : this.scheduleRefusal(region)
+  }
+
+  get #current(): View {
+    const [history, nowMs] = [this.#history(), this.#wallMs()]
+    if (history.revision !== this.#revision) {
+      this.#revision = history.revision
+      const [known, kvs] = [this.#stored, history.range(span)]
+      if (kvs.length !== known.size || kvs.some(kv => !known.has(kv))) {
+        this.#stored = new Map(kvs.map(kv => [kv, known.has(kv) ? known.get(kv) : ruleOf(kv)]))
+        this.#view = undefined
+      }
+    }
+    if (this.#view === undefined || nowMs >= this.#view.untilMs) this.#view = viewOf([...this.#stored.values()], nowMs)
+    return this.#view
+  }
+}
+
+function viewOf(stored: readonly (LabelRule | undefined)[], nowMs: number): View {
+  const all = stored
+    .filter(rule => rule !== undefined)
+    .map(rule => ({ ...rule, labels: rule.labels.filter(({ expiresAtMs = Infinity }) => expiresAtMs > nowMs) }))
+  const live = all.filter(({ labels }) => labels.length > 0)
+  return {
+    rules: new Map(live.map(rule => [rule.id, rule])),
+    expiredIds: all.filter(({ labels }) => labels.length === 0).map(({ id }) => id),
+    untilMs: live
+      .flatMap(({ labels }) => labels)
+      .reduce((first, { expiresAtMs = Infinity }) => Math.min(first, expiresAtMs), Infinity),
+    schedule: new LabelValues(live, 'schedule'),
+    merge: new LabelValues(live, 'merge_option'),
+  }
+}

@@ -1,0 +1,42 @@
+import type { Env } from '../common/env.js'
+import { peerId } from '../common/ids.js'
+import type { StoreId } from '../common/ids.js'
+import type { StoreApi } from '../store/api.js'
+import type { RpcChannel } from '../transport/api.js'
+import { outcomeOf } from './region-checks.js'
+import type { RegionChecks } from './region-checks.js'
+
+export interface AutomaticChecksPorts {
+  readonly env: Env
+  readonly store: Pick<StoreApi, 'checks' | 'safePoint' | 'foreground'>
+  readonly digests: Pick<RegionChecks, 'restedAtMs'>
+  readonly channelTo: (to: StoreId) => RpcChannel | undefined
+}
+
+const checkMsMax = 600_000
+
+/**
+ * Requests the consistency checks that are due (store/health/check-schedule.ts), one at a time, and only while the
+ * store has rested from its digests.
+ * @returns the function to call about once a second
+ */
+export function automaticChecks({ env, store, digests, channelTo }: AutomaticChecksPorts): () => void {
+  let isRunning = false
+  return () => {
+    if (isRunning || store.foreground.isOverloaded || env.clock.monotonicMs() < digests.restedAtMs) return
+    const due = store.checks.takeDue()
+    const channel = due && channelTo(due.leader)
+    if (due === undefined || channel === undefined) return
+    const { regionId, epoch } = due.region
+    const context = { regionId, epoch, peerId: peerId(0), timeoutMs: checkMsMax }
+    isRunning = true
+    // The leader reports the outcome to every replica. If the request fails, the region stays pending.
+    channel.send('CheckRegion', { context, safePoint: store.safePoint }, { timeoutMs: checkMsMax }, call => {
+      isRunning = false
+      if (!call.answered || !call.result.ok) return
+      // A 0.4.0 leader reports it to none, and the region would be checked again and again.
+      const outcome = outcomeOf(call.result.value.replicas)
+      if (outcome.isComplete) store.checks.conclude(regionId, call.result.value.index, outcome)
+    })
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * The operator's step after a start from a copy of all folders (docs/design/recovery.md#breaks-in-the-history). Inside the cluster such
+ * a start looks like any restart, and a consumer that kept its position there has no timestamp that would give it away.
+ */
+import { physicalOf } from '../common/ids.js'
+import type { StoreId, Ts } from '../common/ids.js'
+import type { PdClient } from '../pd/api.js'
+import { RecoveryRefusedError } from './unsafe-recovery.js'
+
+export interface DeclaredRewind {
+  /** A timestamp of the new history. */
+  readonly ts: Ts
+  /** The stores that may not have learnt of it in time, because they were not connected to PD. */
+  readonly silent: readonly StoreId[]
+}
+
+const pollMs = 500
+/** Stores of these releases ignore the declaration. */
+const oldVersion = /^0\.[0-5]\./
+
+/**
+ * Makes every feed and watch from before now fail, and waits until new ones can start.
+ * @throws RecoveryRefusedError if nothing was changed; PdRefusedError, PdUnavailableError
+ */
+export async function declareRewind(pd: PdClient, sleep: (ms: number) => Promise<void>): Promise<DeclaredRewind> {
+  const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
+  const old = stores.find(({ version }) => oldVersion.test(version))
+  if (old !== undefined)
+    throw new RecoveryRefusedError(
+      `store ${old.storeId} runs ${old.version}: upgrade every node to 0.6.0 or later first`,
+    )
+  const { rewoundMs } = await pd.controlLogBackup({ action: 'rewind' })
+  if (rewoundMs === undefined) throw new RecoveryRefusedError('PD cannot record a rewind until every node is upgraded')
+  let ts = await pd.tso(1)
+  while (physicalOf(ts) <= rewoundMs) {
+    await sleep(pollMs)
+    ts = await pd.tso(1)
+  }
+  // The wait is as long as PD counts a silent store as up, so each of these has had a heartbeat since the declaration.
+  const up = new Set((await pd.getHealth()).stores.filter(({ liveness }) => liveness === 'up').map(one => one.storeId))
+  return { ts, silent: stores.map(({ storeId }) => storeId).filter(id => !up.has(id)) }
+}

@@ -1,0 +1,21 @@
+/** The flags that Node needs on its command line to run a store. */
+import { defaultMemoryOptions } from '../../config/tuning-fields.js'
+
+type Runtime = Pick<NodeJS.Process, 'execArgv' | 'env' | 'version'>
+
+/**
+ * V8 sizes the main heap's young generation before any program runs, so only a flag can limit it. The flag holds for the heaps of worker
+ * threads too. It is not a limit that a request can exceed, because a full young generation is merely collected. The limit of the old
+ * generation, at which V8 aborts, stays as Node chose it.
+ * @returns the flags that are missing; none if the operator has given Node a flag that sizes the young generation
+ */
+export function missingNodeFlags(semiSpaceBytes: number, { execArgv, env, version }: Runtime = process): string[] {
+  const isSized = /--(max|min)[-_]semi[-_]space[-_]size\b|--max[-_]heap[-_]size\b/.test(
+    [...execArgv, env['NODE_OPTIONS'] ?? ''].join(' '),
+  )
+  // Node 20 never exceeds the default by itself.
+  const isInEffect = version.startsWith('v20.') && semiSpaceBytes === defaultMemoryOptions.semiSpaceBytes
+  return semiSpaceBytes === 0 || isSized || isInEffect
+    ? []
+    : [`--max-semi-space-size=${Math.floor(semiSpaceBytes / 2 ** 20)}`]
+}

@@ -1,0 +1,286 @@
+import type { Condition } from '../../meta/conditions.js'
+import { isBackground, noResourceControl, weightOf } from '../../meta/resource-control.js'
+import type { ResourceControl } from '../../meta/resource-control.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
+import type { Env } from '../../common/env.js'
+import { AdmissionQueue, backgroundShare, expired, usualWeight } from '../../common/flow/admission-queue.js'
+import type { Priority } from '../../common/flow/priority.js'
+import { transactionMsOf } from '../../common/flow/waiting-request.js'
+import type { EarlyAdmission, Refusal, WaitingRequest } from '../../common/flow/waiting-request.js'
+import type { Ticket } from '../../common/flow/waiting-share.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
+import type { Coprocessor, CoprocessorRequest, CoprocessorResult } from '../../coprocessor/api.js'
+import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
+import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
+import { keyAt, keyFieldsOf } from '../../wire/request-keys.js'
+import { rowOf } from '../../wire/requests.js'
+import { QueuedLocks } from './queued-locks.js'
+import { SlowWrites } from './slow-writes.js'
+import { TransactionAges } from './transaction-ages.js'
+
+/** The time limit of a request that states none, as in the store's services. */
+const timeoutMsDefault = 10_000
+/** TiKV's clients send a fixed time limit of 20 s or more, and not the deadline of their caller, who rarely waits that long. */
+const kvprotoPatienceMs = 1_000
+/** A caller that still retries a transaction of this age has a long deadline, or none. */
+const patientMs = 5_000
+
+/** What a store knows and PD does not. */
+export interface AdmissionPorts {
+  readonly control?: () => ResourceControl
+  readonly leads?: (regionId: RegionId) => boolean
+}
+
+/** The fields by which requests of different kinds are admitted. */
+interface Admitted {
+  readonly context?: RequestContext
+  readonly at?: { readonly ts: Ts }
+  readonly startTs?: Ts
+  readonly forUpdateTs?: Ts
+  readonly mutations?: unknown
+  readonly isFirstLock?: boolean
+}
+
+/** What admission knows about one kind of request. */
+interface Kind {
+  readonly priority: Priority
+  readonly writes: boolean
+}
+
+const timeoutOf = ({ context }: Admitted): number =>
+  context === undefined || context.timeoutMs === 0 ? timeoutMsDefault : context.timeoutMs
+
+const readyAtOf = (rpc: RpcHandlerContext): number => rpc.readyAtMs ?? rpc.arrivedAtMs
+
+const hasWaited = ({ hints }: RpcHandlerContext): boolean => hints?.isAdmitted === true || hints?.hasStarted === true
+
+const isAbandoned = ({ isClosed, call }: RpcHandlerContext): boolean => isClosed?.() === true || call?.isEnded === true
+
+/**
+ * Puts a server's requests through admission (common/flow/admission-queue.ts), by the priority in their rows. It wraps the handlers,
+ * which both protocols call, and works out a request's priority and share only if it has to wait.
+ */
+export class RequestAdmission implements EarlyAdmission {
+  readonly #env: Env
+  readonly #ports: AdmissionPorts
+  readonly #loop: AdmissionQueue
+  readonly #workers: AdmissionQueue
+  readonly #queues: readonly AdmissionQueue[]
+  #areWorkersBusy = (): boolean => false
+  readonly #rawWrites: SlowWrites
+  readonly #prewrites: SlowWrites
+  readonly #locks = new QueuedLocks()
+  readonly #ages = new TransactionAges()
+  #polled = { slowPeriods: 0, refused: 0 }
+
+  constructor(env: Env, ports: AdmissionPorts = {}) {
+    this.#env = env
+    this.#ports = ports
+    this.#loop = new AdmissionQueue(env)
+    this.#workers = new AdmissionQueue(env, () => this.#areWorkersBusy())
+    this.#rawWrites = new SlowWrites(env.clock, () => this.#loop.isActive)
+    this.#prewrites = new SlowWrites(env.clock, () => this.#loop.isActive)
+    this.#queues = [this.#loop, this.#workers]
+  }
+
+  // Hot path: measure changes with bench get, bench put.
+  admitted(name: RpcName, given: RpcHandler<RpcName>): RpcHandler<RpcName> {
+    const row = rowOf(name)
+    const isRawWrite = row.writes && row.priority === 'new' && name.startsWith('Raw')
+    const isTransactional = name.startsWith('Kv')
+    const timer = isRawWrite ? this.#rawWrites : name === 'KvPrewrite' ? this.#prewrites : undefined
+    const handler = timer?.timed(given) ?? given
+    if (name === 'KvPessimisticRollback')
+      return (request, respond, rpc) => {
+        this.#locks.start((request as Requests[typeof name]).startTs)
+        handler(request, respond, rpc)
+      }
+    if (row.priority === 'finishing' || row.priority === 'exempt') return handler
+    const loop = this.#loop
+    const [keyField] = row.server.includes('pd') ? [] : keyFieldsOf(name, 'data', 'start', 'engineStart')
+    const keyOf = (request: Requests[RpcName]): Uint8Array =>
+      keyField === undefined ? emptyBytes : keyAt(request, keyField)
+    return (request, respond, rpc) => {
+      const admitted = request as Admitted
+      const mustQueue = isRawWrite
+        ? this.#rawWrites.isSlow(admitted.context!.regionId)
+        : isTransactional && rpc.protocol === 'kvproto' && this.#rationsTransactions(admitted)
+      if ((!mustQueue && loop.mayRun(readyAtOf(rpc), timeoutOf(admitted))) || this.#passes(admitted, rpc))
+        return handler(request, respond, rpc)
+      // A write of a closed connection would otherwise replace what its client has written since, on a new one.
+      const run = (): void => (isAbandoned(rpc) ? respond(expired) : handler(request, respond, rpc))
+      const own = { run, refuse: respond }
+      const ends = name === 'KvPessimisticLock' ? this.#locks.add(admitted.startTs!, own) : own
+      loop.add(this.#ticket(waitingOf(row, admitted, keyOf(request), rpc, ends)))
+    }
+  }
+
+  /** Whether the queue decides on each new transaction of TiKV's clients, even if the event loop has time for its first request. */
+  #rationsTransactions({ context }: Admitted): boolean {
+    return this.#loop.isOverloaded || (context !== undefined && this.#prewrites.hasBeenSlow(context.regionId))
+  }
+
+  /**
+   * Push-down requests wait for the event loop, and then for the workers.
+   * @param isBacklogged  whether tasks are already waiting for a worker
+   */
+  scans(service: Coprocessor, isBacklogged: () => boolean): Coprocessor {
+    this.#areWorkersBusy = isBacklogged
+    const start = (request: CoprocessorRequest, done: (result: CoprocessorResult) => void): (() => void) =>
+      service.run(request, result => {
+        this.#workers.wake()
+        done(result)
+      })
+    return {
+      run: (request, done, rpc) => {
+        if (rpc === undefined || (this.#loop.mayRun(readyAtOf(rpc), timeoutOf(request)) && this.#hasFreeWorker))
+          return start(request, done)
+        if (hasWaited(rpc) || this.#isMisrouted(request)) return start(request, done)
+        let stop: (() => void) | undefined
+        let isOver = false
+        const refuse = (refusal: Refusal): void => {
+          if (isOver) return
+          isOver = true
+          done(refusal)
+        }
+        const run = (): void => {
+          if (!isOver) stop = start(request, done)
+        }
+        this.#addScan(this.#ticket(waitingOf(rowOf('Query'), request, request.codec.space.start, rpc, { run, refuse })))
+        return () => (stop === undefined ? refuse(expired) : stop())
+      },
+    }
+  }
+
+  get #hasFreeWorker(): boolean {
+    return this.#workers.length === 0 && !this.#areWorkersBusy()
+  }
+
+  #addScan(ticket: Ticket): void {
+    this.#loop.add({ ...ticket, run: () => (this.#hasFreeWorker ? ticket.run() : this.#workers.add(ticket)) })
+  }
+
+  /** Other nodes' requests pass. So do those of a gRPC command that has been admitted, or whose earlier requests may have written. */
+  #passes(request: Admitted, rpc: RpcHandlerContext): boolean {
+    return rpc.role !== 'client' || hasWaited(rpc) || this.#isMisrouted(request)
+  }
+
+  /** A redirection is as cheap as a refusal, after which the client would only come back to the wrong store. */
+  #isMisrouted({ context }: Admitted): boolean {
+    const needsLeader = context !== undefined && (context.extras?.readMode ?? 'leader') === 'leader'
+    return needsLeader && this.#ports.leads?.(context.regionId) === false
+  }
+
+  isBacklogged(isScan: boolean): boolean {
+    return this.#loop.length > 0 || (isScan && this.#workers.length > 0)
+  }
+
+  refusalOnArrival(keyspace: number, remote: string): Refusal | undefined {
+    return this.#loop.refusalOnArrival(keyspace, remote)
+  }
+
+  enqueue(request: WaitingRequest, isScan: boolean): boolean {
+    if (request.regionId !== undefined && this.#ports.leads?.(request.regionId) === false) return false
+    const ticket = this.#ticket(request)
+    if (!isScan) this.#loop.add(ticket)
+    else if (this.#loop.length === 0) this.#workers.add(ticket)
+    else this.#addScan(ticket)
+    return true
+  }
+
+  // Hot path: measure changes with bench overload --open-loop --client go.
+  #ticket(request: WaitingRequest): Ticket {
+    const control = this.#ports.control?.() ?? noResourceControl
+    // TiDB has an admin certificate. Any other client could multiply its share by inventing groups, or claim the highest priority.
+    const hints = request.hints?.read(control.isEnforced && (request.identity?.role ?? 'admin') === 'admin')
+    const group = hints?.group ?? ''
+    const { priority, keyspace, regionId, timeoutMs } = request
+    const isLow =
+      priority === 'background' ||
+      (hints !== undefined && control.background.length > 0 && isBackground(control, group, hints.source))
+    const isStarted = hints !== undefined && this.#ages.isOld(request) && !hints.isRetry
+    const isFirst = priority === 'new' && !isStarted
+    // Only requests of TiKV's clients have a `startMs`. karst's client limits its transactions itself.
+    const beginsTransaction = isFirst && request.startMs !== 0
+    const thresholdMs = request.writes ? 0 : (hints?.busyThresholdMs ?? 0)
+    return {
+      priority: isLow ? 'background' : isStarted ? 'continuing' : priority,
+      share: isLow ? backgroundShare.share : group === '' ? keyspace : `${keyspace} ${group}`,
+      weight: isLow ? backgroundShare.weight : hints === undefined ? usualWeight : weightOf(control, hints.priority),
+      client: request.remote,
+      arrivedAtMs: request.arrivedAtMs,
+      timeoutMs,
+      patienceMs: Math.min(timeoutMs / 4, request.isKvproto ? kvprotoPatienceMs : Infinity),
+      waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,
+      isBehind:
+        isFirst && request.writes && regionId !== undefined ? () => this.#rawWrites.isSlow(regionId) : undefined,
+      addsToBacklog:
+        beginsTransaction && regionId !== undefined ? () => this.#prewrites.hasBeenSlow(regionId) : undefined,
+      // The other parts of a repeated prewrite may already hold locks.
+      isLateRetry:
+        beginsTransaction && !request.writes && hints?.isRetry === true && this.#ages.ageMsOf(request) < patientMs,
+      run: request.run,
+      refuse: request.refuse,
+      next: undefined,
+    }
+  }
+
+  /** The sign of overload since the last call. A client that adapts its window is never refused, so a standing queue counts too. */
+  poll(): Condition[] {
+    const before = this.#polled
+    const refused = this.#sum(queue => queue.refused.new + queue.refused.continuing + queue.expired)
+    this.#polled = { slowPeriods: this.#sum(queue => queue.slowPeriods), refused }
+    if (this.#polled.slowPeriods - before.slowPeriods < 2) return []
+    const refusals = refused > before.refused ? ', and some are refused' : ''
+    return [{ kind: 'overloaded', detail: `requests wait 100 ms or more${refusals}` }]
+  }
+
+  #sum(of: (queue: AdmissionQueue) => number): number {
+    return this.#queues.reduce((sum, queue) => sum + of(queue), 0)
+  }
+
+  metrics(): Record<string, number> {
+    return {
+      admission_waiting_requests: this.#sum(queue => queue.length),
+      admission_wait_seconds: Math.max(...this.#queues.map(({ length, waitMs }) => (length > 0 ? waitMs : 0))) / 1_000,
+      admission_queued_total: this.#sum(queue => queue.queued),
+      admission_expired_total: this.#sum(queue => queue.expired),
+      ...Object.fromEntries(
+        (['background', 'new', 'continuing'] as const).map(priority => [
+          `admission_refused_total{priority="${priority}"}`,
+          this.#sum(queue => queue.refused[priority]),
+        ]),
+      ),
+    }
+  }
+}
+
+/** Whether the request says that its transaction has been served before: a pessimistic one holds locks from its first request on. */
+const continues = ({ context, isFirstLock, mutations, forUpdateTs }: Admitted): boolean =>
+  context?.extras?.continues === true || isFirstLock === false || (mutations !== undefined && (forUpdateTs ?? 0n) > 0n)
+
+function waitingOf(
+  { priority, writes }: Kind,
+  request: Admitted,
+  key: Uint8Array,
+  rpc: RpcHandlerContext,
+  { run, refuse }: Pick<WaitingRequest, 'run' | 'refuse'>,
+): WaitingRequest {
+  const isLow = priority === 'background' || request.context?.extras?.priority === 'low'
+  return {
+    priority: isLow ? 'background' : continues(request) ? 'continuing' : priority,
+    writes,
+    keyspace: keyspaceShareOf(key),
+    regionId: request.context?.regionId,
+    startMs: rpc.hints === undefined ? 0 : transactionMsOf(request.startTs ?? request.at?.ts),
+    arrivedAtMs: readyAtOf(rpc),
+    timeoutMs: timeoutOf(request),
+    remote: rpc.remote,
+    identity: rpc.identity,
+    isKvproto: rpc.protocol === 'kvproto',
+    hints: rpc.hints,
+    run,
+    refuse,
+  }
+}

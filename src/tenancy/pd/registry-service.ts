@@ -1,0 +1,221 @@
+/**
+ * Changes the registry (meta/registry.ts), on PD's leader.
+ *
+ * Changes run one at a time, and each command names the revision that it was planned on, so a plan's checks hold when it is applied.
+ * Stores would learn of a change only with their next heartbeat. The leader therefore makes them send one at once, and reports those that
+ * did not confirm: a caller that has disabled a keyspace needs to know who may still serve it.
+ */
+import { grantChange, grantsOf } from '../../meta/grants.js'
+import { guardChange, guardedSince, isGuarded } from '../../meta/guards.js'
+import { Registry, registryLengthMax } from '../../meta/registry.js'
+import type { RegistryChange } from '../../meta/registry.js'
+import { StorageError } from '../../common/errors.js'
+import type { ServerError } from '../../common/errors.js'
+import { composeTs } from '../../common/ids.js'
+import type { StoreId, Ts } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { planRestore } from '../../pd/core/registry-restore.js'
+import type { Leadership, Proposed } from '../../pd/leadership.js'
+import type { MemberNode } from '../../pd/member-node.js'
+import { attemptOf } from '../../transport/api.js'
+import type { HandlersOf, RpcChannel } from '../../transport/api.js'
+import type { Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
+
+type Planned = Result<readonly RegistryChange[], ServerError>
+/** Decides on the changes. No other change is made between its call and their commit. It must not throw. */
+export type RegistryPlan = (registry: Registry) => Planned | Promise<Planned>
+
+export interface Delivery {
+  /** The stores, except tombstones, that have not confirmed the current revision. They get it with their next heartbeat. */
+  readonly unconfirmed: readonly StoreId[]
+}
+
+const waitingMax = 256
+const confirmMs = 2_000
+/** A restore commits this many entries at a time. */
+const restoredPerCommand = 512
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
+
+export class RegistryService {
+  readonly #node: MemberNode
+  readonly #open: (address: string) => RpcChannel
+  readonly #channels = new Map<string, RpcChannel>()
+  #last: Promise<unknown> = Promise.resolve()
+  #waiting = 0
+  #calling = 0
+
+  constructor(node: MemberNode, open: (address: string) => RpcChannel) {
+    this.#node = node
+    this.#open = open
+  }
+
+  /** Commits what the plan returns, and delivers it. A plan without changes only finds out which stores are up to date. */
+  async change(plan: RegistryPlan): Promise<Result<Delivery, ServerError>> {
+    const committed = await this.#inTurn(plan)
+    return committed.ok ? ok(await this.#deliver()) : committed
+  }
+
+  /**
+   * Prepares keyspaces for their first read-write grant (meta/guards.ts). That needs every store.
+   * @param check  can refuse before anything is changed. Its changes are ignored
+   */
+  async guard(keyspaces: readonly number[], check: RegistryPlan = () => ok([])): Promise<ServerError | undefined> {
+    const unready = (registry: Registry): number[] =>
+      [...new Set(keyspaces)].filter(keyspace => guardedSince(registry, keyspace) === undefined)
+    const [first] = unready(this.#node.state.registry)
+    if (first === undefined) return undefined
+    const marked = await this.change(async registry => {
+      const checked = await check(registry)
+      const unmarked = unready(registry).filter(keyspace => !isGuarded(registry, keyspace))
+      return checked.ok ? ok(unmarked.map(keyspace => guardChange(keyspace, undefined))) : checked
+    })
+    if (!marked.ok) return marked.error
+    const { unconfirmed } = marked.value
+    if (unconfirmed.length > 0) {
+      const reason =
+        `the first read-write grant of keyspace ${first} needs every store, and store ${unconfirmed.join(', ')} has not responded. ` +
+        'Start it, or remove it from the cluster, and add the grant again'
+      return { kind: 'InvalidArgument', reason }
+    }
+    const opened = await this.change(async registry => {
+      const since = await this.#timestamp()
+      const due = unready(registry).filter(keyspace => isGuarded(registry, keyspace))
+      return since.ok ? ok(due.map(keyspace => guardChange(keyspace, since.value))) : since
+    })
+    return opened.ok ? undefined : opened.error
+  }
+
+  /** For a plan, whose leadership is confirmed. */
+  #timestamp(): Promise<Result<Ts, ServerError>> {
+    const { leadership } = this.#node
+    if (leadership === undefined) return Promise.resolve(err(this.#node.notLeader()))
+    return new Promise(resolve => {
+      leadership.timestamps.request(1, { remote: 'registry', role: 'pd' }, issued => {
+        resolve(issued.ok ? ok(composeTs(issued.value.physicalMs, issued.value.logical)) : issued)
+      })
+    })
+  }
+
+  async #inTurn(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
+    if (this.#waiting === waitingMax) return err(busy(`${waitingMax} changes of keyspaces or grants are waiting`))
+    this.#waiting++
+    const committed = this.#last.then(() => this.#commit(plan))
+    this.#last = Promise.allSettled([committed])
+    try {
+      return await committed
+    } finally {
+      this.#waiting--
+    }
+  }
+
+  async #commit(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
+    const node = this.#node
+    const leading = await new Promise<Result<Leadership, ServerError>>(resolve => {
+      node.confirmLeadership(resolve)
+    })
+    if (!leading.ok) return leading
+    if (!leading.value.guard.isOpen) return err(busy('PD waits for the stores to confirm that its data is current'))
+    const { registry } = node.state
+    const { revision } = registry
+    const planned = await plan(registry)
+    if (!planned.ok) return planned
+    const changes = planned.value
+    if (changes.length === 0) return leading
+    const actual = registry.excessOf(changes)
+    if (actual !== undefined)
+      return err({ kind: 'LimitExceeded', limit: 'registryLengthMax', actual, max: registryLengthMax })
+    const refusal = await new Promise<ServerError | undefined>(resolve => {
+      leading.value.demand('registry', resolve)
+    })
+    if (refusal !== undefined) return err(refusal)
+    const result = await new Promise<Proposed>(resolve => {
+      node.propose({ kind: 'changeRegistry', revision, changes }, resolve)
+    })
+    if (result === undefined) return err(node.notLeader())
+    return result.ok && result.value === 1 ? leading : err(busy('another change of keyspaces or grants came first'))
+  }
+
+  async #deliver(): Promise<Delivery> {
+    const { registry, stores } = this.#node.state
+    if (registry.revision === 0) return { unconfirmed: [] }
+    const responses = await this.callStores('SyncRegistry', { revision: registry.revision })
+    const lacking = [...stores.values()].filter(
+      ({ storeId, state }) => state !== 'tombstone' && !responses.has(storeId),
+    )
+    return { unconfirmed: lacking.map(({ storeId }) => storeId) }
+  }
+
+  /** Sends a request to every store that may be running, once. @returns the responses that are no errors */
+  async callStores<N extends RpcName>(name: N, request: Requests[N]): Promise<ReadonlyMap<StoreId, Responses[N]>> {
+    const { env, state, leadership } = this.#node
+    const responses = new Map<StoreId, Responses[N]>()
+    this.#calling++
+    await Promise.all(
+      [...state.stores.values()].map(async ({ storeId, address, state: storeState }) => {
+        const status = leadership?.liveness.of(storeId, env.clock.monotonicMs())
+        if (storeState === 'tombstone' || address === '' || status === 'disconnected' || status === 'down') return
+        const channel = this.#channels.get(address) ?? this.#open(address)
+        this.#channels.set(address, channel)
+        const called = await channel.call(name, request, attemptOf(confirmMs))
+        if (called.answered && called.result.ok) responses.set(storeId, called.result.value)
+      }),
+    )
+    if (--this.#calling === 0) this.close()
+    return responses
+  }
+
+  async #restore(bytes: Uint8Array, isCheck: boolean): Promise<RpcResult<'RestoreRegistry'>> {
+    let backup: Registry
+    try {
+      backup = Registry.decode(bytes)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return err({ kind: 'InvalidArgument', reason: error.message })
+    }
+    const writable = isCheck ? [] : grantsOf(backup).all.filter(({ access }) => access === 'read-write')
+    const refusal = await this.guard(writable.map(({ keyspace }) => keyspace))
+    // The caller repeats the request after any other error, such as a change of leader.
+    if (refusal !== undefined && refusal.kind !== 'InvalidArgument') return err(refusal)
+    // A restore must not need every store. A read-write grant that did not work would look complete, also to `karst cluster deploy`.
+    const narrowed = writable.filter(({ keyspace }) => guardedSince(this.#node.state.registry, keyspace) === undefined)
+    backup.apply(narrowed.map(({ name, keyspace }) => grantChange(name, keyspace, 'read-only')))
+    const narrowing =
+      refusal && `${narrowed.length} of the backup's read-write grants became read-only: ${refusal.reason}`
+    for (;;) {
+      const step = { warnings: [] as readonly string[], isLast: true }
+      const committed = await this.#inTurn(registry => {
+        const planned = planRestore(registry, backup)
+        if (!planned.ok) return planned
+        step.warnings = planned.value.warnings
+        if (isCheck) {
+          const refusal = planned.value.changes.length > 0 ? this.#node.leadership?.obstacleTo('registry') : undefined
+          return refusal === undefined ? ok([]) : err(refusal)
+        }
+        step.isLast = planned.value.changes.length <= restoredPerCommand
+        return ok(planned.value.changes.slice(0, restoredPerCommand))
+      })
+      if (!committed.ok) return committed
+      if (!step.isLast) continue
+      if (!isCheck) await this.#deliver()
+      return ok({ warnings: narrowing === undefined ? step.warnings : [...step.warnings, narrowing] })
+    }
+  }
+
+  readonly handlers: HandlersOf<'GetRegistry' | 'RestoreRegistry'> = {
+    GetRegistry: (_request, respond, context) => {
+      this.#node.confirmLeadership(result => {
+        respond(result.ok ? ok({ registry: this.#node.state.registry.encode() }) : result)
+      }, context)
+    },
+    RestoreRegistry: ({ registry, isCheck }, respond) => {
+      void this.#restore(registry, isCheck).then(respond)
+    },
+  }
+
+  /** Closes the connections to the stores. */
+  close(): void {
+    for (const channel of this.#channels.values()) channel.close()
+    this.#channels.clear()
+  }
+}

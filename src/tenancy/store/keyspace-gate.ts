@@ -1,0 +1,111 @@
+/**
+ * Refuses requests for keyspaces that are not enabled. Both protocols reach the store through these handlers.
+ *
+ * Requests that only settle locks stay allowed. GC resolves the locks of all keyspaces, so one that refused them would stop GC for the
+ * whole cluster. A disabled keyspace also belongs in a backup, and its removal has to delete it. Those tools mark their requests as
+ * maintenance, and ingests and exports are for admins anyway.
+ */
+import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
+import type { Keyspace } from '../../meta/keyspaces.js'
+import type { RegistrySource } from '../../meta/registry.js'
+import type { ServerError } from '../../common/errors.js'
+import { err } from '../../common/result.js'
+import type { Coprocessor } from '../../coprocessor/api.js'
+import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
+import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
+import { keyAt, keyFieldsOf, keyTest } from '../../wire/request-keys.js'
+import { rowOf } from '../../wire/requests.js'
+
+type Closed = ReadonlyMap<number, Keyspace>
+
+export function closedText({ id, name, state }: Keyspace): string {
+  const what = state === 'tombstone' ? 'is being removed' : state === 'removed' ? 'was removed' : `is ${state}`
+  const advice = state === 'disabled' ? `: an admin can run \`karst ctl keyspace enable ${name}\`` : ''
+  return `keyspace "${name}" (${id}) ${what}${advice}`
+}
+
+/** A range that covers several keyspaces passes over the removed ones, which have no rows. */
+function closedInRange(closed: Closed, start: Uint8Array, end: Uint8Array): Keyspace | undefined {
+  const { only, includes } = keyspacesOverlapping(start, end)
+  if (only !== undefined) return closed.get(only)
+  if (includes === undefined) return undefined
+  for (const keyspace of closed.values()) if (keyspace.state !== 'removed' && includes(keyspace.id)) return keyspace
+  return undefined
+}
+
+/** @returns a function that finds the closed keyspace that a request would use; undefined if the request is always allowed */
+function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) => Keyspace | undefined) | undefined {
+  const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
+  if (start !== undefined && end !== undefined) {
+    if (rowOf(name).work === 'control' || name === 'KvScanLock') return undefined
+    return (request, closed) => closedInRange(closed, keyAt(request, start), keyAt(request, end))
+  }
+  const search: { closed?: Closed; found?: Keyspace | undefined } = {}
+  // Without its heartbeats, a transaction's locks expire, so that it cannot hold back GC.
+  const hasClosedKey = keyTest(name, name === 'KvTxnHeartBeat' ? ['lock'] : ['data', 'start'], key => {
+    search.found = search.closed!.get(keyspaceIdOf(key) ?? 0)
+    return search.found !== undefined
+  })
+  if (hasClosedKey === undefined) return undefined
+  return (request, closed) => {
+    search.closed = closed
+    return hasClosedKey(request) ? search.found : undefined
+  }
+}
+
+const isMaintenance = (request: Requests[RpcName], { identity }: RpcHandlerContext): boolean =>
+  (request as { readonly context?: RequestContext }).context?.extras?.isMaintenance === true &&
+  identity?.allows('admin') !== false
+
+export class KeyspaceGate {
+  readonly #source: RegistrySource
+  #closed: Closed | undefined
+
+  constructor(source: RegistrySource) {
+    this.#source = source
+    const update = (): void => {
+      const { closed } = keyspacesOf(source.registry)
+      this.#closed = closed.size === 0 ? undefined : closed
+    }
+    source.onRegistryChange(update)
+    update()
+  }
+
+  /** The keyspace may have been enabled while the store was down, so the refusal is final only once PD has confirmed the store's copy. */
+  #refusalOf(keyspace: Keyspace): ServerError {
+    return this.#source.isCurrent === false
+      ? {
+          kind: 'ServerIsBusy',
+          reason: `PD has not confirmed the state of keyspace "${keyspace.name}"`,
+          backoffMs: 100,
+        }
+      : { kind: 'InvalidArgument', reason: closedText(keyspace) }
+  }
+
+  handlers<Handlers extends RpcHandlers>(handlers: Handlers): Handlers {
+    const gated = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
+      const find = finderOf(name)
+      if (find === undefined) return handler
+      return (request, respond, rpc) => {
+        const keyspace = this.#closed && find(request, this.#closed)
+        if (keyspace === undefined || isMaintenance(request, rpc)) handler(request, respond, rpc)
+        else respond(err(this.#refusalOf(keyspace)))
+      }
+    }
+    return Object.fromEntries(
+      Object.entries(handlers).map(([name, run]) => [name, gated(name as RpcName, run as RpcHandler<RpcName>)]),
+    ) as RpcHandlers as Handlers
+  }
+
+  /** All ranges of a query lie in the keyspace of its codec. */
+  coprocessor(inner: Coprocessor): Coprocessor {
+    return {
+      run: (request, done, rpc) => {
+        const keyspace = this.#closed?.get(keyspaceIdOf(request.codec.layout.prefix) ?? 0)
+        if (keyspace === undefined) return inner.run(request, done, rpc)
+        done(err(this.#refusalOf(keyspace)))
+        return () => undefined
+      },
+    }
+  }
+}

@@ -1,0 +1,112 @@
+/** packaging/cluster/backup-job.mjs, with a `karst` that prints prepared results. `npm run check:cluster` runs it with the real one. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import t from 'tap'
+import { backupFiles } from '../../src/deploy/services/backup.js'
+import { parseTopology } from '../../src/deploy/topology.js'
+import { writeFiles } from '../install/kit.js'
+import { folder } from '../cli/kit.js'
+
+const root = folder(t)
+const hourMs = 3_600_000
+/** The base was due twelve hours ago. */
+const at = new Date(Date.now() - 12 * hourMs).toISOString().substring(11, 16)
+const base = (hoursAgo: number, more = {}): unknown => ({
+  status: 'complete',
+  clusterId: '7',
+  log: 'log-1',
+  ts: String(BigInt(Date.now() - hoursAgo * hourMs) << 18n),
+  ...more,
+})
+const running = { kind: 'karst', state: 'running', hasEnded: false }
+const status = (leader: string, ...kinds: string[]): unknown => ({
+  clusterId: '7',
+  members: [{ name: leader, isLeader: true }],
+  problems: kinds.map(kind => ({ kind })),
+})
+const usual = {
+  'ctl-status': status('pd-db-1'),
+  'ctl-gc': { barriers: [{ reason: 'backup to s3://b/k', leftMs: hourMs / 2 }] },
+  'backup-status': { task: running },
+  'backup-list': { backups: [base(13)] },
+  'backup-create': { name: 'new', rows: 1 },
+  'backup-prune': { files: 0 },
+  /** Replaces the result of its name once a backup was created. */
+  'backup-list.next': { backups: [base(13), base(0)] },
+}
+const karst = `#!/bin/sh
+cd "$(dirname "$0")"
+case "$2" in create|prune) echo "$@" >> changes; esac
+[ -e created ] && cat "$1-$2.next" 2>/dev/null || cat "$1-$2"
+[ "$2" != create ] || touch created`
+let runs = 0
+
+/** @returns the exit code, and the commands that change the location */
+function run(results: Record<string, unknown>, keys = 's3-access-key-id = "a"\ns3-secret-access-key = "b"'): string {
+  const topology = parseTopology(
+    't',
+    `[backup]\nlocation = "s3://b/k"\nat = "${at}"\n${keys}\n[[host]]\naddress = "db-1"\nservices = ["pd", "node"]`,
+  )
+  const path = join(root, String(runs++))
+  writeFiles(path, {
+    karst,
+    ...Object.fromEntries(
+      backupFiles(topology.hosts[0]!, topology, topology.backup!).map(file => [basename(file.path), file.text]),
+    ),
+    ...Object.fromEntries(
+      Object.entries({ ...usual, ...results }).map(([name, result]) => [name, JSON.stringify(result)]),
+    ),
+  })
+  const { status: code } = spawnSync(process.execPath, [join(path, 'backup-job.mjs'), path, 'run'], {
+    env: { PATH: `${path}:/usr/bin:/bin` },
+  })
+  const changes = existsSync(join(path, 'changes')) ? readFileSync(join(path, 'changes'), 'utf8') : ''
+  return [code, ...changes.trim().split('\n')].join('; ').replace(/backup | s3:\S+| --pd \S+| --json|; $/g, '')
+}
+
+const prune = 'prune --keep 14d --yes'
+
+t.test("the host of PD's leader takes a base that is due, and prunes", async t => {
+  t.equal(run({}), `0; create; ${prune}`)
+  t.equal(run({ 'backup-list': { backups: [base(11)] } }), `0; ${prune}`)
+  const unusable = [{ status: 'incomplete' }, { status: 'damaged' }, { log: null }, { isAheadOfLog: true }].map(more =>
+    base(1, more),
+  )
+  t.equal(run({ 'backup-list': { backups: unusable } }), `0; create; ${prune}`)
+  t.equal(run({ 'ctl-status': status('pd-db-2') }), '0')
+  t.equal(
+    run({ 'ctl-gc': { barriers: [{ reason: 'backup to s3://b/k', leftMs: hourMs - 60_000 }] } }),
+    '0',
+    'another host is at work',
+  )
+})
+
+t.test('it does not prune without the base, or with a command that may be too old', async t => {
+  t.equal(run({ 'backup-create': { error: { message: 'refused' } } }), '1; create')
+  t.equal(run({ 'backup-list.next': usual['backup-list'] }), '1; create')
+  t.equal(run({ 'ctl-status': status('pd-db-1', 'versions') }), '0')
+  t.equal(run({ 'ctl-status.next': status('pd-db-1', 'versions') }), '0; create')
+})
+
+t.test(
+  "it prunes neither another cluster's location nor with 0.5.0, and does not repeat a backup that is no base",
+  async t => {
+    const refusal = { error: { message: 'the location belongs to another cluster' } }
+    t.equal(run({ 'backup-list': { backups: [base(1, { clusterId: '8' })] }, 'backup-create': refusal }), '1; create')
+    t.equal(run({ 'backup-list': { backups: [base(1, { log: undefined })] } }), '0')
+    t.equal(run({ 'backup-list.next': { backups: [base(0, { log: undefined })] } }), '0; create')
+    t.equal(run({ 'backup-list.next': { backups: [base(0, { isAheadOfLog: true })] } }), '1; create')
+    t.ok(existsSync(join(root, String(runs - 1), 'missed')))
+    t.equal(run({ missed: '' }), '1')
+    t.equal(run({ missed: '', 'backup-list': { backups: [base(1)] } }), `0; ${prune}`)
+  },
+)
+
+t.test('it resumes a log, and starts one only for deploy', async t => {
+  t.equal(run({ 'backup-status': { task: { ...running, state: 'failed' } } }), `0; create --continuous; ${prune}`)
+  for (const task of [null, { ...running, state: 'failed', hasEnded: true }, { ...running, kind: 'br' }])
+    t.equal(run({ 'backup-status': { task } }), '1')
+  t.equal(run({ start: '', 'backup-status': { task: null } }), '0; create --continuous')
+  t.equal(run({ start: '' }, ''), '0; create --node-credentials')
+})

@@ -1,0 +1,147 @@
+/** TiDB, the monitor and the backup timer in the commands, on modelled hosts. `npm run check:cluster` runs their scripts. */
+import { X509Certificate } from 'node:crypto'
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { parse } from 'yaml'
+import { renewCertificates, restart, status } from '../../src/deploy/operations.js'
+import { expiredCopiesOf } from '../../src/deploy/services/monitor.js'
+import { resetSqlPassword } from '../../src/cli/cluster/reset-password-command.js'
+import { hashOf } from '../../src/deploy/services/sql-password.js'
+import { parseTopology } from '../../src/deploy/topology.js'
+import { assertSettled, blank, deployed, program, redeploy } from './services-model.js'
+import type { ServicesModel } from './services-model.js'
+
+t.test('with TLS, each port lists its clients, and a removed host leaves every list', async t => {
+  const model = blank(t, true)
+  model.edit(text => `${text}\n[[host]]\naddress = "10.0.0.9"\nservices = ["tidb", "monitor"]\n`)
+  await redeploy(model)
+  await assertSettled(model)
+  const { pem } = model.session.folder.credentials
+  const [removed, file] = [
+    pem('monitor-10.0.0.9'),
+    (at: number, path: string): string => model.host(at).files.get(path)!,
+  ]
+  const names = (): unknown => JSON.parse(/cluster-verify-cn = (.*)/.exec(file(1, '/etc/karst-tidb/tidb.toml'))![1]!)
+  const targets = (): string => JSON.stringify(parse(file(3, '/etc/karst-prometheus/prometheus.yml')))
+  t.same(names(), [
+    'admin',
+    'monitor@10.0.0.3',
+    'monitor@10.0.0.9',
+    'tidb',
+    'tidb@10.0.0.1',
+    'tidb@10.0.0.2',
+    'tidb@10.0.0.9',
+  ])
+  t.same(
+    [1, 9].map(at => file(at, '/etc/systemd/system/karst-tidb.service').includes('\nMemoryMax=40%\n')),
+    [true, false],
+    "TiDB's memory is limited only beside a node",
+  )
+  t.ok(file(1, '/etc/karst-node-exporter/clients.pem').includes(removed))
+  t.match(targets(), /10\.0\.0\.9:10080.*10\.0\.0\.9:9100/)
+  t.notOk(file(3, '/etc/karst-prometheus/clients.pem').includes(pem('ca')))
+  const [ca, copy] = [pem('ca'), expiredCopiesOf(pem('ca'))].map(text => new X509Certificate(text))
+  t.same([copy!.subject, new Date(copy!.validTo).getUTCFullYear()], [ca!.subject, 1999])
+  for (const name of ['mysql.cnf', 'topology.toml']) t.equal(statSync(join(model.path, name)).mode & 0o777, 0o600)
+  t.match(readFileSync(join(model.path, 'mysql.cnf'), 'utf8'), /ssl-mode=VERIFY_IDENTITY\n/)
+
+  model.edit(text => text.replace(/\[\[host]]\naddress = "10\.0\.0\.9"[^]*/, ''))
+  await redeploy(model)
+  t.match(model.warnings.join('\n'), /10\.0\.0\.9: .*disable --now karst-tidb karst-prometheus karst-node-exporter/)
+  t.notMatch(JSON.stringify(names()) + targets(), '10.0.0.9')
+  t.notOk(file(1, '/etc/karst-node-exporter/clients.pem').includes(removed))
+
+  model.events.length = 0
+  await renewCertificates(model.session, 30)
+  t.same(
+    model.events.filter(event => event.includes('tidb')),
+    ['reload karst-tidb 1', 'reload karst-tidb 2'],
+  )
+  t.equal(file(2, '/etc/karst-tidb/cert.pem'), model.session.folder.credentials.pem('tidb-10.0.0.2'))
+})
+
+t.test('without TLS, Prometheus and its one exporter stay on loopback', async t => {
+  const model = await deployed(t)
+  const units = [...model.hosts.values()].flatMap(host =>
+    [...host.files.values()].flatMap(text => text.match(/listen-address=\S+/) ?? []),
+  )
+  t.same(units.sort(), ['listen-address=127.0.0.1:9090', 'listen-address=127.0.0.1:9100'])
+  t.match(model.host(3).files.get('/etc/karst/pd-10.0.0.3.toml'), 'security.tidb-hosts = ["10.0.0.1","10.0.0.2"]')
+})
+
+t.test('edits, restarts and repairs touch only what they must', async t => {
+  const model = await deployed(t)
+  const eventsOf = async (command: () => Promise<unknown>): Promise<string[]> => {
+    await command()
+    return model.events.splice(0)
+  }
+  t.same([await eventsOf(() => redeploy(model)), model.plan], [[], []])
+  t.same(await eventsOf(() => restart(model.session, ['10.0.0.2'])), ['restart karst-tidb 2'])
+  writeFileSync(join(model.path, 'tidb-server'), program('2'))
+  model.units.delete('karst-tidb 2')
+  t.same(
+    await eventsOf(() => redeploy(model)),
+    ['restart karst-tidb 2', 'restart karst-tidb 1'],
+    'the stopped server is first',
+  )
+  model.edit(text => text.replace('# keep = "14d"', 'keep = "1y"'))
+  t.same(await eventsOf(() => redeploy(model)), [], 'another period needs no base')
+  model.hasLog = false
+  t.match((await status(model.session.folder, model.session.world)).problems, [/the continuous backup does not run/])
+  t.same(await eventsOf(() => redeploy(model)), ['base'])
+  const before = model.rootHash
+  await resetSqlPassword(model.session)
+  t.not(model.rootHash, before)
+  await assertSettled(model)
+  model.edit(text => text.replace(/, "(tidb|monitor)"]/g, ']').replace(/^(location|keep)/gm, '# $1'))
+  await redeploy(model)
+  t.same([...model.units.keys()], [])
+  t.match(model.warnings.join('\n'), /its log goes on/)
+})
+
+t.test('a database with its own password keeps it, and the folder claims none', async t => {
+  const model = blank(t)
+  model.rootHash = hashOf('own')
+  await redeploy(model)
+  t.same([model.rootHash, existsSync(join(model.path, 'sql-root-password'))], [hashOf('own'), false])
+  t.notMatch(readFileSync(join(model.path, 'mysql.cnf'), 'utf8'), 'password')
+})
+
+t.test('what cannot work is refused before any change', async t => {
+  const cases: [RegExp, (model: ServicesModel) => unknown][] = [
+    [/TiDB needs port 4000/, model => model.host(1).facts.push('listener 0: 00000000:0FA0')],
+    [
+      /exporter needs port 9100.*monitor\.exporter-port/,
+      model => model.host(3).facts.push('listener 0: 00000000:238C'),
+    ],
+    [/karst-tidb of another cluster/, model => model.host(1).files.set('/etc/systemd/system/karst-tidb.service', '')],
+    [/is not a Linux program for amd64/, model => writeFileSync(join(model.path, 'tidb-server'), '#!/bin/sh')],
+    [/cannot read tidb\.program/, model => model.edit(text => text.replace('"tidb-server"', '"none"'))],
+    [/\/mnt\/nfs is not a directory/, model => model.edit(text => text.replace('s3://bucket/karst', '/mnt/nfs'))],
+  ]
+  for (const [reason, prepare] of cases) {
+    const model = blank(t)
+    prepare(model)
+    await t.rejects(redeploy(model), reason)
+    t.equal(model.host(1).version, '')
+  }
+  const host = '\n[[host]]\naddress = "db-1"\nservices = ["pd", "node"]\ndisks = ["/mnt/a"]'
+  const withLocation = 'backup.location = "s3://b"\nbackup.'
+  for (const [line, reason] of Object.entries({
+    'tidb.config.Security.Skip-Grant-Table = true': /must be left out/,
+    'tidb.config.host = "0.0.0.0"': /must be left out/,
+    'tidb.config.status = { status-host = "0.0.0.0" }': /must be left out/,
+    'monitor.port = 9100': /two ports/,
+    'monitor.retention = "6m"': /retention must be/,
+    'backup.keep = "1y"': /has no location/,
+    'backup.location = "backups"': /location must be/,
+    'backup.location = "/mnt/a/backups"': /is in a data folder/,
+    [`${withLocation}keep = "6m"`]: /at least a day/,
+    [`${withLocation}keep = "1y6m"`]: /at least a day/,
+    [`${withLocation}s3-secret-access-key = "a b"`]: /access-key must be a string without spaces$/m,
+    [`${withLocation}at = "24:00"`]: /time of day/,
+    [`${withLocation}s3-access-key-id = "a"`]: /needs both/,
+  }))
+    t.throws(() => parseTopology('t', line + host), reason, line)
+})

@@ -1,0 +1,32 @@
+import t from 'tap'
+import { defaultKeyspace, keyspaceChange } from '../../src/meta/keyspaces.js'
+import { Registry } from '../../src/meta/registry.js'
+import { KeyCodec } from '../../src/common/keys/key-codec.js'
+import type { CoprocessorRequest } from '../../src/coprocessor/api.js'
+import { wireKeyOfText } from '../../src/rawkv/codec.js'
+import { KeyspaceGate } from '../../src/tenancy/store/keyspace-gate.js'
+import type { RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
+import type { Requests } from '../../src/wire/messages.js'
+
+t.test("a restarted store's refusal of a disabled keyspace is final only once PD has confirmed it", t => {
+  const registry = Registry.of(1, [keyspaceChange({ ...defaultKeyspace, id: 5, name: 'shop', state: 'disabled' })])
+  const source = { registry, isCurrent: false, onRegistryChange: () => () => undefined }
+  const gate = new KeyspaceGate(source)
+  const run = (): never => {
+    throw new Error('the request has passed the gate')
+  }
+  const handlers = gate.handlers<RpcHandlers>({ RawGet: run })
+  const rpc = {} as RpcHandlerContext
+  const refusals = (): unknown[] => {
+    const results: unknown[] = []
+    handlers.RawGet!({ key: wireKeyOfText(5, 'k') } as Requests['RawGet'], result => results.push(result), rpc)
+    const query = { codec: KeyCodec.keyspace(5) } as CoprocessorRequest
+    gate.coprocessor({ run }).run(query, result => results.push(result), rpc)
+    return results
+  }
+  const twice = (kind: string): object[] => [{ error: { kind } }, { error: { kind } }]
+  t.match(refusals(), twice('ServerIsBusy'))
+  source.isCurrent = true
+  t.match(refusals(), twice('InvalidArgument'))
+  t.end()
+})
