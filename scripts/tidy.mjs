@@ -22,12 +22,13 @@ const find = (path, line, text) => findings.push(`${relative(root, path)}:${line
 /** Modules that are words rather than rooms: importable from everywhere. */
 const words = ['common/']
 /** Rooms that decide and never act: no clock, dice, timer, promise or node module. */
-const pure = ['common/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/routing/region-cache', 'store/',
+const pure = ['common/', 'meta/', 'raft/', 'mvcc/', 'txn/actions/', 'pd/core/', 'rawkv/codec', 'rawkv/evaluator', 'rawkv/limits', 'client/routing/region-cache', 'store/',
   ...['types', 'expr', 'functions', 'plan', 'executors'].map(folder => `coprocessor/${folder}/`)]
 /** The only places that may touch the real world. Everything else gets it through Env. */
 const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/disk-probe.ts',
   'gateway/grpc/', 'coprocessor/pool/', 'coprocessor/libraries', 'coprocessor/types/time-zone',
-  'server/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
+  'runtime/', 'client/connect/', 'metrics/', 'config/', 'security/', 'datadir/', 'tenancy/', 'recovery/', 'health/', 'http/',
+  'server/', 'supervisor/', 'deploy/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
   'engine/native', 'engine/log-codec', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [
@@ -95,6 +96,7 @@ function checkImports(path, inRoom, source, table) {
     }
     imported.push(join(root, 'src', target).replace(/\.js$/, target.startsWith('dashboard/page/') ? '.tsx' : '.ts'))
     const targetRoom = target.split('/')[0]
+    if (targetRoom === 'runtime' && !startsWithAny(inRoom, [...worldly, 'sim/', 'index.ts'])) find(path, line, `${target} outside Env`)
     if (targetRoom === room || startsWithAny(target, words) || inRoom === 'index.ts') continue
     if (!allowed) find(path, line, `room ${room} is not in the import table`)
     else if (!allowed(targetRoom, target)) find(path, line, `${room} may not import ${target}`)
@@ -137,10 +139,16 @@ function checkModuleCycles(table) {
   const modules = [...table.keys()]
   const allowed = new Map(modules.map(name => [name, modules.filter(other => other !== name && (other === 'common' || table.get(name)(other)))]))
   for (const cycle of findCycles(allowed)) find(join(root, 'ARCHITECTURE.md'), 1, `the import table allows a cycle of modules: ${cycle.join(' → ')}`)
-  const actual = moduleImports(join(root, 'src'))
+  checkFolderCycles(join(root, 'src'), 'modules')
+  if (existsSync(join(root, 'src/server'))) checkFolderCycles(join(root, 'src/server'), "server's folders")
+}
+
+/** @param {string} parent @param {string} kind  what its folders are called in a finding */
+function checkFolderCycles(parent, kind) {
+  const actual = moduleImports(parent)
   for (const cycle of findCycles(new Map([...actual].map(([name, targets]) => [name, [...targets.keys()]])))) {
     const files = cycle.slice(1).map((target, at) => actual.get(cycle[at]).get(target))
-    find(join(root, 'src', files[0]), 1, `a cycle of modules: ${cycle.join(' → ')}, through the imports of ${files.join(', ')}`)
+    find(join(parent, files[0]), 1, `a cycle of ${kind}: ${cycle.join(' → ')}, through the imports of ${files.join(', ')}`)
   }
 }
 

@@ -86,6 +86,8 @@ interface RaftLog {
     close(): Promise<void>;
 }
 
+type LogSink = (node: string, level: LogLevel, event: string, fields?: LogFields) => void;
+
 /** The JSON that PD serves under /dashboard/api/ to the web page and `karst top`. Absolute times are Unix ms on PD's timestamp clock. */
 
 declare const faults: readonly ["kill", "pause", "slow", "cut"];
@@ -127,8 +129,6 @@ interface Playground {
     /** Rejects with an Error that explains why the action failed. */
     act(action: Action): Promise<void>;
 }
-
-type LogSink = (node: string, level: LogLevel, event: string, fields?: LogFields) => void;
 
 type InnerFault = 'slow' | 'cut' | 'none';
 /** Injects the playground's faults into a store. Stores outside a playground do not have these wrappers. */

@@ -3,9 +3,9 @@ import { existsSync, readFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import { timeoutMsMax } from '../client/arguments.js'
 import { fromHex, utf8 } from '../common/encoding/bytes.js'
-import { isAddress, withoutScheme } from '../config/fields.js'
 import { parseDurationMs } from '../config/units.js'
-import { usageError } from './output.js'
+import { isAddress, withoutScheme } from '../runtime/network/advertise.js'
+import { usageError } from '../runtime/process/command-error.js'
 
 /** Option parsers for commander. An error that they throw becomes a usage error with exit code 2. */
 export function durationOption(text: string): number {

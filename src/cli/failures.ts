@@ -3,9 +3,10 @@ import { KarstError } from '../client/errors.js'
 import { OutdatedError } from '../common/errors.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { TextFileError } from '../runtime/files/text-file.js'
+import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import { isSecretMismatch, wrongSecretHint } from '../transport/auth/handshake.js'
-import { CommandError, exitCodes, printJson, printNote } from './output.js'
+import { printJson, printNote } from './output.js'
 import { withConnectionFlags } from './pasting.js'
 
 interface Failure {

@@ -2,7 +2,7 @@
 import { keyspacesOf } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
 import type { PdClient } from '../pd/api.js'
-import { CommandError } from './output.js'
+import { CommandError } from '../runtime/process/command-error.js'
 
 export const readRegistry = async (pd: Pick<PdClient, 'getRegistry'>): Promise<Registry> =>
   Registry.decode(await pd.getRegistry())

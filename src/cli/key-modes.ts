@@ -10,10 +10,10 @@ import { isInSharedSpace, sharedSpace } from '../common/keys/row-kinds.js'
 import { viewOf } from '../gateway/keys/key-view.js'
 import type { PdClient } from '../pd/api.js'
 import { keyspaceMax, rawMode, wireKey, wirePrefixBytes } from '../rawkv/codec.js'
+import { usageError } from '../runtime/process/command-error.js'
 import { integerOption } from './arguments.js'
 import { showKey } from './bytes-text.js'
 import { withConnection } from './connection.js'
-import { usageError } from './output.js'
 
 export const dataModes = ['raw', 'txn', 'v1-raw', 'v1-txn'] as const
 export const txnModes = ['txn', 'v1-txn'] as const

@@ -1,7 +1,7 @@
 import { Command, CommanderError } from 'commander'
+import { exitCodes, usageError } from '../runtime/process/command-error.js'
 import { karstVersion } from '../runtime/version.js'
 import { addClusterOption } from './cluster/cluster-option.js'
-import { exitCodes, usageError } from './output.js'
 import { commentExamples } from './pasting.js'
 import { reportFailure } from './failures.js'
 import { addTlsOptions } from './tls-options.js'

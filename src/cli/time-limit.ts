@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { CommandError } from './output.js'
+import { CommandError } from '../runtime/process/command-error.js'
 
 export const timeoutHelp = 'time limit for the whole command; without this flag, each request gets 10s'
 

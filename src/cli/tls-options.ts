@@ -1,7 +1,7 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { usageError } from '../runtime/process/command-error.js'
 import { tlsVariables } from '../security/command-tls.js'
-import { usageError } from './output.js'
 
 type Paths = { readonly [Name in keyof typeof tlsVariables]?: string }
 

@@ -1,6 +1,6 @@
 import { parseInitialCluster } from '../pd/config.js'
+import { withoutScheme } from '../runtime/network/advertise.js'
 import { parseAddress } from '../transport/address.js'
-import { withoutScheme } from './fields.js'
 import type { Rule, Values } from './fields.js'
 import type { ConfigValues } from './load.js'
 

@@ -1,3 +1,4 @@
+import { isAddress, withoutScheme } from '../runtime/network/advertise.js'
 import { parseBytes, parseDurationMs } from './units.js'
 import type { Upstream } from './upstream.js'
 
@@ -83,17 +84,6 @@ export type Parsed = { readonly value: Value } | { readonly mistake: string }
 /** A timer with a longer delay fires at once. */
 const timerMsMax = 2 ** 31 - 1
 const mistake = (text: string): Parsed => ({ mistake: text })
-
-const addressPattern = /^(\[[0-9a-fA-F:]+\]|[A-Za-z0-9_.-]+):(\d{1,5})$/
-
-/** True for `host:port` with a valid port. Port 0 means any free port. */
-export function isAddress(text: string): boolean {
-  const match = addressPattern.exec(text)
-  return match !== null && Number(match[2]) <= 65_535
-}
-
-/** `http://host:port` → `host:port`. Plain addresses are unchanged. */
-export const withoutScheme = (text: string): string => text.replace(/^https?:\/\//, '').replace(/\/$/, '')
 
 const splitList = (text: string): string[] =>
   text

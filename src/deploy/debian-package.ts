@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { isCode } from '../runtime/files/files.js'
-import { usageError } from '../cli/output.js'
+import { usageError } from '../runtime/process/command-error.js'
 import type { DebianPackage } from './scripts.js'
 
 /** A package's name, version and architecture. On a machine without dpkg they come from the file's name. */

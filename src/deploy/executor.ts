@@ -1,7 +1,7 @@
 /** Carries out a plan. It records in the state what a later command must finish if this one is interrupted. */
 import { X509Certificate } from 'node:crypto'
+import { CommandError } from '../runtime/process/command-error.js'
 import { reportedEventsMax } from '../wire/event-messages.js'
-import { CommandError } from '../cli/output.js'
 import { hostPaths, instanceOf } from './layout.js'
 import type { Service } from './layout.js'
 import { nodeOn } from './live-cluster.js'

@@ -5,7 +5,7 @@
  * The file decides all grants of the names that it has, or that it had at the last deployment. Grants that an operator has made online
  * for other names stay.
  */
-import { CommandError } from '../cli/output.js'
+import { CommandError } from '../runtime/process/command-error.js'
 import type { StepContext } from './executor.js'
 import type { Extension, ExtensionInput, ExtensionPlan } from './extension.js'
 import type { LiveGrant } from './live-cluster.js'

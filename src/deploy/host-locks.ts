@@ -1,6 +1,6 @@
 /** Keeps two operators, each with a copy of the cluster's folder, from stopping hosts at the same time. */
 import { ignore } from '../common/assert.js'
-import { CommandError } from '../cli/output.js'
+import { CommandError } from '../runtime/process/command-error.js'
 import { spawnAsRoot } from './ssh.js'
 import type { Host, Topology } from './topology.js'
 

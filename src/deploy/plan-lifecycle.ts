@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { loadConfig } from '../config/load.js'
 import { readToml } from '../config/toml.js'
-import { CommandError } from '../cli/output.js'
+import { CommandError } from '../runtime/process/command-error.js'
 import { checkOwner, Findings } from './checks.js'
 import type { StepContext } from './executor.js'
 import { configPathOf, instanceOf } from './layout.js'

@@ -1,5 +1,5 @@
 /** What all commands that change hosts have in common: the survey before the plan, and carrying the plan out. */
-import { CommandError, exitCodes } from '../cli/output.js'
+import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { clockOffsetMsMax, Findings } from './checks.js'
 import { Executor, forAll, messageOf } from './executor.js'
 import type { World } from './executor.js'

@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import { Readable } from 'node:stream'
 import { ignore } from '../common/assert.js'
 import { shellWord } from '../common/shell.js'
-import { CommandError } from '../cli/output.js'
+import { CommandError } from '../runtime/process/command-error.js'
 import type { Host, Topology } from './topology.js'
 
 export interface Remote {

@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { readFileIfThere } from '../runtime/files/files.js'
+import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import type { CertificateFiles } from '../security/certificate-authority.js'
 import type { ClusterEvent } from '../wire/event-messages.js'
-import { CommandError, exitCodes } from '../cli/output.js'
 import type { Addon, Service } from './layout.js'
 
 export interface HostRecord {

@@ -8,7 +8,6 @@ import type { RegionId } from '../common/ids.js'
 import type { Connection } from '../client/connect/connection.js'
 import { attemptOf } from '../transport/api.js'
 import type { PeerInfo, StoreMeta } from '../wire/messages.js'
-import { timeLeftMs } from '../cli/time-limit.js'
 
 /** Each store's replicas by region id. A store that did not respond is absent. */
 export type Sample = ReadonlyMap<number, ReadonlyMap<number, PeerInfo>>
@@ -63,6 +62,7 @@ async function sampleOf(connection: Connection, stores: readonly StoreMeta[]): P
 export async function laggingReplicas(
   connection: Connection,
   stores: readonly StoreMeta[],
+  timeLeftMs: () => number,
 ): Promise<{ readonly kind: string; readonly subject: number; readonly text: string }[]> {
   let lags = lagsOf(await sampleOf(connection, stores))
   for (let poll = 0; poll < pollsMax && lags.length > 0 && timeLeftMs() > 2 * pollMs; poll++) {

@@ -4,12 +4,12 @@ import { parse } from 'yaml'
 import { stateFor } from '../../src/deploy/plan-deploy.js'
 import { clientFiles, hostFiles } from '../../src/deploy/render.js'
 import { parseTopology, topologyTemplate } from '../../src/deploy/topology.js'
-import type { CommandError } from '../../src/cli/output.js'
 import { mustLoadConfig } from '../../src/config/load.js'
 import type { ConfigValues } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
 import { pdSchema } from '../../src/config/pd-schema.js'
 import { readToml } from '../../src/config/toml.js'
+import type { CommandError } from '../../src/runtime/process/command-error.js'
 import { read } from '../docs/markdown.js'
 
 const credentials = { secret: 'secret\n', pem: (name: string) => `${name}\n` }

@@ -1,8 +1,8 @@
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { EncryptedStorage } from '../../backup/storage/encrypted.js'
+import { usageError } from '../../runtime/process/command-error.js'
 import { MasterKeyError, readKeyFile } from '../../security/encryption/master-key.js'
-import { usageError } from '../output.js'
 
 /** Applies `--key-file`, if it is given. */
 export async function withKey(storage: BackupStorage, keyFile: string | undefined): Promise<BackupStorage> {

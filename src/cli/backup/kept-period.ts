@@ -1,8 +1,9 @@
 /** The period of `prune --keep`. `6m` is six minutes, which a user who meant months must find out before anything is deleted. */
 import { InvalidArgumentError } from 'commander'
 import { describeDuration, parseDurationMs } from '../../config/units.js'
+import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { isConfirmed } from '../confirm.js'
-import { CommandError, exitCodes, printNote } from '../output.js'
+import { printNote } from '../output.js'
 
 const dayMs = 86_400_000
 

@@ -2,8 +2,9 @@
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
+import { exitCodes } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
-import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
+import { printAdvice, printJson, printLine, printTable } from '../output.js'
 import { readPackage } from '../../deploy/debian-package.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../deploy/folder.js'
 import {

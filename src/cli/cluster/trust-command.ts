@@ -1,9 +1,10 @@
 /** `karst cluster withdraw`, `replace-ca` and `recover`: their flags and output. */
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { isConfirmed } from '../confirm.js'
-import { exitCodes, printJson, printLine, printNote, usageError } from '../output.js'
+import { printJson, printLine, printNote } from '../output.js'
 import { ClusterFolder } from '../../deploy/folder.js'
 import { planRecovery } from '../../deploy/recover.js'
 import { refused } from '../../deploy/session.js'

@@ -1,8 +1,8 @@
 import { errorText } from '../../common/error-text.js'
 import { peerId } from '../../common/ids.js'
 import type { Connection } from '../../client/connect/connection.js'
+import { CommandError } from '../../runtime/process/command-error.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../../wire/messages.js'
-import { CommandError } from '../output.js'
 import { pause, timeLeftMs } from '../time-limit.js'
 
 /** Including the pauses between them, the attempts outlast several elections. */

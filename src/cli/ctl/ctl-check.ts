@@ -3,11 +3,12 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Connection } from '../../client/connect/connection.js'
+import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type { ReplicaVerdict } from '../../wire/maintenance-messages.js'
 import { callLeader } from './call-leader.js'
 import { idOption, onCluster } from './ctl-cluster.js'
-import { CommandError, exitCodes, printJson, printLine } from '../output.js'
+import { printJson, printLine } from '../output.js'
 import { timeLeftMs } from '../time-limit.js'
 
 const help = `

@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
 import { noStoreText } from '../../common/error-text.js'
+import { CommandError } from '../../runtime/process/command-error.js'
 import { openClusterSecret } from '../../security/cluster-secret.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { integerOption } from '../arguments.js'
 import { withConnection } from '../connection.js'
-import { CommandError } from '../output.js'
 import { hasTimeout } from '../time-limit.js'
 
 export interface CtlOptions {

@@ -1,7 +1,8 @@
 import type { Command } from 'commander'
 import { declareRewind } from '../../recovery/declare-rewind.js'
 import { RecoveryRefusedError } from '../../recovery/unsafe-recovery.js'
-import { CommandError, printJson, printLine } from '../output.js'
+import { CommandError } from '../../runtime/process/command-error.js'
+import { printJson, printLine } from '../output.js'
 import { pause } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 

@@ -8,10 +8,11 @@ import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { eventsMax } from '../../pd/core/event-history.js'
 import { Nodes, noNodeText } from '../../pd/core/stores/nodes.js'
+import { CommandError, usageError } from '../../runtime/process/command-error.js'
 import type { ClusterEvent, EventList } from '../../wire/event-messages.js'
 import { parseDurationMs } from '../../config/units.js'
 import { integerOption } from '../arguments.js'
-import { CommandError, printJson, printLine, printTable, usageError } from '../output.js'
+import { printJson, printLine, printTable } from '../output.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 
 interface EventOptions {

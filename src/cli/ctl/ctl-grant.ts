@@ -2,8 +2,9 @@ import type { Command } from 'commander'
 import { grantsOf } from '../../meta/grants.js'
 import { keyspacesOf } from '../../meta/keyspaces.js'
 import type { Registry } from '../../meta/registry.js'
+import { CommandError } from '../../runtime/process/command-error.js'
 import { keyspaceNumber, readRegistry, unconfirmedText } from '../grants.js'
-import { CommandError, printJson, printLine, printTable, safe } from '../output.js'
+import { printJson, printLine, printTable, safe } from '../output.js'
 import { onCluster } from './ctl-cluster.js'
 
 const nameIn = (registry: Registry, keyspace: number): string | undefined => keyspacesOf(registry).byId(keyspace)?.name

@@ -4,11 +4,12 @@ import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { priorityMax, priorityMin } from '../../pd/core/records.js'
 import type { Connection } from '../../client/connect/connection.js'
+import { CommandError } from '../../runtime/process/command-error.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { attemptOf } from '../../transport/api.js'
 import type { Member } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
-import { CommandError, printJson, printLine, printTable } from '../output.js'
+import { printJson, printLine, printTable } from '../output.js'
 
 const requestMsMax = 1_000
 

@@ -4,10 +4,11 @@ import { peerId, regionId, storeId } from '../../common/ids.js'
 import { peerOnStore } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { PdClient } from '../../pd/api.js'
+import { CommandError, usageError } from '../../runtime/process/command-error.js'
 import type { Operator } from '../../wire/messages.js'
 import { idOption, onCluster } from './ctl-cluster.js'
 import { addOperatorLists } from './ctl-scheduler.js'
-import { CommandError, printJson, printLine, usageError } from '../output.js'
+import { printJson, printLine } from '../output.js'
 
 const kinds: Readonly<Record<string, Kind>> = {
   'add-learner': 'addLearner',

@@ -2,10 +2,11 @@ import type { Command } from 'commander'
 import { fromHex } from '../../common/encoding/bytes.js'
 import { storeId } from '../../common/ids.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
+import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { idOption, onCluster } from './ctl-cluster.js'
 import { placementChanges, readPlacement } from './placement-input.js'
 import { boundText } from '../key-modes.js'
-import { CommandError, exitCodes, printAdvice, printJson, printLine, printTable, usageError } from '../output.js'
+import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const whereText = ({ label_constraints: constraints = [] }: RuleJson): string =>
   constraints.length === 0

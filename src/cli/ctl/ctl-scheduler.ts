@@ -2,13 +2,14 @@ import type { Command } from 'commander'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import { schedulerNamesText } from '../../pd/core/schedule/scheduler-names.js'
+import { usageError } from '../../runtime/process/command-error.js'
 import type { HotRegion } from '../../wire/schedule-messages.js'
 import { integerOption } from '../arguments.js'
 import { idOption, onCluster } from './ctl-cluster.js'
 import { keyArgument } from '../bytes-text.js'
 import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
-import { printAdvice, printJson, printLine, printTable, usageError } from '../output.js'
+import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const actions = [
   ['add', 'added', `add a scheduler: ${schedulerNamesText}`],

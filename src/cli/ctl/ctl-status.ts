@@ -3,15 +3,17 @@ import { addressOf } from '../../client/pd-leader.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
+import { exitCodes } from '../../runtime/process/command-error.js'
 import { attemptOf } from '../../transport/api.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
+import { timeLeftMs } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 import { laggingReplicas } from '../../health/lagging-replicas.js'
 import { problemLines } from '../../health/problem-lines.js'
 import { isSecretMismatch } from '../../transport/auth/handshake.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
-import { exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
+import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const requestMsMax = 1_500
 
@@ -46,6 +48,7 @@ export function addStatus(ctl: Command): void {
           ...(await laggingReplicas(
             connection,
             stores.filter(store => !silent.includes(store) && !hasBadDisk(known?.health, store)),
+            timeLeftMs,
           )),
           ...(known?.health.problems ?? []),
         ]

@@ -3,10 +3,11 @@ import { storeId } from '../../common/ids.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'
+import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import type { NodeAction, SchedulingRequest, StoreStatus } from '../../wire/schedule-messages.js'
 import { integerOption } from '../arguments.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
-import { CommandError, exitCodes, printJson, printLine, printTable } from '../output.js'
+import { printJson, printLine, printTable } from '../output.js'
 import { pause } from '../time-limit.js'
 
 const pollMs = 1_000

@@ -3,7 +3,7 @@ import { isObject } from '../../common/encoding/json.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
 import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../runtime/files/text-file.js'
 import type { TextLine } from '../../runtime/files/text-file.js'
-import { CommandError, usageError } from '../output.js'
+import { CommandError, usageError } from '../../runtime/process/command-error.js'
 
 /** Whether the text is invalid JSON regardless of what follows it. */
 function isBroken(text: string): boolean {

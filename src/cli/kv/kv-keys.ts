@@ -7,11 +7,11 @@ import { equalBytes, prefixEnd } from '../../common/encoding/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Waterfall } from '../../common/metrics/request-trace.js'
 import type { Row } from '../../engine/api.js'
+import { usageError } from '../../runtime/process/command-error.js'
 import { keyArgument } from '../bytes-text.js'
 import { withClient } from '../connection.js'
 import { hasV1Ttl } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
-import { usageError } from '../output.js'
 
 export interface KvOptions extends KeyOptions {
   readonly pd: readonly string[]

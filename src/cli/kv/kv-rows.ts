@@ -1,9 +1,10 @@
 /** `kv scan` and `kv batch-get`. Both print each row as it arrives, so their memory does not grow with the output. */
 import type { Command } from 'commander'
+import { exitCodes } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
-import { exitCodes, jsonText, padded, printNote, widthOf, writeSlowly } from '../output.js'
+import { jsonText, padded, printNote, widthOf, writeSlowly } from '../output.js'
 import { isHex, rangeOf, withKeys } from './kv-keys.js'
 import type { KvOptions, RangeOptions } from './kv-keys.js'
 

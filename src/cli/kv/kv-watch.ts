@@ -1,9 +1,10 @@
 import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
 import type { WatchOptions } from '../../client/txn/watch.js'
+import { usageError } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
-import { jsonText, usageError, writeSlowly } from '../output.js'
+import { jsonText, writeSlowly } from '../output.js'
 import { isHex, onCluster, rangeOf, txnTranslation } from './kv-keys.js'
 import type { RangeOptions } from './kv-keys.js'
 

@@ -1,5 +1,5 @@
 /** The syntax of `karst kv txn`: statements, words and quotes. */
-import { usageError } from '../output.js'
+import { usageError } from '../../runtime/process/command-error.js'
 
 export interface Word {
   readonly text: string

@@ -8,7 +8,8 @@ import { describeSchema, flagText, loadConfig, mistakeText, written } from '../.
 import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import { readLines, TextFileError } from '../../runtime/files/text-file.js'
-import { CommandError, exitCodes, printJson, printLine, printNote } from '../output.js'
+import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
+import { printJson, printLine, printNote } from '../output.js'
 
 export interface NodeOptions {
   readonly config?: readonly string[]

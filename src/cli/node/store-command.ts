@@ -4,10 +4,11 @@ import type { LiveConfig } from '../../config/live.js'
 import { storeSchema, storeSettings } from '../../config/store-schema.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import { memoryOptionsOf, tuningOf } from '../../config/tuning-fields.js'
+import { exitCodes } from '../../runtime/process/command-error.js'
 import type { NodeLink } from '../../supervisor/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
-import { exitCodes, printJson } from '../output.js'
+import { printJson } from '../output.js'
 import { faultsOfParent } from '../playground/playground-link.js'
 
 const help = `

@@ -1,8 +1,8 @@
 /** `karst playground --geo`: three zones behind relays that run in the playground's process. */
 import type { PdClient } from '../../pd/api.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
+import { usageError } from '../../runtime/process/command-error.js'
 import { preferZoneA, threeZones, untilLedFromZoneA } from '../../verify/zones/three-zones.js'
-import { usageError } from '../output.js'
 import type { PlaygroundOptions } from './playground-output.js'
 
 /** `--geo` has its own data folder, because its nodes and placement rules do not fit the data of an ordinary playground. */

@@ -14,3 +14,14 @@ export function advertised(given: string, listening: string): string {
 export const portOf = (address: string): number => Number(address.substring(address.lastIndexOf(':') + 1))
 export const hostOf = (address: string): string => address.substring(0, address.lastIndexOf(':'))
 export const isLoopback = (address: string): boolean => /^(127\.|localhost:|\[::1\]:)/.test(address)
+
+const addressPattern = /^(\[[0-9a-fA-F:]+\]|[A-Za-z0-9_.-]+):(\d{1,5})$/
+
+/** True for `host:port` with a valid port. Port 0 means any free port. */
+export function isAddress(text: string): boolean {
+  const match = addressPattern.exec(text)
+  return match !== null && Number(match[2]) <= 65_535
+}
+
+/** `http://host:port` → `host:port`. Plain addresses are unchanged. */
+export const withoutScheme = (text: string): string => text.replace(/^https?:\/\//, '').replace(/\/$/, '')
