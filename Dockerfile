@@ -1,4 +1,4 @@
-# docker build -t karst .          See docs/containers.md.
+# docker build -t karst .          See docs/deploy/containers.md.
 FROM node:24-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends librocksdb-dev libnghttp2-dev libzstd-dev g++ make python3 dpkg-dev
 WORKDIR /src

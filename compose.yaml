@@ -1,4 +1,4 @@
-# PD and three nodes on one machine. See docs/containers.md.
+# PD and three nodes on one machine. See docs/deploy/containers.md.
 name: karst
 
 x-node: &node

@@ -167,7 +167,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'store {{ $labels.store }} has a p99 request latency of {{ $value | humanizeDuration }}'
-          runbook: 'karst ctl slow shows which stage is slow; docs/metrics-and-alerts.md explains the stages.'
+          runbook: 'karst ctl slow shows which stage is slow; docs/operate/monitoring.md explains the stages.'
 
       - alert: KarstLockHeld
         expr: max by (store) (karst_txn_oldest_lock_seconds > 120 or max_over_time(karst_txn_oldest_blocker_seconds[30s]) > 120)

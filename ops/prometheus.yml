@@ -1,4 +1,4 @@
-# Prometheus configuration for one karst cluster. Replace the targets with your status addresses. See docs/metrics-and-alerts.md.
+# Prometheus configuration for one karst cluster. Replace the targets with your status addresses. See docs/operate/monitoring.md.
 global:
   # KarstStoreSlow needs this short interval to fire within 30 s.
   scrape_interval: 5s

@@ -4,7 +4,7 @@
 //   npm run platforms -- 22 24 26 raft store/        the same, and these subjects of the suite on each (all: the whole suite)
 //   npm run platforms -- 24 --debian trixie engine   in a Debian of its own (root and debootstrap are needed)
 //   --dir FOLDER    keeps Node, checkout and Debian there, so that the next time is quicker (else a temporary folder, removed)
-// Node and npm come from the npm registry. Each version has a checkout of its own. The last lines are rows for docs/testing.md.
+// Node and npm come from the npm registry. Each version has a checkout of its own. The last lines are rows for docs/evaluate/testing.md.
 import { spawn, spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

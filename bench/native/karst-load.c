@@ -1,4 +1,4 @@
-// Load on one karst store over its own protocol (docs/wire-protocol.md), about as light as the client that loads etcd, so that
+// Load on one karst store over its own protocol (docs/reference/wire-protocol.md), about as light as the client that loads etcd, so that
 // neither store is throttled by its client. A template is a whole frame; three places of it change: request id, digits of
 // the key and the checksum of the header. How to call it: load-core.h.
 #include "load-core.h"

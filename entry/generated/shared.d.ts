@@ -888,7 +888,7 @@ interface Traffic {
     readonly rows: readonly number[];
 }
 
-/** The stages of a request between its arrival at a store and its response. docs/metrics-and-alerts.md explains each. */
+/** The stages of a request between its arrival at a store and its response. docs/operate/monitoring.md explains each. */
 declare const Stage: {
     readonly queue: 0;
     readonly prepare: 1;

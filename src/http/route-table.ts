@@ -1,5 +1,5 @@
 /**
- * The table of HTTP routes: one row for each. route-row.ts explains the columns, and docs/http-api.md is generated from the rows.
+ * The table of HTTP routes: one row for each. route-row.ts explains the columns, and docs/reference/http-api.md is generated from the rows.
  *
  * The handlers are elsewhere, keyed by the same names, because every server checks roles here while PD loads its API only on first use.
  * The first row that matches a request is used.
@@ -103,7 +103,7 @@ export const pdRows = {
   },
   Nodes: {
     'GET nodes': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false, response: 'whole', keys: [], follows: 'karst',
-      doc: 'The [nodes](operations.md#nodes), with the sums of their stores.' },
+      doc: 'The [nodes](../operate/maintenance.md#nodes), with the sums of their stores.' },
     'GET node/{name}': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false,
       response: 'whole', keys: [], follows: 'karst', doc: 'One node by name, id or `host` label, and whether it is safe to stop.' },
     'DELETE node/{name}': { server: 'pdLeader', role: 'admin', access: 'loopback', writes: true,

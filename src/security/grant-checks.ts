@@ -10,7 +10,7 @@ export interface GrantPolicy {
 /** @param policy  undefined: the node has no TLS */
 export function tenantRefusal(policy: GrantPolicy | undefined, names: readonly string[]): string | undefined {
   for (const name of names) {
-    const refusal = policy === undefined ? 'grants need TLS: see docs/security.md' : policy.grantRefusal(name)
+    const refusal = policy === undefined ? 'grants need TLS: see docs/deploy/tls.md' : policy.grantRefusal(name)
     if (refusal !== undefined) return refusal
   }
   return undefined

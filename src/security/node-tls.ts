@@ -236,6 +236,6 @@ export function warnIfExposed(env: Pick<Env, 'log'>, addresses: readonly string[
   if (exposed.length === 0) return
   env.log('warn', 'security.no-tls', {
     addresses: exposed.join(','),
-    advice: 'anyone who can reach these addresses can read and change all data; see docs/security.md',
+    advice: 'anyone who can reach these addresses can read and change all data; see docs/deploy/tls.md',
   })
 }

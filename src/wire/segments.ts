@@ -1,4 +1,4 @@
-/** The two frames that pace a connection. They have no FlatBuffers body (docs/wire-protocol.md, "Segments and receipts"). */
+/** The two frames that pace a connection. They have no FlatBuffers body (docs/reference/wire-protocol.md, "Segments and receipts"). */
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'

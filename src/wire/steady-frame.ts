@@ -1,6 +1,6 @@
 /**
  * The frame for the two messages of steady replication: an append within the leader's term, and its acknowledgement. Both peers already
- * know each other, so it omits the region's epoch and keys (docs/wire-protocol.md, "Steady frames"). It has no FlatBuffers body.
+ * know each other, so it omits the region's epoch and keys (docs/reference/wire-protocol.md, "Steady frames"). It has no FlatBuffers body.
  */
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/encoding/bytes.js'

@@ -13,7 +13,7 @@ import {
   pessimisticActionNumbers,
 } from './generated/layouts.js'
 
-/** Blocks for the hot lists of transactions, like those in blocks.ts. The layouts are in docs/wire-protocol.md, "Blocks". */
+/** Blocks for the hot lists of transactions, like those in blocks.ts. The layouts are in docs/reference/wire-protocol.md, "Blocks". */
 
 // ---- timestamps: u32 count, then u64 each
 

@@ -50,7 +50,7 @@ await t.test("s3:GetObject is enough to tell BR's raw files from its transaction
   for (const name of ['raw_default.sst', 'txn_default.sst', 'txn_write.sst']) s3.objects.set(name, randomBytes(9))
   const isTxn = (stem: string): Promise<boolean> =>
     hasSibling(storage, `${stem}_default.sst`, `${stem}_write.sst`, signal)
-  const { stores } = documentedPermissions('br.md', 'restore')
+  const { stores } = documentedPermissions('tidb/br.md', 'restore')
   t.same(stores, ['s3:GetObject'])
   for (const allowed of [[...stores, 's3:ListBucket'], stores]) {
     s3.permissions = { 'store-key': allowed }
@@ -79,7 +79,7 @@ await t.test('karst backup', async t => {
   const options = { ...work, isIncremental: false, holdMs: 60_000, karstVersion: 'test' }
   const isOfStore = ({ request }: Seen): boolean => request.headers.via !== undefined
   const enforce = (task: string): void => {
-    const { command, stores } = documentedPermissions('backup.md', task)
+    const { command, stores } = documentedPermissions('operate/backup.md', task)
     s3.permissions = { 'test-key': command }
     s3.fault = (seen, usual) =>
       isOfStore(seen) && !stores.includes(seen.action === 'put' ? 's3:PutObject' : 's3:GetObject')
@@ -129,7 +129,7 @@ await t.test('the stores write a log with the documented permissions, which hide
   const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
   const source = await startCluster({ stores: 1, dataDir: join(root, 'logged'), storeConfig })
   t.teardown(() => source.close())
-  t.same(documentedPermissions('backup.md', 'create').stores, ['s3:GetObject', 's3:PutObject'])
+  t.same(documentedPermissions('operate/backup.md', 'create').stores, ['s3:GetObject', 's3:PutObject'])
   s3.permissions = undefined
   s3.fault = ({ request, action, key }, usual) =>
     request.headers.via !== undefined && action !== 'put' && !s3.objects.has(key)

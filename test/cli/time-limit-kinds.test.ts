@@ -1,4 +1,4 @@
-/** The cases of `--timeout` and `--wait` that docs/cli.md describes, each driven to its limit. */
+/** The cases of `--timeout` and `--wait` that docs/reference/cli.md describes, each driven to its limit. */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'

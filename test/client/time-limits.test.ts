@@ -1,4 +1,4 @@
-/** Each time limit of docs/client.md, transactions.md and tables.md is reached: a call ends then, neither earlier nor later. */
+/** Each time limit of docs/develop/client.md, transactions.md and tables.md is reached: a call ends then, neither earlier nor later. */
 import t from 'tap'
 import type { Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'

@@ -4,7 +4,7 @@ import { packageRoot } from '#package'
 import { folder } from '../cli/kit.js'
 import { CliSession } from '../cli/cli-session.js'
 
-const page = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/reference/cli.md', import.meta.url), 'utf8')
 const session = new CliSession(packageRoot, folder(t))
 t.teardown(() => session.close())
 
@@ -15,7 +15,7 @@ async function commandPaths(command: string): Promise<string[]> {
     .map(entry => entry.substring('karst '.length))
 }
 
-t.test('docs/cli.md lists every command and subcommand', async t => {
+t.test('docs/reference/cli.md lists every command and subcommand', async t => {
   const paths = new Set<string>()
   for (const command of await commandPaths('--help')) for (const path of await commandPaths(command)) paths.add(path)
   t.ok(paths.has('ctl region split'), 'nested subcommands are found')

@@ -7,7 +7,7 @@ import { pdSchema } from '../../src/config/pd-schema.js'
 import { runtimeFields } from '../../src/config/runtime-keys.js'
 import { storeSchema } from '../../src/config/store-schema.js'
 
-const pagePath = new URL('../../../docs/configuration.md', import.meta.url)
+const pagePath = new URL('../../../docs/reference/configuration.md', import.meta.url)
 const rewriteCommand = 'npm test -- docs/configuration-page --rewrite'
 const marker = `<!-- Generated from here on, from src/config: ${rewriteCommand} -->`
 
@@ -72,7 +72,7 @@ const regenerated = (page: string): string =>
 
 if (process.argv.includes('--rewrite')) writeFileSync(pagePath, regenerated(readFileSync(pagePath, 'utf8')))
 
-t.test('docs/configuration.md matches the schemas', async t => {
+t.test('docs/reference/configuration.md matches the schemas', async t => {
   const page = readFileSync(pagePath, 'utf8')
   t.ok(page === regenerated(page), `if it is stale, run: ${rewriteCommand}`)
 })

@@ -1,4 +1,4 @@
-/** Annotated frames for docs/wire-protocol.md: encoded by src/wire, taken apart by its layouts. */
+/** Annotated frames for docs/reference/wire-protocol.md: encoded by src/wire, taken apart by its layouts. */
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import type { ServerError } from '../../src/common/errors.js'

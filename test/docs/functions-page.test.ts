@@ -1,4 +1,4 @@
-/** docs/coprocessor-functions.md is generated: `node dist/test/docs/functions-page.test.js --rewrite`. */
+/** docs/reference/coprocessor-functions.md is generated: `node dist/test/docs/functions-page.test.js --rewrite`. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -7,7 +7,7 @@ import { signatureNames } from '../../src/coprocessor/tipb/signature-names.js'
 import { newerSignatures, pushedSignatures } from '../coprocessor/pushed-signatures.js'
 import { read, root } from './markdown.js'
 
-const path = 'docs/coprocessor-functions.md'
+const path = 'docs/reference/coprocessor-functions.md'
 const names = [...pushedSignatures, ...newerSignatures]
 const pushed = [...signatureNames].filter(([, name]) => names.includes(name))
 const missing = names.filter(name => !signatures.has(name))

@@ -14,13 +14,13 @@ const nodeFlags = ['--no-opt', '--min-semi-space-size=16']
 
 for (const page of [
   'README.md',
-  'docs/client.md',
-  'docs/transactions.md',
-  'docs/values.md',
-  'docs/watches.md',
-  'docs/locks.md',
-  'docs/tables.md',
-  'docs/altering-tables.md',
+  'docs/develop/client.md',
+  'docs/develop/transactions.md',
+  'docs/develop/values.md',
+  'docs/develop/watches.md',
+  'docs/develop/locks.md',
+  'docs/develop/tables.md',
+  'docs/develop/altering-tables.md',
 ]) {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)

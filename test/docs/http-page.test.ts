@@ -14,7 +14,7 @@ import { markdownTable as table } from './markdown.js'
 
 useSteadyClock()
 
-const path = new URL('../../../docs/http-api.md', import.meta.url)
+const path = new URL('../../../docs/reference/http-api.md', import.meta.url)
 const [written = ''] = readFileSync(path, 'utf8').split(/(?<=--rewrite -->)/)
 
 const access = {
@@ -62,7 +62,7 @@ const page = `${[
 ].join('\n\n')}\n`
 if (process.argv.includes('--rewrite')) writeFileSync(path, page)
 
-t.test('docs/http-api.md is what the table of routes says', async t => {
+t.test('docs/reference/http-api.md is what the table of routes says', async t => {
   t.ok(readFileSync(path, 'utf8') === page, 'npm test -- docs/http-page --rewrite brings it up to date')
 })
 

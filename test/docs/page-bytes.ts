@@ -1,4 +1,4 @@
-/** Frames, bodies, keys and blocks, written from docs/wire-protocol.md alone: nothing of src/ is imported here. */
+/** Frames, bodies, keys and blocks, written from docs/reference/wire-protocol.md alone: nothing of src/ is imported here. */
 
 // ---- section 3: frames
 

@@ -1,4 +1,4 @@
-/** Sections 8 and 9 of docs/wire-protocol.md: finds regions and asks them. Retries nothing, so that tests see every answer. */
+/** Sections 8 and 9 of docs/reference/wire-protocol.md: finds regions and asks them. Retries nothing, so that tests see every answer. */
 import { concat, engineKey, routeBlock, u64le, wireKey } from './page-bytes.js'
 import type { Field, Route, Table } from './page-bytes.js'
 import { clientHello, PageSocket } from './page-socket.js'

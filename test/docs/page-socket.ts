@@ -1,4 +1,4 @@
-/** A WebSocket over a bare TCP socket, as section 2 of docs/wire-protocol.md asks for. */
+/** A WebSocket over a bare TCP socket, as section 2 of docs/reference/wire-protocol.md asks for. */
 import { createHash, randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'

@@ -1,6 +1,6 @@
 /** Every Markdown page has working links and paths, and describes the current product in standard terms. */
 import { readdirSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import t from 'tap'
 import { anchors, codeSpans, exists, isIgnored, markdownPages, prose, read, root } from './markdown.js'
 
@@ -55,14 +55,14 @@ function forbiddenWords(text: string): string[] {
 t.test('the checks find faults in a sample page', async t => {
   const sample = [
     '# A `b` c',
-    '[ok](#a-b-c) [ok](client.md#connect) [x](#d) [x](client.md#nowhere) [x](absent.md) <img src="absent.png">',
+    '[ok](#a-b-c) [ok](develop/client.md#connect) [x](#d) [x](develop/client.md#nowhere) [x](absent.md) <img src="absent.png">',
     '`src/index.ts` `src/absent.ts` `node scripts/absent.mjs` `dist/absent.js` `user/1`',
     'On 2001-02-03, issue 7 added a door. `ghost`',
     '```sh',
     'a wish [x](absent.md)',
     '```',
   ].join('\n')
-  t.same(brokenLinks('docs/sample.md', sample), ['#d', 'client.md#nowhere', 'absent.md', 'absent.png'])
+  t.same(brokenLinks('docs/sample.md', sample), ['#d', 'develop/client.md#nowhere', 'absent.md', 'absent.png'])
   t.same(missingPaths('docs/sample.md', sample), ['src/absent.ts', 'scripts/absent.mjs'])
   t.same(forbiddenWords(sample), ['2001-02-03', 'issue 7', 'door'])
 })
@@ -79,14 +79,14 @@ t.test('all pages', async t => {
 })
 
 t.test('the README and the index link to every page of the manual', async t => {
-  const pages = markdownPages('docs').filter(page => dirname(page) === 'docs')
+  const pages = markdownPages('docs').filter(page => dirname(page) !== 'docs/design')
   const [readme, index] = [read('README.md'), read('docs/README.md')]
   t.same(
     pages.filter(page => !readme.includes(`](${page})`)),
     [],
   )
   t.same(
-    pages.filter(page => page !== 'docs/README.md' && !index.includes(`](${basename(page)})`)),
+    pages.filter(page => page !== 'docs/README.md' && !index.includes(`](${relative('docs', page)})`)),
     [],
   )
 })

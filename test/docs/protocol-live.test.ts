@@ -1,4 +1,4 @@
-/** A live cluster meets the client that was written from docs/wire-protocol.md alone. */
+/** A live cluster meets the client that was written from docs/reference/wire-protocol.md alone. */
 import { connect } from 'node:net'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'

@@ -9,7 +9,7 @@ import { pagePath, renewed, sections } from './sections.js'
 const page = readFileSync(pagePath, 'utf8')
 if (process.argv.includes('--rewrite')) writeFileSync(pagePath, renewed(page))
 
-t.test('the generated parts of docs/wire-protocol.md are what the schemas and encoders say', async t => {
+t.test('the generated parts of docs/reference/wire-protocol.md are what the schemas and encoders say', async t => {
   const now = readFileSync(pagePath, 'utf8')
   t.ok(now === renewed(now), 'npm test -- docs/protocol-page --rewrite brings it up to date')
   for (const name of Object.keys(sections))

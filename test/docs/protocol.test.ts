@@ -1,11 +1,11 @@
-/** The claims of docs/wire-protocol.md, checked by a client that was written from it alone. */
+/** The claims of docs/reference/wire-protocol.md, checked by a client that was written from it alone. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { body, crc32c, engineKey, frame, framesOf, plainKey, routeBlock, Table, wireKey } from './page-bytes.js'
 import { clientHello, helloFrame } from './page-socket.js'
 
-const page = readFileSync(fileURLToPath(new URL('../../../docs/wire-protocol.md', import.meta.url)), 'utf8')
+const page = readFileSync(fileURLToPath(new URL('../../../docs/reference/wire-protocol.md', import.meta.url)), 'utf8')
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
 const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString('hex')
 

@@ -1,4 +1,4 @@
-/** The generated parts of docs/wire-protocol.md: from the schemas, the limits and the real encoders. */
+/** The generated parts of docs/reference/wire-protocol.md: from the schemas, the limits and the real encoders. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { limits } from '../../src/common/flow/limits.js'
@@ -14,7 +14,7 @@ import { markdownTable } from './markdown.js'
 
 /** From dist/test/docs/. */
 const root = fileURLToPath(new URL('../../../', import.meta.url))
-export const pagePath = `${root}docs/wire-protocol.md`
+export const pagePath = `${root}docs/reference/wire-protocol.md`
 /** The order of the schemas on the page. Those that are not listed follow. */
 const schemaOrder = [
   'common',
@@ -172,7 +172,7 @@ export const sections: Readonly<Record<string, () => string>> = { kinds, limits:
 export function renewed(page: string): string {
   return page.replace(/<!-- generated: (\w+) -->\n[^]*?<!-- end -->/g, (whole, name: string) => {
     const write = sections[name]
-    if (write === undefined) throw new Error(`docs/wire-protocol.md has a generated part "${name}" without a generator`)
+    if (write === undefined) throw new Error(`docs/reference/wire-protocol.md has a generated part "${name}" without a generator`)
     return `<!-- generated: ${name} -->\n${write()}\n<!-- end -->`
   })
 }

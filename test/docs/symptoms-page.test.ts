@@ -3,7 +3,7 @@ import t from 'tap'
 import { conditionKinds, conditionTable } from '../../src/meta/conditions.js'
 import { markdownTable } from './markdown.js'
 
-const path = new URL('../../../docs/operations.md', import.meta.url)
+const path = new URL('../../../docs/operate/maintenance.md', import.meta.url)
 const read = (name: string): string => readFileSync(new URL(`../../../${name}`, import.meta.url), 'utf8')
 
 const table = markdownTable(
@@ -22,13 +22,13 @@ if (process.argv.includes('--rewrite'))
     readFileSync(path, 'utf8').replace(part, () => `${table}\n`),
   )
 
-t.test('docs/operations.md lists the conditions as their table defines them', async t => {
+t.test('docs/operate/maintenance.md lists the conditions as their table defines them', async t => {
   const written = part.exec(readFileSync(path, 'utf8'))?.[0]
   t.ok(written === `${table}\n`, 'npm test -- docs/symptoms-page --rewrite brings it up to date')
 })
 
 t.test('the alert of each condition exists, and its events are documented', async t => {
-  const [alerts, events] = [read('ops/alerts.yml'), read('docs/events.md')]
+  const [alerts, events] = [read('ops/alerts.yml'), read('docs/reference/events.md')]
   for (const { alert, event, endEvent } of Object.values(conditionTable)) {
     if (alert !== undefined) t.ok(alerts.includes(`- alert: ${alert}\n`), alert)
     for (const kind of [event?.[1], endEvent?.[0]]) if (kind !== undefined) t.ok(events.includes(`\`${kind}\``), kind)

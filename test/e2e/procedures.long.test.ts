@@ -1,5 +1,5 @@
 /**
- * The procedures of docs/backup.md and docs/operations.md that need no TiDB, from the pages' own commands, beside transactions, a watch and a
+ * The procedures of docs/operate/backup.md and docs/operate/maintenance.md that need no TiDB, from the pages' own commands, beside transactions, a watch and a
  * continuous backup. recovery-manual.test.ts has the recovery procedures, and `npm run compat -- tidb ticdc` those with TiDB.
  */
 import t from 'tap'
@@ -53,8 +53,8 @@ async function expectRestored(
   }
 }
 
-await t.test('backup.md', async t => {
-  const page = 'backup.md'
+await t.test('operate/backup.md', async t => {
+  const page = 'operate/backup.md'
   const latest = (pd: string): Promise<string> =>
     shell.run(`karst backup restore s3://bucket/karst --to latest --pd ${pd}`)
   await shell.block(page, 'Continuous backups')
@@ -75,12 +75,12 @@ await t.test('backup.md', async t => {
   t.same(shell.omitted(page, ['Undoing a wrong DELETE', 'Moving a TiDB database with SQL']), [])
 })
 
-await t.test('operations.md', async t => {
+await t.test('operate/maintenance.md', async t => {
   const { pd } = cluster.connection
   const location = cluster.path('logged')
   await shell.run(`karst backup stop; karst backup create ${location} --continuous`)
   const run = (heading: string, start: string, names: Record<string, string> = {}): Promise<string> =>
-    shell.run(PageShell.span('operations.md', heading, `karst ctl ${start}`), names)
+    shell.run(PageShell.span('operate/maintenance.md', heading, `karst ctl ${start}`), names)
 
   const { region } = (await pd.getRegion(new Uint8Array()))!
   const examples = { 42: String(region.regionId), NAME: 'db-2', KEY: 'ledger/a/1' }

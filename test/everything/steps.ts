@@ -18,7 +18,7 @@ import { bankRange } from './tenant.js'
 
 const syncDelayMs = 600
 
-/** In the order of docs/upgrading.md: PD's followers, PD's leader, the nodes. */
+/** In the order of docs/operate/upgrading.md: PD's followers, PD's leader, the nodes. */
 export async function upgrade(load: Load, say: (text: string) => void): Promise<void> {
   const { site, workers } = load
   const leader = await site.pdLeader()
@@ -109,7 +109,7 @@ async function slowDisk({ site, workers }: Load, { host, forMs }: Step): Promise
   return `delayed the syncs of ${nameOf(node)} by ${syncDelayMs} ms, and PD reported: ${report}`
 }
 
-/** The procedure of docs/nodes.md for a disk that is lost for good. */
+/** The procedure of docs/deploy/nodes.md for a disk that is lost for good. */
 async function replaceDisk({ site, workers }: Load, { host, forMs }: Step): Promise<string> {
   const node = site.nodes[host]!
   const before = (await site.storesOf(node)).map(({ storeId }) => storeId)

@@ -47,7 +47,7 @@ t.test('the Debian package depends on the programs that its units run', async t 
 })
 
 t.test(
-  'compose.yaml: the dashboard serves a client that is not on loopback, with the token that docs/containers.md prints',
+  'compose.yaml: the dashboard serves a client that is not on loopback, with the token that docs/deploy/containers.md prints',
   async t => {
     const {
       services: { pd },
@@ -84,7 +84,7 @@ t.test(
         return code === 503 ? undefined : code
       }
       t.equal(await waitFor('PD', patienceMs, afterStart, 100), 401)
-      const token = execFileSync('sh', ['-c', /compose exec pd (.*token.*)/.exec(read('docs/containers.md'))![1]!], {
+      const token = execFileSync('sh', ['-c', /compose exec pd (.*token.*)/.exec(read('docs/deploy/containers.md'))![1]!], {
         cwd: home,
         encoding: 'utf8',
       })

@@ -18,7 +18,7 @@ import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
 
 const timeoutMs = 60_000
 const splitKeys = ['load/2', 'load/4', 'load/6']
-/** The oldest release to which docs/upgrading.md allows a rollback at any time. A new stored or replicated format ends that. */
+/** The oldest release to which docs/operate/upgrading.md allows a rollback at any time. A new stored or replicated format ends that. */
 const sameFormatsSince: ReleaseName = '30611a33'
 
 async function cli(root: string, home: string, nodes: Pick<Nodes, 'pdAddresses'>, ...args: string[]): Promise<void> {
@@ -56,7 +56,7 @@ async function storesInPd(nodes: Nodes): Promise<string[]> {
 }
 
 /**
- * In the order of docs/upgrading.md: PD's followers, PD's leader, the stores. The first store is adopted by a node straight from the old
+ * In the order of docs/operate/upgrading.md: PD's followers, PD's leader, the stores. The first store is adopted by a node straight from the old
  * release, and the second after it has run as `karst store`. Before the last store, a member and the adopted folder go back and forth.
  * @param hasSameFormats  they also do so after the last store
  */

@@ -39,7 +39,7 @@ function meet(
   return { greeting: dial.greeting, answer: outcome.response, proof: back.proof ?? new Uint8Array(0), accept }
 }
 
-t.test('a proof is the MAC that docs/wire-protocol.md describes', async t => {
+t.test('a proof is the MAC that docs/reference/wire-protocol.md describes', async t => {
   const { greeting, answer, proof, accept } = meet(store(3), hello('pd', 9, 0n))
   const side = ({ clusterId, role, nodeId, nonce }: Hello): Buffer => {
     const bytes = Buffer.alloc(65)

@@ -48,7 +48,7 @@ export const wideCodecs = Object.fromEntries(
   names.map(name => [name, { ...rpcCodecs[name], kind: wideKindOf(name) }]),
 ) as unknown as typeof rpcCodecs
 
-/** A copy of a request or response under a wide kind, made as docs/wire-protocol.md says. */
+/** A copy of a request or response under a wide kind, made as docs/reference/wire-protocol.md says. */
 export function widened(frame: Uint8Array, kind: number): Uint8Array {
   const copy = copyBytes(frame)
   copy[3] = frame[3]! | 127

@@ -1,6 +1,6 @@
 import type { Clock } from '../env.js'
 
-/** The stages of a request between its arrival at a store and its response. docs/metrics-and-alerts.md explains each. */
+/** The stages of a request between its arrival at a store and its response. docs/operate/monitoring.md explains each. */
 export const Stage = {
   queue: 0,
   prepare: 1,

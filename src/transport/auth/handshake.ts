@@ -29,7 +29,7 @@ const sideBytes = 4 + 4 + 8 + 1 + 8 + 8 + nonceBytes
 const incarnationBytes = 8 + 8 + 8
 const hasIncarnation = (hello: Hello): boolean => ((hello.features ?? 0n) & features.incarnations) !== 0n
 
-/** The bytes that a proof signs (docs/wire-protocol.md, "Proof"). */
+/** The bytes that a proof signs (docs/reference/wire-protocol.md, "Proof"). */
 function statement(by: 'dialler' | 'acceptor', dialler: Hello, acceptor: Hello): Uint8Array {
   const label = utf8(`karst proof 1 ${by}`.padEnd(32, '\0'))
   const signed = hasIncarnation(dialler) && hasIncarnation(acceptor) ? [dialler, acceptor] : []

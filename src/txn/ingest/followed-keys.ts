@@ -16,7 +16,7 @@ export const refusals: Readonly<Record<FollowedRange['by'], RequestError>> = {
     kind: 'InvalidArgument',
     reason:
       'cannot ingest into a range that a change feed follows, because the feed would miss the rows: ' +
-      'first leave the table out of the feed (docs/change-feed.md#imports-and-restores)',
+      'first leave the table out of the feed (docs/tidb/change-feed.md#imports-and-restores)',
   },
   watch: { kind: 'InvalidArgument', reason: 'cannot ingest into a range that is being watched: stop the watch first' },
 }

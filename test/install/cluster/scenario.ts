@@ -1,4 +1,4 @@
-/** Follows docs/deployment.md on four hosts and an operator's machine. main.ts starts it in a network and mount namespace of its own. */
+/** Follows docs/deploy/cluster.md on four hosts and an operator's machine. main.ts starts it in a network and mount namespace of its own. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -76,11 +76,11 @@ export const checkLocations = withS3(async (testbed, s3) => {
   assert.deepEqual(keysOfFiles(), ['stores'])
 })
 
-/** BR and the stores each have only the permissions that docs/br.md lists for them. */
+/** BR and the stores each have only the permissions that docs/tidb/br.md lists for them. */
 export const checkPermissions = withS3(async (testbed, s3) => {
   await testbed.startCluster({ stores: 1, ...withNodeKeys })
   const runOn = (on: Testbed, task: string, kind: string, ...flags: string[]): Promise<string> => {
-    s3.permissions = documentedPermissions('br.md', task)
+    s3.permissions = documentedPermissions('tidb/br.md', task)
     return br(on, task, kind, ...flags, ...at(`/${kind}`, s3), keepsKeys)
   }
   const run = runOn.bind(undefined, testbed)

@@ -1,10 +1,10 @@
-/** The commands of docs/br.md. The check `pitr` runs those of `br log`, which cannot run beside a continuous backup. */
+/** The commands of docs/tidb/br.md. The check `pitr` runs those of `br log`, which cannot run beside a continuous backup. */
 import assert from 'node:assert/strict'
 import { connectSql, Testbed } from '../kit.js'
 import { contentsOf, expectLogged, namesOf, onStage, shellFor, startSmall } from './stage.js'
 import type { Stage } from './stage.js'
 
-const page = 'br.md'
+const page = 'tidb/br.md'
 export const beside = 'Beside a log backup or a changefeed'
 export const logSections = ['Log backup and point-in-time restore', 'Resuming and continuing a restore'] as const
 

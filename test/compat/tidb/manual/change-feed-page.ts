@@ -1,4 +1,4 @@
-/** The commands of docs/change-feed.md, and those of br.md and backup.md that bring rows back while a changefeed runs. */
+/** The commands of docs/tidb/change-feed.md, and those of br.md and backup.md that bring rows back while a changefeed runs. */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
@@ -23,7 +23,7 @@ import {
 } from './stage.js'
 import type { Stage } from './stage.js'
 
-const page = 'change-feed.md'
+const page = 'tidb/change-feed.md'
 const imports = 'Imports and restores'
 const dropped = 'Restoring a dropped table'
 
@@ -76,7 +76,7 @@ class Procedures {
     const { code, err } = await karstProcess(recover, { env: { ...process.env, HOME: cluster.folder } })
     assert.equal(code, 0, err)
     cluster.launch(cluster.pd)
-    const step = (start: string): string => PageShell.span('operations.md', 'Rebuild PD', start)
+    const step = (start: string): string => PageShell.span('operate/maintenance.md', 'Rebuild PD', start)
     await waitFor('the rebuilt PD', patienceMs, () => shell.run(step('karst ctl scheduler')), 1_000)
     await shell.run(step('karst backup create').replace('/backups', 's3://bucket/karst'))
     const old = source.servers[0]!
@@ -102,18 +102,18 @@ class Procedures {
   async importAndRestore(): Promise<void> {
     const { sql, shell } = this.stage
     await sql.query('drop table shop.orders')
-    await this.leaveOut(() => shell.block('br.md', beside, 1))
+    await this.leaveOut(() => shell.block('tidb/br.md', beside, 1))
     await this.expectFollowed('after br restore', 3)
 
     await shell.run("printf '7,70\\n8,80\\n' > /data/orders.csv")
     await sql.query('truncate table shop.orders')
-    await this.leaveOut(() => shell.block('br.md', beside, 0))
+    await this.leaveOut(() => shell.block('tidb/br.md', beside, 0))
     await this.expectFollowed('after IMPORT INTO', 2)
 
     await sql.query('truncate table shop.orders')
     await shell.run('catch_up && feed pause')
     await this.writeOther()
-    await shell.block('br.md', beside, 0)
+    await shell.block('tidb/br.md', beside, 0)
     await sql.query('insert into shop.orders values (9, 90)')
     await shell.run('feed resume')
     await assert.rejects(shell.run('catch_up'), /not running[^]*an import or restore/)
@@ -125,31 +125,31 @@ class Procedures {
   async undoMistakes(): Promise<void> {
     const { source, sql, shell, ledger } = this.stage
     const undoing = 'Undoing a wrong DELETE'
-    await sql.query(`drop table shop.orders; ${PageShell.span('br.md', dropped, 'FLASHBACK')}`)
+    await sql.query(`drop table shop.orders; ${PageShell.span('tidb/br.md', dropped, 'FLASHBACK')}`)
     await this.expectFollowed('after FLASHBACK TABLE', 3)
 
     const [{ orders }, before] = [await contentsOf(sql), String(await source.connection!.pd.tso(1))]
     await sql.query('delete from shop.orders')
     await ledger.markLogged()
-    await shell.block('backup.md', undoing, 0)
+    await shell.block('operate/backup.md', undoing, 0)
     await Testbed.run(async scratch => {
       const restored = await restoreInto(scratch, () =>
-        shell.block('backup.md', undoing, 1, { '2027-01-05 14:03:07+01:00': before, '10.0.1.1:2379': pdOf(scratch) }),
+        shell.block('operate/backup.md', undoing, 1, { '2027-01-05 14:03:07+01:00': before, '10.0.1.1:2379': pdOf(scratch) }),
       )
       const tidb = scratch.servers[0]!
       const hosts = { 'NEW --port 4000': hostOf(tidb), 'OLD --port 4000': hostOf(source.servers[0]!) }
-      await shell.block('backup.md', undoing, 2, hosts)
+      await shell.block('operate/backup.md', undoing, 2, hosts)
       assert.deepEqual((await contentsOf(sql))['orders'], orders)
       await this.expectFollowed('after a DELETE was undone', 3)
 
       await sql.query('drop table shop.orders')
-      await shell.block('br.md', dropped, 0, namesOf(1, tidb))
+      await shell.block('tidb/br.md', dropped, 0, namesOf(1, tidb))
       assert.deepEqual((await contentsOf(sql))['orders'], orders)
       await this.expectFollowed('after a dropped table was copied back', 3)
 
       await restored.query('drop database shop')
       await shell.run('rm -r dump')
-      await shell.block('backup.md', 'Moving a TiDB database with SQL', 0, hosts)
+      await shell.block('operate/backup.md', 'Moving a TiDB database with SQL', 0, hosts)
       assert.deepEqual(await contentsOf(restored), await contentsOf(sql))
       restored.destroy()
     })

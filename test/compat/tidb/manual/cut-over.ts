@@ -1,4 +1,4 @@
-/** Both cut-overs of docs/migration.md, to karst and back, while an application writes. Each prints how long the writes paused. */
+/** Both cut-overs of docs/tidb/migration.md, to karst and back, while an application writes. Each prints how long the writes paused. */
 import assert from 'node:assert/strict'
 import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'

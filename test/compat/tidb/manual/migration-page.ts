@@ -1,4 +1,4 @@
-/** The commands of docs/migration.md, between two karst clusters: first with BR alone, and then with a changefeed, there and back. */
+/** The commands of docs/tidb/migration.md, between two karst clusters: first with BR alone, and then with a changefeed, there and back. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { PageShell } from '../../../docs/page-shell.js'

@@ -1,9 +1,9 @@
-/** What the checks of docs/migration.md share: a database, and the steps that come before either kind of cut-over. */
+/** What the checks of docs/tidb/migration.md share: a database, and the steps that come before either kind of cut-over. */
 import assert from 'node:assert/strict'
 import type { PageShell } from '../../../docs/page-shell.js'
 import type { Sql } from '../kit.js'
 
-export const page = 'migration.md'
+export const page = 'tidb/migration.md'
 export const reopen = 'Before the target has taken writes'
 
 /** One table for each way to generate an id. The small caches make every round of writes move the stored counters. */

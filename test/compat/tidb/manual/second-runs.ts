@@ -1,5 +1,5 @@
 /**
- * `br restore point` is resumed after a failure, and then continued to a later point, with the commands of docs/br.md. A third run is
+ * `br restore point` is resumed after a failure, and then continued to a later point, with the commands of docs/tidb/br.md. A third run is
  * refused, because it would change an index that BR has rebuilt.
  */
 import assert from 'node:assert/strict'
@@ -13,7 +13,7 @@ import { logSections } from './br-page.js'
 import { contentsOf, namesOf, shellFor, startSmall } from './stage.js'
 import type { Contents } from './stage.js'
 
-const page = 'br.md'
+const page = 'tidb/br.md'
 const [logging, secondRuns] = logSections
 const [firstTime, secondTime] = ['2027-01-05 14:03:07+0100', '2027-01-05 15:00:00+0100']
 const largeId = (1n << 63n) + 12_345n
