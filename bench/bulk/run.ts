@@ -1,4 +1,4 @@
-/** `karst bench bulk`: backup, restore and import. docs/evaluate/benchmarks.md describes the method. */
+/** `karst bench bulk`: backup, restore and import. bench/README.md describes the method. */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'

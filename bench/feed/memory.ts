@@ -11,7 +11,7 @@ const tables = 10_000
 const tablesInRegion = 20
 const rowsInTable = 3
 const valueBytes = 4_000
-/** The budget that docs/tidb/change-feed.md states, for one stream. */
+/** The budget that docs/reference/change-feed.md states, for one stream. */
 const budgetBytes = defaultStreamSettings.memoryBytes + tables * 2_048 + (18 << 20)
 
 const prefixOf = (table: number): string => `feed${String(table).padStart(6, '0')}`

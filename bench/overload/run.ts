@@ -1,4 +1,4 @@
-/** `karst bench overload --open-loop`: capped stores under four times their capacity. docs/evaluate/benchmarks.md describes the method. */
+/** `karst bench overload --open-loop`: capped stores under four times their capacity. bench/README.md describes the method. */
 import { resolve } from 'node:path'
 import { BenchError } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'

@@ -1,4 +1,4 @@
-/** `karst bench scale-out`: the throughput of 12 stores over that of 3. docs/evaluate/benchmarks.md describes the method. */
+/** `karst bench scale-out`: the throughput of 12 stores over that of 3. bench/README.md describes the method. */
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'

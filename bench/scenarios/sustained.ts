@@ -1,4 +1,4 @@
-/** `karst bench sustained`: does one store keep up with its compactions under random writes? docs/evaluate/scale.md describes the method. */
+/** `karst bench sustained`: does one store keep up with its compactions under random writes? bench/README.md describes the method. */
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../../src/common/assert.js'

@@ -87,7 +87,7 @@ async function checkServices(shell) {
   assert.equal(shell('grep -c edited /etc/karst/store-1.toml; karst kv get hello'), '1\nworld')
   console.log('ok - an upgrade restarts the nodes, and keeps the units, the stores, their data and their configuration')
 
-  const manual = readFileSync(join(packageRoot, 'docs/operate/maintenance.md'), 'utf8')
+  const manual = readFileSync(join(packageRoot, 'docs/operate/disasters.md'), 'utf8')
   const recover = /karst ctl recover-pd --stores [^`]+/.exec(manual)?.[0].trim().replace('10.0.0.11', '127.0.0.1') ?? 'false'
   shell('systemctl stop karst-pd@pd-1; rm -r /var/lib/karst/pd-1')
   shell(`${recover} --yes; systemctl start karst-pd@pd-1`)

@@ -1,6 +1,6 @@
 // @ts-check
 // The programs behind `npm test`, `npm run bench` and `npm run compat`. A tool that only maintainers run gets a row here and a line in
-// docs/evaluate/testing.md, not a script in package.json, so that `npm run` stays short enough to read.
+// test/TOOLS.md, not a script in package.json, so that `npm run` stays short enough to read.
 
 /** @typedef {{ path: string, args?: readonly string[], setUp?: readonly string[] }} Program  `setUp` has the flags for bootstrap.mjs */
 

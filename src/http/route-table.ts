@@ -103,7 +103,7 @@ export const pdRows = {
   },
   Nodes: {
     'GET nodes': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false, response: 'whole', keys: [], follows: 'karst',
-      doc: 'The [nodes](../operate/maintenance.md#nodes), with the sums of their stores.' },
+      doc: 'The [nodes](../deploy/nodes.md), with the sums of their stores.' },
     'GET node/{name}': { server: 'pdLeader', role: 'read-only', access: 'anybody', writes: false,
       response: 'whole', keys: [], follows: 'karst', doc: 'One node by name, id or `host` label, and whether it is safe to stop.' },
     'DELETE node/{name}': { server: 'pdLeader', role: 'admin', access: 'loopback', writes: true,

@@ -47,7 +47,9 @@ t.test('the template, its commented options and the example of the manual are va
   t.equal(node.number('node.stores'), 8, "a host's setting overrides the cluster's")
   t.same([...pd.warnings, ...node.warnings], [])
   t.same(
-    load(/## The topology\s+```toml\n([^]*?)```/.exec(read('docs/deploy/cluster.md'))![1]!).node.list('storage.data-dir'),
+    load(/## The topology\s+```toml\n([^]*?)```/.exec(read('docs/reference/topology.md'))![1]!).node.list(
+      'storage.data-dir',
+    ),
     ['/mnt/a/karst', '/mnt/b/karst'],
   )
 })

@@ -21,6 +21,7 @@ for (const page of [
   'docs/develop/locks.md',
   'docs/develop/tables.md',
   'docs/develop/altering-tables.md',
+  'docs/develop/simulation.md',
 ]) {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)

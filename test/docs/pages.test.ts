@@ -78,15 +78,24 @@ t.test('all pages', async t => {
   }
 })
 
-t.test('the README and the index link to every page of the manual', async t => {
-  const pages = markdownPages('docs').filter(page => dirname(page) !== 'docs/design')
-  const [readme, index] = [read('README.md'), read('docs/README.md')]
-  t.same(
-    pages.filter(page => !readme.includes(`](${page})`)),
+t.test('the index links to every page of the manual, and ARCHITECTURE.md to every design page', async t => {
+  const [index, architecture] = [read('docs/README.md'), read('ARCHITECTURE.md')]
+  const isListed = (page: string): boolean =>
+    dirname(page) === 'docs/design'
+      ? architecture.includes(`](${page})`)
+      : index.includes(`](${relative('docs', page)})`)
+  t.strictSame(
+    markdownPages('docs').filter(page => page !== 'docs/README.md' && !isListed(page)),
     [],
   )
-  t.same(
-    pages.filter(page => page !== 'docs/README.md' && !index.includes(`](${relative('docs', page)})`)),
+})
+
+t.test('the README links to every section of the index', async t => {
+  const [, ...sections] = anchors(read('docs/README.md'))
+  const readme = read('README.md')
+  t.ok(sections.length > 0)
+  t.strictSame(
+    sections.filter(section => !readme.includes(`](docs/README.md#${section})`)),
     [],
   )
 })

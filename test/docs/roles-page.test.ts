@@ -6,7 +6,7 @@ import { pageRoutes, pdRoutes } from '../../src/http/routes.js'
 import { requestRows } from '../../src/wire/requests.js'
 import { markdownTable } from './markdown.js'
 
-const path = new URL('../../../docs/deploy/tls.md', import.meta.url)
+const path = new URL('../../../docs/reference/security.md', import.meta.url)
 
 const protocols: Readonly<Record<string, readonly { name: string; role: Role; writes: boolean }[]>> = {
   "karst's": requestRows,
@@ -29,7 +29,7 @@ const table = markdownTable(
 const part = /(?<=roles-page --rewrite -->\n)[^]*?(?=<!-- end -->)/
 if (process.argv.includes('--rewrite')) writeFileSync(path, readFileSync(path, 'utf8').replace(part, `${table}\n`))
 
-t.test('the changes that docs/deploy/tls.md lists for each role are those of the three tables', async t => {
+t.test('the changes that docs/reference/security.md lists for each role are those of the three tables', async t => {
   const written = part.exec(readFileSync(path, 'utf8'))?.[0]
   t.ok(written === `${table}\n`, 'npm test -- docs/roles-page --rewrite brings it up to date')
 })

@@ -172,7 +172,8 @@ export const sections: Readonly<Record<string, () => string>> = { kinds, limits:
 export function renewed(page: string): string {
   return page.replace(/<!-- generated: (\w+) -->\n[^]*?<!-- end -->/g, (whole, name: string) => {
     const write = sections[name]
-    if (write === undefined) throw new Error(`docs/reference/wire-protocol.md has a generated part "${name}" without a generator`)
+    if (write === undefined)
+      throw new Error(`docs/reference/wire-protocol.md has a generated part "${name}" without a generator`)
     return `<!-- generated: ${name} -->\n${write()}\n<!-- end -->`
   })
 }

@@ -3,7 +3,7 @@ import t from 'tap'
 import { conditionKinds, conditionTable } from '../../src/meta/conditions.js'
 import { markdownTable } from './markdown.js'
 
-const path = new URL('../../../docs/operate/maintenance.md', import.meta.url)
+const path = new URL('../../../docs/reference/conditions.md', import.meta.url)
 const read = (name: string): string => readFileSync(new URL(`../../../${name}`, import.meta.url), 'utf8')
 
 const table = markdownTable(
@@ -22,7 +22,7 @@ if (process.argv.includes('--rewrite'))
     readFileSync(path, 'utf8').replace(part, () => `${table}\n`),
   )
 
-t.test('docs/operate/maintenance.md lists the conditions as their table defines them', async t => {
+t.test('docs/reference/conditions.md lists the conditions as their table defines them', async t => {
   const written = part.exec(readFileSync(path, 'utf8'))?.[0]
   t.ok(written === `${table}\n`, 'npm test -- docs/symptoms-page --rewrite brings it up to date')
 })

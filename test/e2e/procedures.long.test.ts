@@ -1,5 +1,5 @@
 /**
- * The procedures of docs/operate/backup.md and docs/operate/maintenance.md that need no TiDB, from the pages' own commands, beside transactions, a watch and a
+ * The procedures of backup and maintenance in docs/operate that need no TiDB, from the pages' own commands, beside transactions, a watch and a
  * continuous backup. recovery-manual.test.ts has the recovery procedures, and `npm run compat -- tidb ticdc` those with TiDB.
  */
 import t from 'tap'
@@ -65,6 +65,7 @@ await t.test('operate/backup.md', async t => {
   await shell.block(page, 'Incremental backups')
   await expectRestored(t, entries, pd => shell.run(`karst backup restore /backups --pd ${pd}`))
 
+  await shell.block(page, 'Backup')
   await shell.block(page, 'S3')
   await shell.block(page, 'Deleting old backups')
   await expectRestored(t, await ledger.markLogged(), latest)
@@ -72,15 +73,15 @@ await t.test('operate/backup.md', async t => {
   await shell.run('karst backup verify s3://bucket/karst')
   await expectRestored(t, await ledger.markLogged(), latest)
   await ledger.expectWhole()
-  t.same(shell.omitted(page, ['Undoing a wrong DELETE', 'Moving a TiDB database with SQL']), [])
+  t.same(shell.omitted(page), [])
 })
 
 await t.test('operate/maintenance.md', async t => {
   const { pd } = cluster.connection
   const location = cluster.path('logged')
   await shell.run(`karst backup stop; karst backup create ${location} --continuous`)
-  const run = (heading: string, start: string, names: Record<string, string> = {}): Promise<string> =>
-    shell.run(PageShell.span('operate/maintenance.md', heading, `karst ctl ${start}`), names)
+  const run = (heading: string, start: string): Promise<string> =>
+    shell.run(PageShell.span('operate/maintenance.md', heading, `karst ctl ${start}`))
 
   const { region } = (await pd.getRegion(new Uint8Array()))!
   const examples = { 42: String(region.regionId), NAME: 'db-2', KEY: 'ledger/a/1' }
@@ -96,7 +97,10 @@ await t.test('operate/maintenance.md', async t => {
     'resolved',
     'region check',
   ])
-    await t.resolves(run('Inspect the cluster', command, examples), command)
+    await t.resolves(
+      shell.run(PageShell.span('operate/symptoms.md', 'Inspect the cluster', `karst ctl ${command}`), examples),
+      command,
+    )
 
   await run('Nodes', 'node maintenance db-2')
   second!.signal('SIGTERM')

@@ -1,5 +1,5 @@
 /**
- * Each row of the recovery table in docs/operate/maintenance.md, with the commands that the page gives, ends in a healthy cluster that takes a write.
+ * Each row of the recovery table in docs/operate/disasters.md, with the commands that the page gives, ends in a healthy cluster that takes a write.
  * Transactions, a watch and a continuous backup run meanwhile. Under `npm run test:long`, the backup is restored after each row.
  */
 import { chownSync, lstatSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -20,7 +20,7 @@ import { expectEntries, expectRestorable, Ledger } from './ledger.js'
 import { NodeCluster, untilGone } from './node-kit.js'
 import { PackagedCluster } from './packaged-cluster.js'
 
-const page = read('docs/operate/maintenance.md')
+const page = read('docs/operate/disasters.md')
 const sectionOf = (anchor: string): string =>
   page.split(/^#+ /m).find(section => section.toLowerCase().replaceAll(' ', '-').startsWith(`${anchor}\n`))!
 const actions = new Map(

@@ -1,4 +1,4 @@
-/** `npm run compat -- everything`: all features together on real processes, under faults. docs/evaluate/testing.md describes it. */
+/** `npm run compat -- everything`: all features together on real processes, under faults. test/TOOLS.md describes it. */
 import { randomInt } from 'node:crypto'
 import { accessSync, constants, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { constants as os, tmpdir } from 'node:os'

@@ -84,10 +84,14 @@ t.test(
         return code === 503 ? undefined : code
       }
       t.equal(await waitFor('PD', patienceMs, afterStart, 100), 401)
-      const token = execFileSync('sh', ['-c', /compose exec pd (.*token.*)/.exec(read('docs/deploy/containers.md'))![1]!], {
-        cwd: home,
-        encoding: 'utf8',
-      })
+      const token = execFileSync(
+        'sh',
+        ['-c', /compose exec pd (.*token.*)/.exec(read('docs/deploy/containers.md'))![1]!],
+        {
+          cwd: home,
+          encoding: 'utf8',
+        },
+      )
       tokens.add(token)
       await t.resolves(
         waitFor(

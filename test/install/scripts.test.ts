@@ -21,7 +21,7 @@ t.test('only the first argument names a program, and all others are passed on', 
 })
 
 t.test('every program exists, and the manual has its command', async t => {
-  const manual = read('docs/evaluate/testing.md') + read('bench/README.md')
+  const manual = read('test/TOOLS.md') + read('bench/README.md')
   for (const [script, { named }] of Object.entries(programs)) {
     for (const [name, { path }] of Object.entries(named)) {
       t.ok(exists(path), path)

@@ -63,7 +63,7 @@ for (const slowed of [['store-1'], ['store-1', 'store-2', 'store-3']]) {
       c.load(() => raw.put('a', '1', { retryUndetermined: true, timeoutMs: 30_000 }), 2_000)
       t.same(leaderCounts(c), [1, 0, 0])
       slowLinks(c, slowed, 900)
-      // docs/operate/maintenance.md states the time for one store.
+      // docs/reference/conditions.md states the time for one store.
       await c.sleep(slowed.length === 1 ? 25_000 : 30_000)
       t.equal(leaderCounts(c)[0], slowed.length === 1 ? 0 : 1)
       t.same(
@@ -74,7 +74,7 @@ for (const slowed of [['store-1'], ['store-1', 'store-2', 'store-3']]) {
   )
 }
 
-t.test('the leaders of a lone distant store leave in the time that docs/operate/maintenance.md states', t =>
+t.test('the leaders of a lone distant store leave in the time that docs/reference/conditions.md states', t =>
   playSpread(t, async c => {
     slowLinks(c, ['store-1'], 900)
     await c.sleep(13_000)

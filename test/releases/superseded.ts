@@ -1,6 +1,6 @@
 /** Recorded lines that the current release need not have. Do not add to this list to make a change pass. */
 
-/** One name with two shapes in e87673d and 290b2f5. The later one wins; docs/operate/upgrading.md lists each of them. */
+/** One name with two shapes in e87673d and 290b2f5. The later one wins; docs/reference/releases.md lists each of them. */
 export const superseded: readonly RegExp[] = [
   /^json ctl status \$\.members: number$/,
   /^http pd \S+ \$(\.stores\[\])?\.status\.(capacity|available|used_size): number$/,

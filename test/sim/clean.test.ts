@@ -1,4 +1,4 @@
-// A bounded set of seeds. docs/evaluate/testing.md describes longer runs.
+// A bounded set of seeds. docs/design/simulator.md describes longer runs.
 import t from 'tap'
 import { drawClusterPlan } from '../../src/sim/cluster/plan.js'
 import { SimRandom } from '../../src/sim/random.js'

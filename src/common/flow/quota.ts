@@ -1,4 +1,4 @@
-/** How clients share a table or a memory budget. docs/deploy/tls.md lists the tables. */
+/** How clients share a table or a memory budget. docs/reference/limits.md lists the tables. */
 import type { Identity } from '../roles.js'
 
 export interface Client {

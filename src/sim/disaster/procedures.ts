@@ -1,4 +1,4 @@
-/** The recovery procedures of docs/operate/maintenance.md, with the code of `karst ctl`. */
+/** The recovery procedures of docs/operate/disasters.md, with the code of `karst ctl`. */
 import { composeTs } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { declareRewind } from '../../recovery/declare-rewind.js'

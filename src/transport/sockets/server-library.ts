@@ -20,7 +20,8 @@ export interface SocketLibrary extends SocketLibraryStatus {
   readonly uws?: Uws
 }
 
-export const fallbackAdvice = 'ws is slower; install the official uWebSockets.js beside karst (see docs/install.md)'
+export const fallbackAdvice =
+  'ws is slower; install the official uWebSockets.js beside karst (see docs/reference/installation.md)'
 
 const packageName = 'uWebSockets.js'
 

@@ -13,7 +13,7 @@ import { createNetwork, Machine, run } from './machines.js'
 
 export const [folder, tidb] = process.argv.slice(2) as [string, string]
 export const clusterPath = '/root/karst-cluster'
-const page = read('docs/deploy/cluster.md')
+const page = read('docs/deploy/cluster.md') + read('docs/deploy/changes.md')
 const ownAddress = '10.0.0.200'
 export const s3Endpoint = `http://${ownAddress}:8333`
 const versionOf = (name: string): string => run('dpkg-deb', '--field', join(folder, name), 'Version')

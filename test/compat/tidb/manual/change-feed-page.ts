@@ -1,4 +1,4 @@
-/** The commands of docs/tidb/change-feed.md, and those of br.md and backup.md that bring rows back while a changefeed runs. */
+/** The commands of docs/tidb/change-feed.md, and those of br.md and restore.md that bring rows back while a changefeed runs. */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
@@ -76,7 +76,7 @@ class Procedures {
     const { code, err } = await karstProcess(recover, { env: { ...process.env, HOME: cluster.folder } })
     assert.equal(code, 0, err)
     cluster.launch(cluster.pd)
-    const step = (start: string): string => PageShell.span('operate/maintenance.md', 'Rebuild PD', start)
+    const step = (start: string): string => PageShell.span('operate/disasters.md', 'Rebuild PD', start)
     await waitFor('the rebuilt PD', patienceMs, () => shell.run(step('karst ctl scheduler')), 1_000)
     await shell.run(step('karst backup create').replace('/backups', 's3://bucket/karst'))
     const old = source.servers[0]!
@@ -131,14 +131,17 @@ class Procedures {
     const [{ orders }, before] = [await contentsOf(sql), String(await source.connection!.pd.tso(1))]
     await sql.query('delete from shop.orders')
     await ledger.markLogged()
-    await shell.block('operate/backup.md', undoing, 0)
+    await shell.block('operate/restore.md', undoing, 0)
     await Testbed.run(async scratch => {
       const restored = await restoreInto(scratch, () =>
-        shell.block('operate/backup.md', undoing, 1, { '2027-01-05 14:03:07+01:00': before, '10.0.1.1:2379': pdOf(scratch) }),
+        shell.block('operate/restore.md', undoing, 1, {
+          '2027-01-05 14:03:07+01:00': before,
+          '10.0.1.1:2379': pdOf(scratch),
+        }),
       )
       const tidb = scratch.servers[0]!
       const hosts = { 'NEW --port 4000': hostOf(tidb), 'OLD --port 4000': hostOf(source.servers[0]!) }
-      await shell.block('operate/backup.md', undoing, 2, hosts)
+      await shell.block('operate/restore.md', undoing, 2, hosts)
       assert.deepEqual((await contentsOf(sql))['orders'], orders)
       await this.expectFollowed('after a DELETE was undone', 3)
 
@@ -149,7 +152,7 @@ class Procedures {
 
       await restored.query('drop database shop')
       await shell.run('rm -r dump')
-      await shell.block('operate/backup.md', 'Moving a TiDB database with SQL', 0, hosts)
+      await shell.block('operate/restore.md', 'Moving a TiDB database with SQL', 0, hosts)
       assert.deepEqual(await contentsOf(restored), await contentsOf(sql))
       restored.destroy()
     })
