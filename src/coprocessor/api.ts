@@ -4,6 +4,7 @@ import type { KeyError } from '../common/keys/key-error.js'
 import type { Client } from '../common/flow/quota.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/encoding/rows.js'
+import type { Claim } from '../common/flow/claim.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext } from '../wire/messages.js'
@@ -19,6 +20,8 @@ export interface Program {
 export interface CoprocessorRequest {
   /** The client whose quota the request counts against, if any. */
   readonly client?: Client | undefined
+  /** Its claim on the workers, which admission adds. Default: `usualClaim`. */
+  readonly claim?: Claim | undefined
   readonly context: RequestContext
   readonly at: ReadAt
   readonly codec: KeyCodec

@@ -1,9 +1,10 @@
 import { InFlightSet } from '../common/flow/in-flight.js'
-import { emptyBytes } from '../common/encoding/bytes.js'
+import { emptyBytes, hashBytes, utf8 } from '../common/encoding/bytes.js'
 import { failed, reportException } from '../common/containment.js'
 import type { Env, Timer } from '../common/env.js'
 import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
+import type { Claim } from '../common/flow/claim.js'
 import type { EngineRange } from '../common/keys/key-codec.js'
 import { err, ok } from '../common/result.js'
 import type { ReadAt } from '../mvcc/read.js'
@@ -33,6 +34,13 @@ export interface CoprocessorOptions {
 const busy = (reason: string): CoprocessorResult => err({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 const late = err<ServerError>({ kind: 'DeadlineExceeded' })
 const stopping = busy('the store is starting or stopping')
+
+/** A resource group's number is a hash above all keyspace ids. Two groups with the same hash would only share their time. */
+const numbered = ({ share, weight, urgency }: Claim): TaskSpec['claim'] => ({
+  share: typeof share === 'number' ? share : 2 ** 32 + hashBytes(utf8(share)),
+  weight,
+  urgency,
+})
 
 /** A request that has not been answered yet. */
 interface Running {
@@ -178,7 +186,7 @@ export class CoprocessorService implements Coprocessor {
   /** @returns the result, if the request ends without a task */
   #submit(running: Running, view: RegionView, at: ReadAt): CoprocessorResult | undefined {
     const { ranges, pagingSize } = running
-    const { client, codec, program, cachedVersion, deadlineAtMs, givenRows, skipsCache } = running.request
+    const { client, claim, codec, program, cachedVersion, deadlineAtMs, givenRows, skipsCache } = running.request
     if (!areInRegion(ranges, view.region, codec)) {
       const reason = `a key range is outside region ${view.region.regionId}: split it by region`
       return err({ kind: 'InvalidArgument', reason })
@@ -194,6 +202,7 @@ export class CoprocessorService implements Coprocessor {
       layout: codec.layout,
       snapshot,
       pagingSize,
+      claim: claim && numbered(claim),
       partsMax: this.#pool.workersMax,
       ranges: packRanges(givenRows === undefined ? ranges : [codec.space]),
       memoryBytesMax: this.#options.settings.taskMemoryBytesMax,

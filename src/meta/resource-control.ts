@@ -2,6 +2,9 @@
  * What a store needs to know about TiDB's resource groups. PD sends it in each heartbeat response. A group's priority is not part of it,
  * because TiDB sends that with every request.
  */
+import { backgroundClaim } from '../common/flow/claim.js'
+import type { Claim, Urgency } from '../common/flow/claim.js'
+import type { ReadHints, WaitingRequest } from '../common/flow/waiting-request.js'
 
 export interface BackgroundJobs {
   readonly group: string
@@ -35,3 +38,26 @@ export function isBackground({ isEnforced, background }: ResourceControl, group:
 /** A group's weight, from 1 to 16. @param priority  the request's `override_priority`; 0 if it has none */
 export const weightOf = ({ isEnforced }: ResourceControl, priority: number): number =>
   isEnforced && priority > 0 ? Math.min(priority, groupPriority.max) : groupPriority.medium
+
+/** TiDB has an admin certificate. Any other client could multiply its share by inventing groups, or claim the highest weight. */
+export const trustedHints = (
+  { isEnforced }: ResourceControl,
+  { hints, identity }: Partial<Pick<WaitingRequest, 'hints' | 'identity'>>,
+): ReadHints | undefined => hints?.read(isEnforced && (identity?.role ?? 'admin') === 'admin')
+
+/** @param stated  the request's own urgency. TiKV's clients send theirs in the hints. */
+export function claimOf(
+  control: ResourceControl,
+  keyspace: number,
+  hints: ReadHints | undefined,
+  stated: Urgency | undefined,
+): Claim {
+  const group = hints?.group ?? ''
+  if (hints !== undefined && control.background.length > 0 && isBackground(control, group, hints.source))
+    return backgroundClaim
+  return {
+    share: group === '' ? keyspace : `${keyspace} ${group}`,
+    weight: weightOf(control, hints?.priority ?? 0),
+    urgency: hints?.urgency ?? stated ?? 'normal',
+  }
+}

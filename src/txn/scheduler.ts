@@ -5,7 +5,7 @@ import { contain, failed, logging, reportException, undetermined } from '../comm
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
 import type { Span } from '../meta/files/ingest-history.js'
-import { AdmissionQueue, usualWeight } from '../common/flow/admission-queue.js'
+import { AdmissionQueue } from '../common/flow/admission-queue.js'
 import type { Priority } from '../common/flow/priority.js'
 import { keyspaceShareOf } from '../common/keys/keyspace-share.js'
 import { peerId } from '../common/ids.js'
@@ -13,6 +13,8 @@ import type { RegionId, Term, Ts } from '../common/ids.js'
 import { rangeOfKeys, singleKey } from '../common/keys/key-range.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { endWithin } from '../common/cluster/region.js'
+import { usualWeight, waitingShareOf } from '../common/flow/claim.js'
+import type { Claim } from '../common/flow/claim.js'
 import { Stage } from '../common/metrics/request-trace.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
@@ -25,6 +27,7 @@ import type { KeyRead } from '../mvcc/prefetch.js'
 import { oldShortValueBytesMax, shortValueBytesMax } from '../mvcc/write.js'
 import { readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
+import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
 import type { Modify } from './actions/changes.js'
 import { decide } from './actions/decide.js'
@@ -44,6 +47,8 @@ export interface Command<Request, Value> {
   readonly action: Action<Request, Value>
   readonly request: Request
   readonly context: RequestContext
+  /** The sender of a prewrite or flush, whose resource group and priority count while the store is busy. */
+  readonly rpc?: RpcHandlerContext | undefined
   /** The deadline, on the monotonic clock. The command is not started after it. */
   readonly untilMs: number
   /** The command finishes a transaction or keeps it alive, so it may use the disk reserve. */
@@ -61,6 +66,8 @@ export interface SchedulerPorts {
   readonly store: RegionStore
   readonly concurrency: ConcurrencyManager
   readonly locks: LeaderLocks
+  /** Absent: keyspaces are equal, and there are no resource groups or priorities. */
+  readonly claimOf?: ((context: RequestContext, key: Uint8Array, rpc: RpcHandlerContext) => Claim) | undefined
   /** Called when locks are released, unless their write failed. The latches are still held, so a waiter that is woken now runs next. */
   readonly onReleased: (keys: readonly Uint8Array[]) => void
 }
@@ -136,15 +143,16 @@ export class Scheduler {
     const keepsOrder = command.action.name === pessimisticRollback.name && this.#waiting.length > 0
     if (!(store.isBusy || keepsOrder) || !store.leads(command.context.regionId)) return this.#start(command, reads)
     command.context.trace?.enter(Stage.queue)
-    const [nowMs, priority] = [
-      env.clock.monotonicMs(),
-      command.mayUseReserve && !keepsOrder ? 'finishing' : 'new',
-    ] as const
-    this.#wait(priority, reads[0]?.engineKey ?? emptyBytes, nowMs, command.untilMs - nowMs, hasCapacity => {
+    const nowMs = env.clock.monotonicMs()
+    const priority = command.mayUseReserve && !keepsOrder ? 'finishing' : 'new'
+    const key = reads[0]?.engineKey ?? emptyBytes
+    const goOn = (hasCapacity: boolean): void => {
       if (hasCapacity) return this.#start(command, reads)
       this.#running--
       command.done(overloaded)
-    })
+    }
+    const claim = command.rpc && this.#ports.claimOf?.(command.context, key, command.rpc)
+    this.#wait(priority, key, nowMs, command.untilMs - nowMs, goOn, claim)
   }
 
   #wait(
@@ -153,11 +161,16 @@ export class Scheduler {
     sinceMs: number,
     leftMs: number,
     goOn: (hasCapacity: boolean) => void,
+    claim: Claim = { share: keyspaceShareOf(key), weight: usualWeight, urgency: 'normal' },
   ): void {
+    const share = waitingShareOf(claim)
+    // Commits, rollbacks and lock requests wait in their keyspace's own share, which keeps their order.
+    const parent = claim.urgency === 'low' ? claim.share : keyspaceShareOf(key)
     this.#waiting.add({
-      priority,
-      share: keyspaceShareOf(key),
-      weight: usualWeight,
+      priority: claim.urgency === 'high' ? 'continuing' : priority,
+      share,
+      weight: claim.weight,
+      yieldsTo: share === parent ? undefined : parent,
       client: '',
       arrivedAtMs: sinceMs,
       timeoutMs: leftMs,

@@ -25,6 +25,7 @@ import { ResolvedTs } from './resolved-ts/resolved-ts.js'
 import { SafeTs } from './resolved-ts/safe-ts.js'
 import { advanceMsDefault, SafeTsRounds } from './resolved-ts/safe-ts-rounds.js'
 import { Scheduler } from './scheduler.js'
+import type { SchedulerPorts } from './scheduler.js'
 import type { ChangeStream } from './stream/api.js'
 import { FollowedRegions } from './stream/followed-regions.js'
 import type { KnownRewinds } from './stream/history-breaks.js'
@@ -47,7 +48,7 @@ import { ResolveRequests } from './requests/resolve-requests.js'
 import { noGuards, WriteRequests } from './requests/write-requests.js'
 import type { Guards } from './requests/write-requests.js'
 
-export interface TxnPorts {
+export interface TxnPorts extends Pick<SchedulerPorts, 'claimOf'> {
   readonly env: Env
   readonly store: RegionStore
   readonly storeId: StoreId
@@ -134,7 +135,7 @@ export function openTxns(ports: TxnPorts): Txns {
       readWaits.onReleased(key)
     }
   }
-  const scheduler = new Scheduler({ env, store, concurrency, locks: memoryLocks, onReleased })
+  const scheduler = new Scheduler({ env, store, concurrency, locks: memoryLocks, onReleased, claimOf: ports.claimOf })
   const commits = new Commits({ env, store, scheduler, isAwaited: key => waits.has(key) || readWaits.has(key) })
   const { delayed } = commits
   // Start the lock's delayed commit, which may have arrived while the waiter's command was running.

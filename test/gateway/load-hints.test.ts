@@ -8,7 +8,7 @@ import { CommandHints } from '../../src/gateway/kv/load-hints.js'
 import { Refused } from '../../src/gateway/kv/region-errors.js'
 import { RunningRequests } from '../../src/gateway/kv/running-requests.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
-import { APIVersion } from '../../src/kvproto/generated/kvrpcpb.js'
+import { APIVersion, CommandPri } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { BatchCommandsResponse, BatchedRequest } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { wireKey } from '../../src/rawkv/codec.js'
@@ -30,6 +30,15 @@ const commandWith = (resourceControlContext: Uint8Array): Uint8Array =>
   })
 /** The group `rg`, an empty penalty, and priority 16. */
 const command = commandWith(Uint8Array.of(0x0a, 2, ...utf8('rg'), 0x12, 0, 0x18, 16))
+
+t.test("the hints have a command's priority", async t => {
+  const priorities = { low: CommandPri.Low, normal: CommandPri.Normal, high: CommandPri.High }
+  for (const [urgency, priority] of Object.entries(priorities)) {
+    const encoded = requests.encode({ RawGet: { key, context: { regionId: 2n, priority } } })
+    for (const source of [encoded, requests.decode(encoded).RawGet!.context])
+      t.equal(new CommandHints(source).read(false).urgency, urgency)
+  }
+})
 
 t.test('an encoded and a decoded command give the same hints', async t => {
   const always = { isRetry: true, busyThresholdMs: 1_000 }

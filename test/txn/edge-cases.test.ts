@@ -1,5 +1,6 @@
 /** What may happen to a store between a command's beginning and its end, and must not be noticed by anybody else. */
 import t from 'tap'
+import { usualClaim } from '../../src/common/flow/claim.js'
 import { ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
@@ -265,6 +266,39 @@ t.test('a pessimistic rollback does not overtake a lock request that waits for a
   }
   t.end()
 })
+
+t.test(
+  'prewrites that wait for a busy store start by the weights of their groups, and by their priorities',
+  async t => {
+    for (const [what, first, later] of [
+      ['groups', { share: 'a', weight: 1 }, { share: 'b', weight: 16 }],
+      ['low priority', { urgency: 'low' }, {}],
+      ['high priority', {}, { urgency: 'high' }],
+    ] as const) {
+      const written: boolean[] = []
+      const isLater = (engineKey: Uint8Array): boolean => Buffer.from(engineKey).includes('late')
+      let capacity = Infinity
+      const stores = new TxnStores(3, {}, store =>
+        around(store, {
+          get isBusy() {
+            return written.length >= capacity
+          },
+          write: (context, range, ...rest) => {
+            written.push(isLater(range.start))
+            store.write(context, range, ...rest)
+          },
+        }),
+      )
+      stores.claimOf = engineKey => ({ ...usualClaim, ...(isLater(engineKey) ? later : first) })
+      capacity = 0
+      for (const name of ['first', 'later'])
+        for (let at = 0; at < 100; at++)
+          stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`${name} ${at}`, 'v')]))
+      for (; capacity <= 100; capacity += 10) stores.cluster.world.runFor(20)
+      t.ok(written.slice(0, 100).filter(Boolean).length >= 80, what)
+    }
+  },
+)
 
 t.test('a store that is busy for a moment keeps commands waiting; one that stays busy says so', t => {
   const stores = new TxnStores(3, { proposalsPendingMax: 8 })

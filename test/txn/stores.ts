@@ -1,5 +1,7 @@
 /** Transactions on stores in virtual time: what a wait, a stall or a lost leader does to them can be tried to the millisecond. */
 import { utf8 } from '../../src/common/encoding/bytes.js'
+import { usualClaim } from '../../src/common/flow/claim.js'
+import type { Claim } from '../../src/common/flow/claim.js'
 import type { StoreId, Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
@@ -66,6 +68,7 @@ export class TxnStores {
   }
 
   isSaturated = false
+  claimOf: (engineKey: Uint8Array) => Claim = () => usualClaim
   historySinceMs: number | undefined = 0
   /** The protocol that requests arrive in. */
   protocol: 'kvproto' | undefined
@@ -114,6 +117,7 @@ export class TxnStores {
           done(undefined)
         })
       },
+      claimOf: (_context, engineKey) => this.claimOf(engineKey),
       advanceMs: () => this.advanceMs,
       isSaturated: () => this.isSaturated,
       historySinceMs: () => this.historySinceMs,

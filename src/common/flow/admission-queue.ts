@@ -13,6 +13,7 @@
 import type { Env, Timer } from '../env.js'
 import { knob, knobValues } from '../knobs.js'
 import type { KnobValues } from '../knobs.js'
+import { backgroundClaim, urgencyWeights } from './claim.js'
 import type { Priority } from './priority.js'
 import type { Refusal } from './waiting-request.js'
 import { WaitingShare } from './waiting-share.js'
@@ -44,10 +45,6 @@ export const admissionLimits = {
   sharesMax: 256,
 } as const
 
-/** All background work is one share. Its weight is that of a resource group with the lowest priority. */
-export const backgroundShare = { share: -1, weight: 1 } as const
-/** The weight of a keyspace, which is that of a resource group with the default priority. */
-export const usualWeight = 8
 const overflowShare = -2
 /** The least that a request counts for, in ms. It bounds a slice if the clock stands still. */
 const requestMsMin = 0.001
@@ -207,13 +204,22 @@ export class AdmissionQueue {
       this.#advanceMs = 0
       this.#usedMs = share.usedMs
       // In front of another resource, the time of a handler says nothing about what its request takes of that.
-      share.usedMs += (this.#isBlocked === undefined ? tookMs : count) / share.weight
+      share.usedMs += (this.#isBlocked === undefined ? tookMs : count) / this.#weightOf(share)
       left -= count
       atMs = endMs
       spentMs += tookMs
       batch = tookMs < slowBatchMs ? this.#knobs.batchRequests : 1
       if (2_000 * spentMs >= this.#knobs.sliceUs) return this.wake()
     }
+  }
+
+  #parentOf({ yieldsTo }: WaitingShare): WaitingShare | undefined {
+    return yieldsTo === undefined ? undefined : this.#shares.get(yieldsTo)
+  }
+
+  #weightOf(share: WaitingShare): number {
+    const yields = (this.#parentOf(share)?.length ?? 0) > 0
+    return yields ? share.weight * urgencyWeights.low : share.weight
   }
 
   #nextShare(): WaitingShare {
@@ -270,10 +276,13 @@ export class AdmissionQueue {
     const { overloadedWaitMs } = admissionLimits
     let longestMs = 0
     for (const [key, share] of [...this.#shares]) {
-      const isOverloaded = key === backgroundShare.share ? this.isOverloaded : share.isOverloaded
+      const isOverloaded =
+        key === backgroundClaim.share
+          ? this.isOverloaded
+          : share.isOverloaded || this.#parentOf(share)?.isOverloaded === true
       const removed = share.remove(nowMs, ticket => {
         const waitMs = nowMs - ticket.arrivedAtMs
-        if (key !== backgroundShare.share) longestMs = Math.max(longestMs, waitMs)
+        if (ticket.priority !== 'background') longestMs = Math.max(longestMs, waitMs)
         return waitMs >= lastStartMs(ticket) || (isOverloaded && waitMs >= overloadedWaitMs[ticket.priority])
       })
       this.#length -= removed.length

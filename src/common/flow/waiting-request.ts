@@ -2,6 +2,7 @@ import type { ServerError } from '../errors.js'
 import { physicalOf } from '../ids.js'
 import type { RegionId, Ts } from '../ids.js'
 import type { Identity } from '../roles.js'
+import type { Urgency } from './claim.js'
 import type { Priority } from './priority.js'
 
 export interface Refusal {
@@ -18,12 +19,15 @@ export interface ReadHints {
   /** The group's priority; 0 if unknown. */
   readonly priority: number
   readonly source: string
+  readonly urgency?: Urgency
 }
 
 /** The facts from which admission works out a request's priority and share. Exactly one of `run` and `refuse` is called. */
 export interface WaitingRequest {
   /** The priority that the request has by its own fields. */
   readonly priority: Priority
+  /** TiKV's clients send theirs in the hints. */
+  readonly urgency?: Urgency | undefined
   readonly writes: boolean
   readonly keyspace: number
   readonly regionId: RegionId | undefined

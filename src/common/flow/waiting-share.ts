@@ -7,6 +7,8 @@ export interface Ticket {
   /** The keyspace or resource group that it counts for, and that one's weight. */
   readonly share: string | number
   readonly weight: number
+  /** The share of the same owner's more urgent work. While that has waiting requests, this one has an eighth of its weight. */
+  readonly yieldsTo?: string | number | undefined
   /** Its connection. */
   readonly client: string
   readonly arrivedAtMs: number
@@ -130,6 +132,7 @@ export class WaitingShare {
   readonly #fresh = new Lines()
   length = 0
   weight = 1
+  yieldsTo: Ticket['yieldsTo']
   /** The working time of its requests, or in a blocked queue their number, divided by its weight. The share with the least runs next. */
   usedMs = 0
   isOverloaded = false
@@ -180,6 +183,7 @@ export class WaitingShare {
     this.length++
     this.#arrived++
     this.weight = ticket.weight
+    this.yieldsTo = ticket.yieldsTo
     this.#linesOf(ticket).push(ticket)
   }
 

@@ -4,6 +4,7 @@
  * slot from `takeFinished`, or has received the task's outcome as a message.
  */
 import { ResponseSlabs } from '../../common/encoding/byte-slab.js'
+import { usualClaim } from '../../common/flow/claim.js'
 import type { Ts } from '../../common/ids.js'
 import { workerKnobs } from './limits.js'
 import type { WorkerLimits } from './limits.js'
@@ -37,6 +38,9 @@ const TaskField = {
   partsMax: 14,
   memoryBytesMax: 15,
   cache: 16,
+  share: 17,
+  weight: 18,
+  urgency: 19,
 } as const
 /** The positions of a result's numbers. `resumeBytes` is -1 if there is no resume key. */
 const ResultField = {
@@ -54,6 +58,7 @@ const slab = new ResponseSlabs()
 
 const formats = ['tipb', 'query'] as const
 const isolations = ['SI', 'RC', 'RcCheckTs'] as const
+const urgencies = ['low', 'normal', 'high'] as const
 const layouts = ['unprefixed', 'keyspace', 'v1'] as const
 
 /** V8 copies to and from shared memory a word at a time only if both sides are aligned alike. */
@@ -84,7 +89,7 @@ class Slot {
 
   /** Writes a task, without its snapshot's path. @returns false if it does not fit */
   writeTask(spec: TaskSpec): boolean {
-    const { program, at, layout, ranges } = spec
+    const { program, at, layout, ranges, claim = usualClaim } = spec
     const { resolvedLocks, committedLocks } = at
     const rangesAt = 8 * (1 + resolvedLocks.length + committedLocks.length)
     const planAt = aligned(rangesAt + ranges.length)
@@ -108,6 +113,9 @@ class Slot {
     numbers[TaskField.partsMax] = spec.partsMax ?? 1
     numbers[TaskField.memoryBytesMax] = spec.memoryBytesMax
     numbers[TaskField.cache] = spec.cache ?? 0
+    numbers[TaskField.share] = claim.share
+    numbers[TaskField.weight] = claim.weight
+    numbers[TaskField.urgency] = urgencies.indexOf(claim.urgency)
     let count = 0
     timestamps[count++] = at.ts
     for (const ts of resolvedLocks) timestamps[count++] = ts
@@ -150,6 +158,11 @@ class Slot {
       pagingSize: numbers[TaskField.pagingSize]!,
       partsMax: numbers[TaskField.partsMax]!,
       memoryBytesMax: numbers[TaskField.memoryBytesMax]!,
+      claim: {
+        share: numbers[TaskField.share]!,
+        weight: numbers[TaskField.weight]!,
+        urgency: urgencies[numbers[TaskField.urgency]!]!,
+      },
     }
   }
 

@@ -1,5 +1,6 @@
 /** What passes between the store's thread and a worker. It is all plain data. */
 import type { StorageError } from '../../common/errors.js'
+import type { Claim } from '../../common/flow/claim.js'
 import type { KeyLayout } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import type { SharedSnapshot } from '../../engine/api.js'
@@ -35,6 +36,8 @@ export interface TaskSpec {
   /** The most parts that the store would scan at once. */
   readonly partsMax?: number
   readonly memoryBytesMax: number
+  /** Default: `usualClaim`. A worker tells shares apart by numbers. */
+  readonly claim?: (Claim & { readonly share: number }) | undefined
   /** What the task has read in the short lane. */
   readonly scanned?: readonly ScannedBatch[] | undefined
 }

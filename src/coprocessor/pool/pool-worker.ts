@@ -76,8 +76,11 @@ export class PoolWorker<Task extends WorkerTask> {
     })
   }
 
-  get isFull(): boolean {
-    return this.load === this.#slots.length
+  get freeSlots(): number {
+    return this.#slots.length - this.load
+  }
+  get tasks(): Task[] {
+    return this.#slots.filter(task => task !== undefined)
   }
   get running(): Task | undefined {
     return this.#slots[this.#mailbox.running]
@@ -166,11 +169,7 @@ export class PoolWorker<Task extends WorkerTask> {
     if (this.#isStopped) return
     const { running } = this
     void this.stop()
-    this.#events.crashed(
-      error,
-      this.#slots.filter(task => task !== undefined),
-      running,
-    )
+    this.#events.crashed(error, this.tasks, running)
   }
 
   /** Drops the tasks without reporting them. Resolves when the thread has detached from the engine. */

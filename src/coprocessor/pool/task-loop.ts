@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { receiveMessageOnPort } from 'node:worker_threads'
 import type { MessagePort } from 'node:worker_threads'
+import { usualClaim } from '../../common/flow/claim.js'
 import { openRocksEngine } from '../../engine/rocks-engine.js'
 import type { RocksEngine } from '../../engine/rocks-engine.js'
 import { BatchMemoryPool } from '../scan/batch-memory.js'
@@ -11,6 +12,7 @@ import type { FromWorker, LaneName, TaskOutcome, TaskSpec, ToWorker, WorkerData 
 import type { Programs } from './programs.js'
 import { TaskRun } from './task-run.js'
 import type { WorkerState } from './task-run.js'
+import { TimeSlices } from './time-slices.js'
 
 /** The loop ends when it has had no task for this long. */
 export const idleMs = 1_000
@@ -19,24 +21,18 @@ const housekeepingMs = 250
 /** In the short lane, a result may wait this long for those of the following tasks, so that one wake-up delivers them all. */
 const gatherMs = 0.5
 
-/**
- * Runs the tasks of one worker. In each round the new tasks get their first time slice, and then one other task gets a slice: alternately
- * the one that has run least, and the oldest. So a short task never waits for the end of a long one, and long tasks mostly finish one
- * after the other instead of all reaching their peak memory at once.
- */
+/** Runs the tasks of one worker, a time slice at a time. */
 export class TaskLoop implements WorkerState {
   readonly lane: LaneName
   readonly limits: WorkerLimits
   readonly mailbox: Mailbox
   readonly memory: BatchMemoryPool
   readonly #port: MessagePort
-  /** The tasks that need another slice, oldest first. */
-  readonly #runs: TaskRun[] = []
+  readonly #runs = new TimeSlices<TaskRun>(run => this.#runSlice(run))
   readonly #awaitedPages = new Map<number, (page: RowPage) => void>()
   /** The store's engine. The attachment ends with the thread. */
   #engine: RocksEngine | undefined
   #enginePath = ''
-  #isOldestNext = false
   /** The slots whose results the store's thread has not been told of, and when it must be. */
   #finished = 0
   #publishAtMs = Infinity
@@ -86,12 +82,9 @@ export class TaskLoop implements WorkerState {
         const slot = firstSlotOf(slots)
         this.#start(slot, this.mailbox.slots[slot]!.readTask(this.#enginePath))
       }
-      const run = this.#runs.length === 0 ? undefined : this.#next()
-      if (run !== undefined) {
-        if (this.#runSlice(run)) this.#runs.splice(this.#runs.indexOf(run), 1)
-      } else if (posted === 0) {
+      if (!this.#runs.runNext() && posted === 0) {
         this.#publish()
-        if (!this.mailbox.sleep(idleMs) && this.#runs.length === 0) return false
+        if (!this.mailbox.sleep(idleMs) && this.#runs.size === 0) return false
       }
     } while (performance.now() < this.#housekeepingAtMs)
     return true
@@ -114,18 +107,7 @@ export class TaskLoop implements WorkerState {
   }
 
   #start(slot: number, spec: TaskSpec): void {
-    const run = new TaskRun(spec, slot, this)
-    if (!this.#runSlice(run)) this.#runs.push(run)
-  }
-
-  #next(): TaskRun | undefined {
-    const ready = this.#runs.filter(run => !run.isWaiting)
-    this.#isOldestNext = !this.#isOldestNext
-    // A cancelled task goes first, to free its memory.
-    return (
-      ready.find(run => run.isCancelled) ??
-      (this.#isOldestNext ? ready : ready.sort((left, right) => left.processMs - right.processMs))[0]
-    )
+    this.#runs.add(new TaskRun(spec, slot, this), spec.claim ?? usualClaim)
   }
 
   /** @returns whether the task has ended */

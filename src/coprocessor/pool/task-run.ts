@@ -99,13 +99,13 @@ export class TaskRun {
         const step = this.#task.next()
         if (step.done === true) return this.#finished(step.value)
       } while (!this.isWaiting && this.#sliceMs < this.#worker.limits.sliceMs)
-      this.processMs += this.#sliceMs
       return undefined
     } catch (thrown) {
       if (thrown !== tooLong) return thrown === cancelled ? { kind: 'cancelled' } : outcomeOf(thrown)
       const reader = this.#source?.reader
       return { kind: 'tooLong', scanned: reader instanceof LoggingReader ? reader.take() : [] }
     } finally {
+      this.processMs += this.#sliceMs
       this.#worker.mailbox.running = -1
     }
   }

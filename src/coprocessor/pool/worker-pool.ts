@@ -1,12 +1,15 @@
 import { InFlightSet } from '../../common/flow/in-flight.js'
 import { availableParallelism } from 'node:os'
 import type { Env, Timer } from '../../common/env.js'
+import { usualClaim } from '../../common/flow/claim.js'
+import type { Claim } from '../../common/flow/claim.js'
 import { Quota } from '../../common/flow/quota.js'
 import type { Client, Share } from '../../common/flow/quota.js'
 import { knob, knobValue, knobValues } from '../../common/knobs.js'
 import { planBytesDefault } from '../api.js'
 import type { CoprocessorSettings } from '../api.js'
 import type { ScannedBatch } from '../scan/scan-log.js'
+import { FairQueue, isSameFlow } from './fair-queue.js'
 import { workerKnobs } from './limits.js'
 import type { WorkerLimits } from './limits.js'
 import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
@@ -22,6 +25,11 @@ const stuckMs = 5_000
 const crashesMax = 3
 /** The memory of an oversized task, as a multiple of the usual limit. */
 const oversizedFactor = 4
+/**
+ * In the long lane, a flow may have this many tasks in a worker for each slot that stays free: 12 of 16 if it is alone. Another flow's task
+ * then starts at once, instead of waiting for a long task to end.
+ */
+const tasksPerFreeSlot = 3
 /** The limit on the batches that all tasks together take along to the long lane. A task beyond it reads them again. */
 const carriedBytes = knob('coprocessor.carried-bytes', { usual: 32 << 20, least: 0 })
 
@@ -54,7 +62,7 @@ interface Lane {
   /** Another worker is started when each has this many tasks. */
   readonly busyLoad: number
   readonly workers: Set<PoolWorker<Job>>
-  readonly queue: Set<Job>
+  readonly queue: FairQueue<Job>
 }
 
 /**
@@ -64,10 +72,20 @@ interface Lane {
 const bytesOf = ({ spec }: PoolTask, { max }: Quota): number =>
   Math.min(Math.floor(max / 2), spec.program.bytes.length + spec.ranges.length)
 const insider: Client = { remote: '', role: 'store' }
+const claimOf = ({ spec }: PoolTask): Claim => spec.claim ?? usualClaim
+
+/** TiDB sends all its work over the same connections. Each flow has its own quota there, so that one cannot fill the pool for the others. */
+function quotaClientOf(task: PoolTask): Client {
+  const { client } = task
+  if (client === undefined) return insider
+  const { share, urgency } = claimOf(task)
+  return { remote: `${client.remote} ${share} ${urgency}`, identity: client.identity, role: client.role }
+}
 
 /**
  * Runs tasks on worker threads, which start on first use. Every task begins in the short lane, at normal priority. One that exceeds the
- * lane's budget continues in the long lane, whose threads have a low priority.
+ * lane's budget continues in the long lane, whose threads have a low priority. Wherever tasks wait, keyspaces and resource groups
+ * take turns by their weights (fair-queue.ts).
  *
  * TiDB cannot page all its requests. One that exceeds the memory limit starts again with more memory, but only one at a time.
  */
@@ -82,8 +100,9 @@ export class WorkerPool {
   readonly #long: Lane
   /** The tasks whose outcome is still wanted. */
   readonly #jobs = new InFlightSet<Job>()
-  /** The oversized jobs. The first runs, and the others wait for it. */
-  readonly #oversized = new Set<Job>()
+  /** The oversized job that runs, and those that wait for it. */
+  #oversized: Job | undefined
+  readonly #oversizedQueue = new FairQueue<Job>()
   readonly #stopping = new Set<Promise<void>>()
   #idleTimer: Timer | undefined
   #crashes = 0
@@ -113,9 +132,9 @@ export class WorkerPool {
       workersMax: Math.ceil(workersMax / 4),
       busyLoad: 8,
       workers: new Set(),
-      queue: new Set(),
+      queue: new FairQueue(),
     }
-    this.#long = { name: 'long', workersMax, busyLoad: 1, workers: new Set(), queue: new Set() }
+    this.#long = { name: 'long', workersMax, busyLoad: 1, workers: new Set(), queue: new FairQueue() }
   }
 
   /** The threads that run long tasks. */
@@ -130,7 +149,7 @@ export class WorkerPool {
 
   /** @returns a function that cancels the task; undefined if the pool is full, or the client has used up its quota */
   submit(task: PoolTask): (() => void) | undefined {
-    const { client = insider } = task
+    const client = quotaClientOf(task)
     const bytes = bytesOf(task, this.#bytes)
     const taskShare = this.#tasks.take(client)
     const byteShare = taskShare && this.#bytes.take(client, bytes)
@@ -158,7 +177,7 @@ export class WorkerPool {
   /** Drops all tasks. Resolves when no worker is attached to the engine. */
   async close(): Promise<void> {
     this.#idleTimer?.cancel()
-    this.#oversized.clear()
+    this.#oversized = undefined
     for (const job of this.#jobs) this.#forget(job)
     for (const lane of [this.#short, this.#long]) for (const worker of lane.workers) this.#retire(lane, worker)
     await Promise.all(this.#stopping)
@@ -179,32 +198,46 @@ export class WorkerPool {
   #enqueue(job: Job, lane: Lane): void {
     job.lane = lane
     job.worker = undefined
-    if (lane.queue.size > 0 || !this.#assign(job)) lane.queue.add(job)
+    lane.queue.add(job, claimOf(job))
+    this.#dispatch(lane)
   }
 
   #dispatch(lane: Lane): void {
-    for (const job of lane.queue) {
-      if (!this.#assign(job)) return
-      lane.queue.delete(job)
+    while (lane.queue.size > 0) {
+      if (this.#needsWorker(lane)) this.#start(lane)
+      const flow = lane.queue.next(({ claim }) => this.#workerFor(lane, claim) !== undefined)
+      if (flow === undefined) return
+      this.#assign(lane.queue.shift(flow), this.#workerFor(lane, flow.claim)!)
     }
   }
 
-  /** @returns false if all workers of the job's lane are full */
-  #assign(job: Job): boolean {
-    const { lane } = job
-    let worker: PoolWorker<Job> | undefined
-    for (const other of lane.workers) if (worker === undefined || other.load < worker.load) worker = other
-    if (worker === undefined || (worker.load >= lane.busyLoad && lane.workers.size < lane.workersMax))
-      worker = this.#start(lane)
-    if (worker.isFull) return false
+  #needsWorker({ workers, workersMax, busyLoad }: Lane): boolean {
+    return workers.size < workersMax && [...workers].every(({ load }) => load >= busyLoad)
+  }
+
+  /** The least loaded worker that has a slot for a flow. In the long lane, a flow first spreads over the workers. */
+  #workerFor(lane: Lane, claim: Claim): PoolWorker<Job> | undefined {
+    let best: PoolWorker<Job> | undefined
+    let bestOwn = Infinity
+    for (const worker of lane.workers) {
+      if (worker.freeSlots === 0) continue
+      const own = lane === this.#long ? worker.tasks.filter(job => isSameFlow(claimOf(job), claim)).length : 0
+      if (own >= tasksPerFreeSlot * worker.freeSlots) continue
+      if (own > bestOwn || (own === bestOwn && worker.load >= best!.load)) continue
+      best = worker
+      bestOwn = own
+    }
+    return best
+  }
+
+  #assign(job: Job, worker: PoolWorker<Job>): void {
     job.worker = worker
     worker.run(job)
     // The batches belong to the worker now. If the job runs once more, it reads them again.
     if (job.spec.scanned !== undefined) job.spec = { ...job.spec, scanned: undefined }
-    return true
   }
 
-  #start(lane: Lane): PoolWorker<Job> {
+  #start(lane: Lane): void {
     const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, this.programsUrl, this.#limits, {
       finished: (job, outcome) => {
         this.#finished(job, outcome)
@@ -217,7 +250,6 @@ export class WorkerPool {
     })
     lane.workers.add(worker)
     this.#idleTimer ??= this.#env.setTimer(idleMs, this.#stopIdle, true)
-    return worker
   }
 
   #finished(job: Job, outcome: TaskOutcome): void {
@@ -228,13 +260,14 @@ export class WorkerPool {
       this.#longTasks++
       this.#carry(job, outcome.scanned)
       this.#enqueue(job, this.#long)
-    } else if (outcome.kind === 'tooLarge' && job.spec.program.format === 'tipb' && !this.#oversized.has(job)) {
+    } else if (outcome.kind === 'tooLarge' && job.spec.program.format === 'tipb' && job !== this.#oversized) {
       job.spec = {
         ...job.spec,
         memoryBytesMax: Math.max(oversizedFactor * job.spec.memoryBytesMax, this.#oversizedBytesMax),
       }
       job.worker = undefined
-      if (this.#oversized.add(job).size === 1) this.#enqueue(job, this.#long)
+      this.#oversizedQueue.add(job, claimOf(job))
+      if (this.#oversized === undefined) this.#startOversized()
     } else {
       this.#forget(job)
       job.done(outcome.kind === 'tooLarge' ? { kind: 'failed', reason: outcome.reason } : outcome)
@@ -283,14 +316,20 @@ export class WorkerPool {
 
   #forget(job: Job): void {
     this.#jobs.delete(job)
-    job.lane.queue.delete(job)
+    if (job.worker === undefined) {
+      job.lane.queue.delete(job)
+      this.#oversizedQueue.delete(job)
+    }
     job.taskShare.change(-1)
     job.byteShare.change(-job.bytes)
     this.#carriedBytes -= job.carriedBytes
-    if (this.#oversized.size === 0) return
-    const [running, next] = this.#oversized
-    this.#oversized.delete(job)
-    if (job === running && next !== undefined) this.#enqueue(next, this.#long)
+    if (job === this.#oversized) this.#startOversized()
+  }
+
+  #startOversized(): void {
+    const flow = this.#oversizedQueue.next()
+    this.#oversized = flow && this.#oversizedQueue.shift(flow)
+    if (this.#oversized !== undefined) this.#enqueue(this.#oversized, this.#long)
   }
 
   #retire(lane: Lane, worker: PoolWorker<Job>): void {

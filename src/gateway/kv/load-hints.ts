@@ -1,5 +1,6 @@
 /** The fields of a kvrpcpb.Context that matter only to a request that has to wait. They are parsed then, and not before. */
 import { emptyBytes, fromUtf8 } from '../../common/encoding/bytes.js'
+import type { Urgency } from '../../common/flow/claim.js'
 import type { ReadHints } from '../../common/flow/waiting-request.js'
 import { Context } from '../../kvproto/generated/field-numbers.js'
 import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
@@ -7,7 +8,10 @@ import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { LoadHints } from '../../transport/api.js'
 import { delimited, FastReader, giveUp, unusual, varint } from './fast-reader.js'
 
-type Fields = Pick<kvrpcpb.Context, 'isRetryRequest' | 'busyThresholdMs' | 'requestSource' | 'resourceControlContext'>
+type Fields = Pick<
+  kvrpcpb.Context,
+  'priority' | 'isRetryRequest' | 'busyThresholdMs' | 'requestSource' | 'resourceControlContext'
+>
 
 const tags = {
   /** The context is the first field of every command. */
@@ -31,6 +35,9 @@ const tags = {
 const nameBytesMax = 128
 const noHints: ReadHints = { isRetry: false, busyThresholdMs: 0, group: '', priority: 0, source: '' }
 
+const urgencyOf = (priority: number | undefined): Urgency =>
+  priority === CommandPri.Low ? 'low' : priority === CommandPri.High ? 'high' : 'normal'
+
 export class CommandHints implements LoadHints {
   isAdmitted = false
   hasStarted = false
@@ -44,7 +51,12 @@ export class CommandHints implements LoadHints {
   read(withGroup: boolean): ReadHints {
     const source = this.#source
     if (source instanceof Uint8Array) return contextIn(source)?.read(withGroup) ?? noHints
-    const hints = { ...noHints, isRetry: source.isRetryRequest, busyThresholdMs: source.busyThresholdMs }
+    const hints = {
+      ...noHints,
+      isRetry: source.isRetryRequest,
+      busyThresholdMs: source.busyThresholdMs,
+      urgency: urgencyOf(source.priority),
+    }
     if (!withGroup) return hints
     hints.source = sourceOf(source.requestSource)
     readGroup(source.resourceControlContext, hints)
@@ -65,6 +77,7 @@ export class ContextHints implements ReadHints {
   busyThresholdMs = 0
   group = ''
   priority = 0
+  urgency: Urgency = 'normal'
   readonly #bytes: Uint8Array
   /** The positions of two fields' lengths, or 0. */
   #sourceAt = 0
@@ -87,12 +100,13 @@ export class ContextHints implements ReadHints {
         const first = reader.buf[reader.pos]
         if (tag === tags.source) this.#sourceAt = reader.pos
         else if (tag === tags.control) this.#controlAt = first === 0 ? 0 : reader.pos
-        else if (tag === tags.commandPriority) this.isPlain &&= first === CommandPri.High
+        else if (tag === tags.commandPriority) this.urgency = urgencyOf(first)
         else if (tag === tags.replicaRead || tag === tags.staleRead) this.isPlain = false
         reader.skip(tag)
       }
     }
     if (reader.pos !== end) giveUp()
+    this.isPlain &&= this.urgency !== 'low'
   }
 
   get source(): string {

@@ -1,9 +1,12 @@
 import type { Condition } from '../../meta/conditions.js'
-import { isBackground, noResourceControl, weightOf } from '../../meta/resource-control.js'
+import { claimOf, noResourceControl, trustedHints } from '../../meta/resource-control.js'
 import type { ResourceControl } from '../../meta/resource-control.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import { AdmissionQueue, backgroundShare, expired, usualWeight } from '../../common/flow/admission-queue.js'
+import { extend } from '../../common/extend.js'
+import { AdmissionQueue, expired } from '../../common/flow/admission-queue.js'
+import { backgroundClaim, waitingShareOf } from '../../common/flow/claim.js'
+import type { Claim } from '../../common/flow/claim.js'
 import type { Priority } from '../../common/flow/priority.js'
 import { transactionMsOf } from '../../common/flow/waiting-request.js'
 import type { EarlyAdmission, Refusal, WaitingRequest } from '../../common/flow/waiting-request.js'
@@ -133,7 +136,8 @@ export class RequestAdmission implements EarlyAdmission {
         done(result)
       })
     return {
-      run: (request, done, rpc) => {
+      run: (given, done, rpc) => {
+        const request = extend(given, { claim: this.claimOf(given.context, given.codec.space.start, rpc) })
         if (rpc === undefined || (this.#loop.mayRun(readyAtOf(rpc), timeoutOf(request)) && this.#hasFreeWorker))
           return start(request, done)
         if (hasWaited(rpc) || this.#isMisrouted(request)) return start(request, done)
@@ -151,6 +155,12 @@ export class RequestAdmission implements EarlyAdmission {
         return () => (stop === undefined ? refuse(expired) : stop())
       },
     }
+  }
+
+  /** A request's claim on what it waits for after its admission. */
+  claimOf(context: RequestContext, key: Uint8Array, rpc: RpcHandlerContext | undefined): Claim {
+    const control = this.#ports.control?.() ?? noResourceControl
+    return claimOf(control, keyspaceShareOf(key), rpc && trustedHints(control, rpc), context.extras?.priority)
   }
 
   get #hasFreeWorker(): boolean {
@@ -192,22 +202,20 @@ export class RequestAdmission implements EarlyAdmission {
   // Hot path: measure changes with bench overload --open-loop --client go.
   #ticket(request: WaitingRequest): Ticket {
     const control = this.#ports.control?.() ?? noResourceControl
-    // TiDB has an admin certificate. Any other client could multiply its share by inventing groups, or claim the highest priority.
-    const hints = request.hints?.read(control.isEnforced && (request.identity?.role ?? 'admin') === 'admin')
-    const group = hints?.group ?? ''
+    const hints = trustedHints(control, request)
     const { priority, keyspace, regionId, timeoutMs } = request
-    const isLow =
-      priority === 'background' ||
-      (hints !== undefined && control.background.length > 0 && isBackground(control, group, hints.source))
-    const isStarted = hints !== undefined && this.#ages.isOld(request) && !hints.isRetry
+    const claim = priority === 'background' ? backgroundClaim : claimOf(control, keyspace, hints, request.urgency)
+    const isLow = claim.urgency === 'low'
+    const isStarted = (hints !== undefined && this.#ages.isOld(request) && !hints.isRetry) || claim.urgency === 'high'
     const isFirst = priority === 'new' && !isStarted
     // Only requests of TiKV's clients have a `startMs`. karst's client limits its transactions itself.
     const beginsTransaction = isFirst && request.startMs !== 0
     const thresholdMs = request.writes ? 0 : (hints?.busyThresholdMs ?? 0)
     return {
-      priority: isLow ? 'background' : isStarted ? 'continuing' : priority,
-      share: isLow ? backgroundShare.share : group === '' ? keyspace : `${keyspace} ${group}`,
-      weight: isLow ? backgroundShare.weight : hints === undefined ? usualWeight : weightOf(control, hints.priority),
+      priority: isLow || claim === backgroundClaim ? 'background' : isStarted ? 'continuing' : priority,
+      share: waitingShareOf(claim),
+      weight: claim.weight,
+      yieldsTo: isLow ? claim.share : undefined,
       client: request.remote,
       arrivedAtMs: request.arrivedAtMs,
       timeoutMs,
@@ -267,9 +275,9 @@ function waitingOf(
   rpc: RpcHandlerContext,
   { run, refuse }: Pick<WaitingRequest, 'run' | 'refuse'>,
 ): WaitingRequest {
-  const isLow = priority === 'background' || request.context?.extras?.priority === 'low'
   return {
-    priority: isLow ? 'background' : continues(request) ? 'continuing' : priority,
+    priority: priority !== 'background' && continues(request) ? 'continuing' : priority,
+    urgency: request.context?.extras?.priority,
     writes,
     keyspace: keyspaceShareOf(key),
     regionId: request.context?.regionId,

@@ -289,6 +289,7 @@ export class StoreAssembly {
       store,
       env: serviceEnv,
       storeId: identity.storeId,
+      claimOf: (context, key, rpc) => this.admission.claimOf(context, key, rpc),
       requestTimestamp: done => {
         this.adapter!.timestamp(logging(env, done))
       },

@@ -55,6 +55,7 @@ export class CommandRunner {
         action,
         request,
         context,
+        rpc: 'mutations' in request ? rpc : undefined,
         untilMs: deadlineOf(context, rpc),
         mayUseReserve,
         isWoken,

@@ -6,6 +6,7 @@ import { coprocessorSettings } from '../../../src/config/coprocessor-fields.js'
 import { mustLoadConfig } from '../../../src/config/load.js'
 import { storeSchema } from '../../../src/config/store-schema.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
+import type { TaskSpec } from '../../../src/coprocessor/pool/messages.js'
 import { idleMs } from '../../../src/coprocessor/pool/task-loop.js'
 import { WorkerPool } from '../../../src/coprocessor/pool/worker-pool.js'
 import { packRanges } from '../../../src/coprocessor/scan/ranges.js'
@@ -45,6 +46,7 @@ function start(
   rows = 10,
   remote?: string,
   to = pool,
+  claim?: TaskSpec['claim'],
 ): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
   const codec = KeyCodec.unprefixed
   const spec = {
@@ -53,6 +55,7 @@ function start(
     layout: codec.layout,
     snapshot: snapshot.shared,
     pagingSize: 0,
+    claim,
     ranges: packRanges([codec.engineRange(rowKey(1, 0), rowKey(1, rows))]),
     memoryBytesMax: settings.taskMemoryBytesMax,
   } as const
@@ -121,6 +124,37 @@ void t.test('one client cannot fill the pool', async t => {
   t.equal(await start(TestProgram.count, 10, 'other').outcome, '10')
   for (const { cancel } of endless) cancel?.()
   await tasks(0, 0)
+})
+
+void t.test('a group that has all that it can get leaves quota and slots to another on its connection', async t => {
+  const as = (share: number, type: number) => start(type, 20_000, 'tidb', pool, { share, weight: 8, urgency: 'low' })
+  const endless = Array.from({ length: settings.tasksMax }, () => as(1, TestProgram.yieldForever))
+  await tasks(0, 18)
+  const other = as(2, TestProgram.count)
+  t.equal(other.cancel && (await other.outcome), '20000')
+  for (const { cancel } of endless) cancel?.()
+  await tasks(0, 0)
+})
+
+void t.test('of two groups with 40 sessions each, HIGH finishes at least four times the scans of LOW', async t => {
+  const shared = new WorkerPool(env, { ...settings, tasksMax: 1_024 }, pool.programsUrl)
+  t.teardown(() => shared.close())
+  for (const [what, type, rows] of [
+    ['short', TestProgram.count, 2_000],
+    ['long', TestProgram.count, 12_000],
+    ['oversized', TestProgram.large, 10],
+  ] as const) {
+    const finished: number[] = []
+    const session = async (weight: number): Promise<void> => {
+      while (finished.length < 150) {
+        await start(type, rows, 'tidb', shared, { share: weight, weight, urgency: 'low' }).outcome
+        finished.push(weight)
+      }
+    }
+    await Promise.all(Array.from({ length: 80 }, (_, at) => session(at % 2 === 0 ? 1 : 16)))
+    const low = finished.slice(0, 150).filter(weight => weight === 1).length
+    t.ok(low > 0 && 150 - low >= 4 * low, `${what} tasks: ${150 - low} and ${low}`)
+  }
 })
 
 void t.test('a crash fails only the task that caused it', async t => {

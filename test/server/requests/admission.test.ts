@@ -189,6 +189,8 @@ t.test('background work is refused first, then new transactions; other work pass
     'health check': { name: 'Ping' },
     "a store's request": { rpc: { role: 'store' } },
     'a request for another leader': { regionId: 9 },
+    'high priority': { extras: { priority: 'high' } },
+    "TiDB's high priority": { name: 'KvGet', hints: { urgency: 'high', isRetry: true } },
     'second read': { name: 'KvGet', extras: { continues: true } },
     'second lock': { name: 'KvPessimisticLock', hints: {}, fields: () => ({ isFirstLock: false }) },
     'pessimistic prewrite': { name: 'KvPrewrite', fields: () => ({ mutations: [], forUpdateTs: 1n }) },
@@ -196,7 +198,6 @@ t.test('background work is refused first, then new transactions; other work pass
   }
   const background: Record<string, Load> = {
     'by its row': { name: 'KvScanLock' },
-    'by its priority': { extras: { priority: 'low' } },
     'by its task type': { hints: { group: 'g', source: 'internal_stats' } },
   }
   const offered = (loads: Record<string, Load>, rate: number): [string, Call[]][] =>
@@ -269,6 +270,16 @@ t.test('keyspaces, groups and connections share a server', async t => {
     [180, 20],
   )
   t.same(ratesOf(floods, enforced), [190, 10])
+  const low = (load: Load): Load => ({ ...load, hints: { ...load.hints, urgency: 'low' } })
+  const beside = (left: Load, right: Load): number[] =>
+    ratesOf(
+      [left, right].map(load => [400, load]),
+      enforced,
+    )
+  t.same(beside(low(group('a', 16)), low(group('b', 1))), [190, 10], 'low priority keeps its group')
+  t.same(beside(low({}), { keyspace: 1 }), [100, 100], 'and its keyspace')
+  t.same(beside({ extras: { priority: 'low' } }, {}), [20, 180], 'within which it yields')
+  t.same(beside({ extras: { priority: 'high' } }, { keyspace: 1 }), [100, 100], 'high priority takes from no other')
   const tenant = { keyspace: 1, rpc: { identity: { role: 'read-write' } as Identity } }
   const invented = ['a', 'b'].map(name => [400, { ...group(name, 16), ...tenant }] as const)
   t.equal(ratesOf([[400, {}], ...invented], enforced)[0], 100, 'only an admin certificate names groups')
@@ -313,6 +324,34 @@ t.test('push-down requests wait for the workers, and can be cancelled meanwhile'
   running.pop()!(ok({ kind: 'cacheHit', dataVersion: 1 }))
   server.run()
   t.same([running.length, ends], [1, ['cancelled DeadlineExceeded', 'first ok', 'late ServerIsBusy']])
+})
+
+t.test('a push-down request takes its claim to the workers, also if it does not wait', async t => {
+  const server = new Server(enforced)
+  const claims: unknown[] = []
+  const run = ({ claim }: CoprocessorRequest): (() => void) => {
+    claims.push(claim)
+    return () => undefined
+  }
+  const scans = server.admission.scans({ run }, () => false)
+  const request = { context: { timeoutMs: 1_000 }, codec: KeyCodec.keyspace(7) } as CoprocessorRequest
+  scans.run(request, () => undefined, server.rpc())
+  for (const source of ['external_Select', 'internal_stats']) {
+    const read = (): ReadHints => ({
+      isRetry: false,
+      busyThresholdMs: 0,
+      group: 'g',
+      priority: 16,
+      source,
+      urgency: 'low',
+    })
+    scans.run(request, () => undefined, { ...server.rpc(), hints: { hasStarted: false, read } })
+  }
+  t.strictSame(claims, [
+    { share: 7, weight: 8, urgency: 'normal' },
+    { share: '7 g', weight: 16, urgency: 'low' },
+    { share: -1, weight: 1, urgency: 'normal' },
+  ])
 })
 
 t.test('keyspaces share the workers by their requests, whatever it costs to start one', async t => {

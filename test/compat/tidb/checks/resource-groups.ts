@@ -10,6 +10,7 @@ import type { Check } from '../main.js'
 const limit = 200
 const settleMs = 5_000
 const measureMs = 20_000
+const scansTotal = 500
 
 /** Runs a statement and returns its request units, as TiDB has counted them. */
 async function unitsOf(sql: Sql, statement: string): Promise<number> {
@@ -68,14 +69,50 @@ class Load {
 /** About 65 request units, for 60 KB on one replica. */
 const update = (row: number): string => `update notes set n = n + 1 where id = ${row}`
 
+/** Two groups scan 12,000 rows in 40 sessions each. TiDB sends a plan of over 10,000 rows with low priority. */
+async function mustFollowPriorities(admin: Sql, connect: () => Promise<Sql>): Promise<void> {
+  await admin.query(`create table events (id int primary key, body varchar(200));
+    set cte_max_recursion_depth = 12000;
+    insert into events with recursive n(i) as (select 1 union all select i + 1 from n where i < 12000)
+      select i, repeat(md5(i), 4) from n;
+    analyze table events`)
+  const finished = { high: 0, low: 0 }
+  const sessions: (readonly [keyof typeof finished, Sql])[] = []
+  for (const priority of ['high', 'low'] as const) {
+    await admin.query(`create resource group scans_${priority} ru_per_sec = 100000000 priority = ${priority} burstable`)
+    for (let count = 0; count < 40; count++) {
+      const sql = await connect()
+      await sql.query(`set resource group scans_${priority}`)
+      sessions.push([priority, sql])
+    }
+  }
+  let started = 0
+  const isOver = (): boolean => finished.high + finished.low >= scansTotal
+  await Promise.all(
+    sessions.map(async ([priority, sql]) => {
+      while (!isOver()) {
+        // Each statement differs, so that TiDB's cache of responses does not serve it.
+        assert.equal(await scalar(sql, `select count(*) from events where md5(body) <> '${started++}'`), '12000')
+        if (!isOver()) finished[priority]++
+      }
+      sql.destroy()
+    }),
+  )
+  console.log(`# scans of 12,000 rows: ${finished.high} with PRIORITY = HIGH, and ${finished.low} with LOW`)
+  assert.ok(finished.high >= 4 * finished.low, 'HIGH finishes at least four times the scans of LOW')
+  assert.ok(finished.low > 0, 'LOW is not starved')
+}
+
 export const check: Check = {
-  about: "a resource group's rate through two TiDB servers and a kill of the PD leader; BURSTABLE; the setting",
+  about:
+    "a resource group's rate through two TiDB servers and a kill of the PD leader; PRIORITY; BURSTABLE; the setting",
   isDefault: true,
   run: () =>
     Testbed.run(async testbed => {
       const cluster = await testbed.startCluster({ members: 3, stores: 1 })
       const servers = [await testbed.startTidb(), await testbed.startTidb()]
       const admin = await connectSql(servers[0]!)
+      await mustFollowPriorities(admin, () => connectSql(servers[0]!))
       await admin.query(`create resource group batch ru_per_sec = ${limit};
         create table notes (id int primary key, n int, body longblob)`)
       for (let row = 0; row < 6; row++) await admin.query(`insert into notes values (${row}, 0, repeat('x', 60000))`)
