@@ -9,9 +9,8 @@ import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { sleep } from '../../../../src/verify/waiting.js'
 import { PageShell } from '../../../docs/page-shell.js'
 import { Testbed } from '../kit.js'
-import { TicdcServer } from '../ticdc/server.js'
 import { Application, stockRows } from './application.js'
-import { copyData, page, reopen } from './migration-steps.js'
+import { copyData, page, reopen, withTicdc } from './migration-steps.js'
 import { namesOf } from './stage.js'
 
 /** How long the application writes on a cluster before the next step. */
@@ -164,17 +163,12 @@ export function cutOverWithChangefeed(tikv: string | undefined, cdc: string): Pr
     withSite(tikv, async source => {
       await application.install(source.tidb)
       await afterCopy(source, karst, { cdc }, async shell => {
-        const servers: TicdcServer[] = []
-        try {
-          for (const { folder, pd } of [source, karst])
-            servers.push(await TicdcServer.start(cdc, join(folder, 'ticdc'), [pd]))
-          const addresses = servers.map(({ address }, site) => [`10.0.${site}.7:8300`, address] as const)
-          await shell.block(page, 'With a changefeed', 0, Object.fromEntries(addresses))
+        const sites = [source, karst].map(({ folder, pd }) => ({ folder, pdAddresses: [pd] }))
+        await withTicdc(cdc, sites, async (addresses, servers) => {
+          await shell.block(page, 'With a changefeed', 0, addresses)
           await switchAndGoBack(application, source, karst, shell)
           for (const server of servers) server.assertRunning()
-        } finally {
-          await Promise.all(servers.map(server => server.stop()))
-        }
+        })
       })
     }),
   )

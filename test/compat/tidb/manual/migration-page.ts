@@ -1,11 +1,9 @@
 /** The commands of docs/tidb/migration.md, between two karst clusters: first with BR alone, and then with a changefeed, there and back. */
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { PageShell } from '../../../docs/page-shell.js'
 import { connectSql, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
-import { TicdcServer } from '../ticdc/server.js'
-import { copyData, createShop, page, reopen, tables } from './migration-steps.js'
+import { copyData, createShop, page, reopen, tables, withTicdc } from './migration-steps.js'
 import { contentsOf, namesOf, onStage, shellFor, startSmall } from './stage.js'
 import type { Stage } from './stage.js'
 
@@ -69,15 +67,8 @@ export async function checkMigrationPage(source: Testbed, cdc: string): Promise<
       await write(sql)
       await moveWithBr(stage, moved)
       await moved.query('drop database shop')
-      const servers: TicdcServer[] = []
-      try {
-        for (const { folder, cluster } of [source, target])
-          servers.push(await TicdcServer.start(cdc, join(folder, 'ticdc'), cluster!.pdAddresses))
-        const addresses = servers.map(({ address }, site) => [`10.0.${site}.7:8300`, address] as const)
-        await moveWithChangefeed(stage, moved, Object.fromEntries(addresses))
-      } finally {
-        await Promise.all(servers.map(server => server.stop()))
-      }
+      const sites = [source, target].map(({ folder, cluster }) => ({ folder, pdAddresses: cluster!.pdAddresses }))
+      await withTicdc(cdc, sites, addresses => moveWithChangefeed(stage, moved, addresses))
       assert.deepEqual(shell.omitted(page), [])
     })
     moved.destroy()

@@ -1,7 +1,9 @@
 /** What the checks of docs/tidb/migration.md share: a database, and the steps that come before either kind of cut-over. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import type { PageShell } from '../../../docs/page-shell.js'
 import type { Sql } from '../kit.js'
+import { TicdcServer } from '../ticdc/server.js'
 
 export const page = 'tidb/migration.md'
 export const reopen = 'Before the target has taken writes'
@@ -30,4 +32,20 @@ export async function copyData(shell: PageShell, folder: string): Promise<void> 
   await shell.block(page, 'Sequences')
   await shell.block(page, '1. Hold back GC on the source')
   await shell.block(page, '2. Copy the data')
+}
+
+/** Runs `body` with a TiCDC server at each site. `addresses` maps the servers' addresses on the page to the real ones. */
+export async function withTicdc(
+  program: string,
+  sites: readonly { readonly folder: string; readonly pdAddresses: readonly string[] }[],
+  body: (addresses: Record<string, string>, servers: readonly TicdcServer[]) => Promise<void>,
+): Promise<void> {
+  const servers: TicdcServer[] = []
+  try {
+    for (const { folder, pdAddresses } of sites)
+      servers.push(await TicdcServer.start(program, join(folder, 'ticdc'), pdAddresses))
+    await body(Object.fromEntries(servers.map(({ address }, site) => [`10.0.${site}.7:8300`, address])), servers)
+  } finally {
+    await Promise.all(servers.map(server => server.stop()))
+  }
 }
