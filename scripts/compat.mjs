@@ -182,7 +182,7 @@ if (name === 'flink-cdc') process.exit(await (await import('../dist/test/compat/
 if (name === 'client-go-suite') process.exit(await (await import('../dist/test/compat/client-go-suite/main.js')).runSuite(given))
 const judge = judges[name]
 if (judge === undefined) {
-  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  client-go-suite  the integration tests of a checkout of tikv/client-go; add its folder\n  flink-cdc        the TiDB connector of Flink CDC (needs Maven and a JDK)\n  tidb             TiDB; add help for its checks\n  everything       all features together under faults, for an hour; add --help for its options\n  install          each way to install the package\n  record-release   records the interfaces or the data of a release`)
+  fail(`npm run compat -- NAME, one of:\n${Object.entries(judges).map(([one, { about }]) => `  ${one.padEnd(16)} ${about}`).join('\n')}\n  client-go-suite  the integration tests of a checkout of tikv/client-go; add its folder\n  flink-cdc        the TiDB connector of Flink CDC (needs Maven and a JDK)\n  tidb             TiDB; add help for its checks\n  everything       all features together under faults, for an hour; add --help for its options\n  install          each way to install the package\n  programs         programs that work on a release work on this tree; add --help for its options\n  record-release   records the interfaces or the data of a release`)
 }
 const options = optionsOf(given)
 const folder = mkdtempSync(join(tmpdir(), 'karst-compat-'))

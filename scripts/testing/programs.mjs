@@ -36,6 +36,7 @@ export const programs = {
     named: {
       everything: { path: 'dist/test/everything/main.js' },
       install: { path: 'scripts/package/check-install.mjs' },
+      programs: { path: 'dist/test/releases/programs/main.js' },
       'record-release': { path: 'dist/test/releases/record-main.js' },
     },
   },

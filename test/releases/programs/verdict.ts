@@ -1,0 +1,41 @@
+/** The rule: if a program succeeds on a release with a third of its time to spare, it succeeds on the subject, within 1.25 times that time. */
+import type { Outcome } from './program.js'
+
+const limitShareMax = 2 / 3
+const slowdownMax = 1.25
+
+export type Verdict = 'wrong data' | 'failed' | 'slower' | 'passed' | 'not compared'
+const worstFirst: readonly Verdict[] = ['wrong data', 'failed', 'slower', 'passed', 'not compared']
+
+const hasFailures = ({ failures }: Outcome): boolean => Object.keys(failures).length > 0
+
+export function verdictOf({ subject, release }: { readonly subject: Outcome; readonly release: Outcome }): Verdict {
+  if (subject.wrongData.length > 0) return 'wrong data'
+  if (hasFailures(release) || release.limitShare > limitShareMax) return 'not compared'
+  if (hasFailures(subject)) return 'failed'
+  return subject.tookMs > slowdownMax * release.tookMs ? 'slower' : 'passed'
+}
+
+export const worstOf = (verdicts: readonly Verdict[]): Verdict =>
+  worstFirst.find(verdict => verdicts.includes(verdict)) ?? 'not compared'
+
+export const isViolation = (verdict: Verdict): boolean => verdict !== 'passed' && verdict !== 'not compared'
+
+/** Combines runs in real time: the median of the times, and the failures of all runs. */
+export function combine(outcomes: readonly Outcome[]): Outcome {
+  const median = (values: number[]): number => values.sort((left, right) => left - right)[values.length >> 1]!
+  const failures: Record<string, number> = {}
+  for (const [name, count] of outcomes.flatMap(outcome => Object.entries(outcome.failures)))
+    failures[name] = (failures[name] ?? 0) + count
+  return {
+    tookMs: median(outcomes.map(({ tookMs }) => tookMs)),
+    limitShare: median(outcomes.map(({ limitShare }) => limitShare)),
+    failures,
+    wrongData: outcomes.flatMap(({ wrongData }) => wrongData),
+  }
+}
+
+export function describeOutcome({ tookMs, limitShare, failures, wrongData }: Outcome): string {
+  const failed = Object.entries(failures).map(([name, count]) => `${count} × ${name}`)
+  return [`${Math.round(tookMs)} ms`, `${Math.round(100 * limitShare)}% of a limit`, ...failed, ...wrongData].join(', ')
+}
