@@ -34,6 +34,16 @@ const asScript = {
   },
 }
 
+/**
+ * esbuild leaves other characters in comments and regular expressions. A single one makes every start decode the whole script, and
+ * keep two bytes for each character.
+ * @param {string} path
+ */
+function escapeToAscii(path) {
+  const escape = (/** @type {string} */ character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+  writeFileSync(path, readFileSync(path, 'utf8').replace(/[\x80-\uffff]/g, escape))
+}
+
 export async function bundleCli() {
   for (const path of [outdir, checkoutCache]) rmSync(path, { recursive: true, force: true })
   await build({
@@ -41,6 +51,7 @@ export async function bundleCli() {
     target: 'node20', sourcemap: 'linked', sourcesContent: false, plugins: [asScript], logLevel: 'warning',
     banner: { js: `(function (module, require, bundleUrl, importModule) { 'use strict';` }, footer: { js: '})' },
   })
+  escapeToAscii(join(outdir, 'program.js'))
   writeFileSync(join(outdir, 'main.js'), `import { loadBundle } from '#scripts/install/bundle-loader.mjs'\n\n`
     + `process.exitCode = await loadBundle(specifier => import(specifier)).main(process.argv.slice(2))\n`)
   writeFileSync(join(outdir, 'id'), hashOf([`${folder}/program.js`]).substring(0, 16))
