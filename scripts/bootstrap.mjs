@@ -16,6 +16,7 @@ import { packageRoot as root } from './install/package-root.mjs'
 import { SetupError } from './install/setup-error.mjs'
 import { run, runScript, say, withProgress } from './install/steps.mjs'
 import { hasCommand, installCommand, missingBuildPackages, rocksdbHeader, rocksdbLibraries } from './install/system-packages.mjs'
+import { copyOrCompileAddon } from './testing/shared-addon.mjs'
 
 const lockPath = join(root, '.karst-bootstrap.lock')
 const has = flag => process.argv.includes(flag)
@@ -95,7 +96,8 @@ async function addon() {
   const wanted = addonHash()
   if (stampIs(stamps.addon, wanted)) return
   const setting = settingHash()
-  await compileAddon(root, { isIncremental: stampIs(stamps.setting, setting) })
+  if (stampIs(stamps.setting, setting)) await compileAddon(root, { isIncremental: true })
+  else await copyOrCompileAddon(rocksdb())
   writeFileSync(join(root, stamps.setting), setting)
   writeFileSync(join(root, stamps.addon), wanted)
 }

@@ -21,7 +21,7 @@ function folders() {
  * Code is loaded from these folders, so one outside the package counts only if no other unprivileged user can have written to it.
  * @param {string} folder
  */
-function isTrusted(folder) {
+export function isTrusted(folder) {
   if (folder === ownFolder) return true
   const isOurs = (/** @type {import('node:fs').Stats} */ stats) => stats.uid === uid || stats.uid === 0
   const target = lstatSync(`${folder}/`)

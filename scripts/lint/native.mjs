@@ -2,7 +2,7 @@
 // Usage: native.mjs [WORDS…]    the words select the files whose path contains one of them
 // Runs clang-tidy, with the checks of .clang-tidy, on the C++ files that are not exempt. They are checked together, as in the unity
 // build, so that the headers of RocksDB and the standard library are parsed and searched once.
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -12,6 +12,8 @@ import { filesBelow } from '../install/files.mjs'
 import { packageRoot } from '../install/package-root.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
 import { unityUnits } from '../install/unity-units.mjs'
+import { nativeInputsHash } from '../testing/native-inputs.mjs'
+import { SharedCache } from '../testing/shared-cache.mjs'
 import { exempt } from './exempt.mjs'
 
 const words = process.argv.slice(2)
@@ -29,6 +31,15 @@ if (!hasCommand('clang-tidy')) {
   console.error('clang-tidy is not installed. Run this as root: apt-get install clang-tidy')
   process.exit(1)
 }
+const [version = ''] = /version .*/.exec(execFileSync('clang-tidy', ['--version'], { encoding: 'utf8' })) ?? []
+const inputsHash = () => nativeInputsHash(['.clang-tidy', 'scripts/lint/native.mjs'], version, ...files)
+const cache = new SharedCache('clang-tidy')
+const key = inputsHash()
+if (key !== undefined && cache.get(key) !== undefined) {
+  console.log(`clang-tidy: ${files.length} files, unchanged since they passed`)
+  process.exit(0)
+}
+
 const folder = mkdtempSync(join(tmpdir(), 'karst-lint-'))
 process.on('exit', () => { rmSync(folder, { recursive: true }) })
 
@@ -50,4 +61,6 @@ await Promise.all(Array.from({ length: availableParallelism() }, async () => {
   }
 }))
 if (hasFailed) process.exit(1)
+// Somebody may have edited a source meanwhile.
+if (key !== undefined && key === inputsHash()) cache.set(key)
 console.log(`clang-tidy: ${files.length} files, no findings`)
