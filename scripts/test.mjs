@@ -7,9 +7,10 @@
 //   npm test -- store/split       files of any tier whose path contains the text
 //   npm test -- --shipped-node    on the Node of the packages, with the build of this one
 //   npm test -- raft --rewrite    other flags reach the test file
+//   npm test -- --failed          the files that failed when they last ran; --quick or --rest limits them to a tier
 //   npm test -- --alone           each file in a process of its own
 import { spawn, spawnSync } from 'node:child_process'
-import { availableParallelism, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -17,7 +18,10 @@ import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
 import { SetupError } from './install/setup-error.mjs'
 import { findRuntime } from './package/node-runtime.mjs'
+import { expectedMs, failedLastTime, recordFailure, recordPass, recordTime } from './testing/earlier-runs.mjs'
 import { groupTests } from './testing/groups.mjs'
+import { machineQueue, remoteQueue } from './testing/job-queue.mjs'
+import { testEnvironment, testFlags } from './testing/node-tuning.mjs'
 import { toSourcePlaces } from './testing/source-places.mjs'
 import { hideExtraTools, tierOf, tierRules } from './testing/tiers.mjs'
 
@@ -27,7 +31,10 @@ const isLong = process.env.KARST_TEST_LONG === '1'
 const fileMsMax = isLong ? 3_600_000 : 1_200_000
 const words = process.argv.slice(2).filter(text => !text.startsWith('--'))
 const flags = process.argv.slice(2).filter(text => text.startsWith('--'))
-const tiers = isLong ? ['quick', 'rest', 'long'] : flags.includes('--all') ? ['quick', 'rest'] : flags.includes('--rest') ? ['rest'] : ['quick']
+const isRerun = flags.includes('--failed')
+const runsWholeFiles = !flags.some(flag => flag.startsWith('--test='))
+const tiersByFlag = { '--all': ['quick', 'rest'], '--rest': ['rest'], '--quick': ['quick'], '--failed': ['quick', 'rest', 'long'] }
+const tiers = isLong ? ['quick', 'rest', 'long'] : Object.entries(tiersByFlag).find(([flag]) => flags.includes(flag))?.[1] ?? ['quick']
 const isQuickRun = words.length === 0 && !tiers.includes('rest')
 
 /** The Node of the test processes. The addon uses only Node-API and no package is compiled, so one build serves both versions. */
@@ -36,16 +43,6 @@ const node = !flags.includes('--shipped-node') ? { path: process.execPath, versi
   console.error(error.message)
   process.exit(1)
 })
-
-// Node parses these certificates at every start, for 80 ms. The tests start thousands of processes, and connect only to loopback.
-const inherited = { KARST_FAST_START: '1', ...process.env, NODE_EXTRA_CA_CERTS: undefined }
-
-// Most test code runs too briefly to repay deep inlining, and each cluster that a test drops would take optimized code with it.
-// Node exits on a flag that its V8 lacks, so only the version on which they were measured gets them.
-const tuning = !node.version.startsWith('20.') ? [] : ['--initial-old-space-size=512', '--retain-maps-for-n-gc=1000',
-  '--no-flush-bytecode', '--no-allocation-site-pretenuring', '--no-parallel-scavenge', '--max-inlined-bytecode-size=100',
-  '--max-inlined-bytecode-size-cumulative=120', '--no-turbo-loop-peeling']
-const nodeFlags = ['--max-semi-space-size=32', '--min-semi-space-size=16', ...tuning]
 
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
@@ -89,8 +86,8 @@ function runGroup(group, report) {
     mkdirSync(programs)
     symlinkSync(node.path, join(programs, 'node'))
     if (isQuickRun) hideExtraTools(programs, usedTools)
-    const env = { ...inherited, PATH: `${programs}:${process.env.PATH}`, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }
-    const child = spawn(node.path, [...nodeFlags, join(root, 'dist/test/run-together.js'), ...group, ...flags],
+    const env = { ...testEnvironment(node.version), PATH: `${programs}:${process.env.PATH}`, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }
+    const child = spawn(node.path, [...testFlags(node.version), join(root, 'dist/test/run-together.js'), ...group, ...flags],
       { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
     let hasFailed = false
@@ -129,9 +126,10 @@ function runGroup(group, report) {
 
 const all = testFiles(join(root, 'dist/test')).sort()
 const rules = tierRules()
+const nameOf = file => relative(join(root, 'dist/test'), file).replace(/\.test\.js$/, '')
 const files = all.filter(file => words.length > 0 ? words.some(word => relative(join(root, 'dist'), file).includes(word))
-  : tiers.includes(tierOf(relative(join(root, 'dist/test'), file).replace(/\.test\.js$/, ''), rules)))
-if (files.length === 0) {
+  : tiers.includes(tierOf(nameOf(file), rules))).filter(file => !isRerun || failedLastTime(nameOf(file)))
+if (files.length === 0 && !isRerun) {
   console.error(`no test file matches ${words.join(' ')}`)
   process.exit(1)
 }
@@ -153,19 +151,23 @@ function report(file, result) {
   total.passed += result.passed
   total.failed += result.failed
   console.log(`${result.failed === 0 ? '✓' : '✗'} ${name}  ${result.passed} passed${result.failed ? `, ${result.failed} failed` : ''}  ${result.times}`)
+  if (result.failed === 0 && runsWholeFiles) {
+    recordPass(nameOf(file))
+    // A file that runs alone takes another time than in a whole tier.
+    if (words.length === 0 && !isRerun && !isLong) recordTime(nameOf(file), parseInt(result.times))
+  }
   if (result.failed > 0) {
+    recordFailure(nameOf(file))
     failures.push(toSourcePlaces(root, `${name}: ${result.failures[0]}`))
     const lines = [...result.failures.slice(0, 20).map(text => `✗ ${text}`), ...result.output.split('\n').slice(-120)]
     console.log(toSourcePlaces(root, lines.map(line => `    ${line}`).join('\n')))
   }
 }
-async function lane() {
-  for (let group; (group = groups.shift()) !== undefined;) {
-    while (group.length > 0) group = await runGroup(group, report)
-  }
-}
-// More processes than cores, because many files wait for much of their time.
-await Promise.all(Array.from({ length: Math.min(3 * availableParallelism(), 8) }, lane))
+const queue = process.env.KARST_JOB_QUEUE ? remoteQueue(process.env.KARST_JOB_QUEUE) : machineQueue()
+const groupMs = group => group.map(nameOf).reduce((sum, name) => sum + expectedMs(name, tierOf(name, rules)), 0)
+await Promise.all(groups.sort((left, right) => groupMs(right) - groupMs(left)).map(group => queue.run(groupMs(group), async () => {
+  while (group.length > 0) group = await runGroup(group, report)
+})))
 for (const failure of failures) console.log(`failed: ${failure}`)
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 ? 0 : 1)

@@ -1,5 +1,5 @@
 // @ts-check
-// Decides which test files share a process, and which start first. A process of its own costs a file a second for loading modules, and
+// Decides which test files share a process. A process of its own costs a file a second for loading modules, and
 // several more until V8 has optimized the same code again.
 import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
@@ -8,13 +8,13 @@ import { relative } from 'node:path'
 const needsOwnProcess = /memoryUsage|setFlagsFromString|useSockets\(|\nt\.(before|after)Each|process\.(on\(|env(\.\w+|\[[^\]]+\]) = )/
 /**
  * The first entry that matches a file gives its family. The files of a family run the same code, and are dealt to this many processes.
- * Families start in this order, so that the longest are not left for the end.
  * @type {readonly { path: RegExp, isSteady?: true, processes: number }[]}
  */
 const families = [
   // The steady clock replaces the timers of its process for good. Its files run whole clusters, whatever their folder.
   { path: /^/, isSteady: true, processes: 3 },
-  { path: /^(sim|client|verify)\//, processes: 1 },
+  { path: /^sim\//, processes: 1 },
+  { path: /^(client|verify)\//, processes: 1 },
   { path: /^(pd|metrics\/alarms|recovery\/unsafe-recovery|http\/pd-api)/, processes: 1 },
   { path: /^(store|txn|rawkv|mvcc|raft|wire)\//, processes: 1 },
   { path: /^(gateway|coprocessor)\//, processes: 1 },
@@ -28,10 +28,10 @@ const families = [
 /**
  * @param {string} folder  dist/test
  * @param {readonly string[]} files  sorted
- * @returns {string[][]} the files of each process, in the order in which to start them
+ * @returns {string[][]} the files of each process
  */
 export function groupTests(folder, files) {
-  /** @type {Map<string, { family: number, files: string[] }>} */
+  /** @type {Map<string, string[]>} */
   const groups = new Map()
   /** @type {Map<string, number>} */
   const dealt = new Map()
@@ -42,7 +42,7 @@ export function groupTests(folder, files) {
     const count = dealt.get(kind) ?? 0
     dealt.set(kind, count + 1)
     const key = `${kind} ${count % (families[family]?.processes ?? 1)}`
-    groups.set(key, { family, files: [...groups.get(key)?.files ?? [], file] })
+    groups.set(key, [...groups.get(key) ?? [], file])
   }
-  return [...groups.values()].sort((left, right) => left.family - right.family || right.files.length - left.files.length).map(group => group.files)
+  return [...groups.values()]
 }

@@ -70,7 +70,13 @@ export async function startProcesses(
   options: Partial<Omit<ProcessClusterOptions, 'folder'>> = {},
 ): Promise<Running> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-e2e-'))
-  const cluster = await ProcessCluster.start({ folder, stores: 3, flags: patientElections, ...options })
+  const cluster = await ProcessCluster.start({
+    folder,
+    stores: 3,
+    flags: patientElections,
+    mapsSources: isLong,
+    ...options,
+  })
   const connection = connectTo([cluster.pd.address], operationMsMax)
   t.teardown(async () => {
     connection.close()

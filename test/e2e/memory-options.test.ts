@@ -10,6 +10,9 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { program } from '../cli/kit.js'
 import { NodeCluster } from './node-kit.js'
 
+// On Node 24, the runner sets the flag that these stores must add by themselves.
+process.env.NODE_OPTIONS = process.env.NODE_OPTIONS?.replace(/--max-semi-space-size=\d+/, '') ?? ''
+
 const mib = 1 << 20
 const commandOf = (pid: number | null | undefined): string[] => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
 

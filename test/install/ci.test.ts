@@ -1,0 +1,95 @@
+/** .ci/run with a stand-in for npm, and the test runner on a checkout with stand-ins for test files. */
+import { spawnSync } from 'node:child_process'
+import { cpSync, readFileSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { packageRoot } from '#package'
+import { temporaryFolder, writeFiles } from './kit.js'
+
+function checkout(t: Test) {
+  const folder = temporaryFolder(t)
+  for (const path of ['.ci', 'scripts', 'package.json'])
+    cpSync(join(packageRoot, path), join(folder, path), { recursive: true })
+  symlinkSync(join(packageRoot, 'node_modules'), join(folder, 'node_modules'))
+  /** @returns the exit code, the last line, and the sorted lines that the stand-ins wrote to the file `ran` */
+  const run = (command: string, ...args: string[]) => {
+    writeFiles(folder, { ran: '' })
+    const env = { PATH: `${folder}:${process.env['PATH']}` }
+    const { status, stdout } = spawnSync(command, args, { cwd: folder, env, encoding: 'utf8' })
+    const ran = readFileSync(join(folder, 'ran'), 'utf8').trim().split('\n')
+    return [status, stdout.trimEnd().split('\n').at(-1), ran.sort().join(' ')]
+  }
+  return { folder, run }
+}
+
+/** Shell commands that replace the usual outcome of a step. */
+type Outcomes = Partial<Record<'setUp' | 'basics' | 'checks' | 'install' | 'go' | 'quick' | 'rest', string>>
+
+function ciOf(t: Test) {
+  const { folder, run } = checkout(t)
+  return (outcomes: Outcomes, ...flags: string[]) => {
+    writeFiles(folder, {
+      ...Object.fromEntries(['openssl', 'curl', 'clang-tidy'].map(name => [name, '#!/bin/sh\n'])),
+      npm: `#!/bin/sh
+        ran() { echo "$1" >>ran; }
+        case "$*" in
+          'run bootstrap'*) ${outcomes.setUp ?? ':'};;
+          'run check -- types format tidy') ran basics; ${outcomes.basics ?? ':'};;
+          'run check -- --except types format tidy') ran checks; ${outcomes.checks ?? ':'};;
+          *'compat -- install tarball'*) ran install; ${outcomes.install ?? ':'};;
+          *'compat -- client-go'*) ran go; ${outcomes.go ?? "echo '9 passed, 0 failed'"};;
+          test) ran quick; ${outcomes.quick ?? "echo '✓ a  1 passed'; echo '10 passed, 0 failed'"};;
+          'test -- --quick --failed') ran quick-failed; echo '2 passed, 0 failed';;
+          'test -- --rest --shipped-node') ran rest; ${outcomes.rest ?? "echo '5 passed, 0 failed'"};;
+          'test -- --rest --shipped-node --failed') ran rest-failed; echo '1 passed, 0 failed';;
+          *) exit 99;;
+        esac`,
+    })
+    return run('bash', '.ci/run', ...flags)
+  }
+}
+
+const all = 'basics checks go install quick rest'
+
+t.test('.ci/run runs each step once, sums the counts of the tiers, and fails if any step does', async t => {
+  const ci = ciOf(t)
+  t.strictSame(ci({}), [0, '15 passed, 0 failed', all])
+  t.strictSame(ci({ go: 'exit 3' }), [0, '15 passed, 0 failed', all], 'no Go')
+  t.strictSame(ci({ quick: "echo '8 passed, 2 failed'" }), [1, '13 passed, 2 failed', all])
+  t.strictSame(ci({ quick: "echo '8 passed, 0 failed'; exit 1" }), [1, '13 passed, 1 failed', all])
+  t.strictSame(ci({ rest: ':' }), [1, '10 passed, 1 failed', all], 'a tier without counts')
+  t.strictSame(ci({ install: 'exit 3', go: 'exit 1', checks: 'kill -9 $$' }), [1, '15 passed, 3 failed', all])
+  t.strictSame(ci({ setUp: 'exit 1' }), [1, '0 passed, 1 failed', ''])
+  t.strictSame(ci({}, '--fialed'), [2, '', ''])
+})
+
+t.test('.ci/run --failed runs what has not passed', async t => {
+  const ci = ciOf(t)
+  const someFail = "echo '4 passed, 1 failed'; exit 1"
+  t.strictSame(ci({ quick: someFail, rest: 'exit 7', go: 'exit 1' }, '--failed'), [1, '4 passed, 3 failed', all])
+  t.strictSame(ci({ rest: someFail }, '--failed'), [1, '6 passed, 1 failed', 'basics go quick-failed rest'])
+  t.strictSame(ci({}, '--failed'), [0, '1 passed, 0 failed', 'basics rest-failed'])
+  t.strictSame(ci({ basics: 'exit 1' }), [1, '0 passed, 1 failed', 'basics'])
+  t.strictSame(ci({}, '--failed'), [0, '15 passed, 0 failed', all], 'the steps that the last run did not reach')
+})
+
+t.test("the runner takes slots of CI's queue, and --failed runs a file until the whole of it passes", async t => {
+  const { folder, run } = checkout(t)
+  writeFiles(folder, {
+    steps: 'quick tests node scripts/test.mjs\nrest tests node scripts/test.mjs --rest\n',
+    'test/tiers.txt': 'slow\n',
+    'dist/test/bad.test.js': 'not ok',
+    'dist/test/good.test.js': 'ok',
+    'dist/test/slow.test.js': 'not ok',
+    'dist/test/run-together.js': `import { appendFileSync, readFileSync } from 'node:fs'
+      import { basename } from 'node:path'
+      appendFileSync('ran', basename(process.argv[2], '.test.js') + '\\n')
+      console.log(readFileSync(process.argv[2]) + ' 1\\n1..1\\n# file done: 1 ms')`,
+  })
+  const rerun = (...flags: string[]) => run('node', 'scripts/test.mjs', '--failed', ...flags)
+  t.strictSame(run('sh', '-c', 'node scripts/testing/ci.mjs <steps'), [1, '1 passed, 2 failed', 'bad good slow'])
+  writeFiles(folder, { 'dist/test/bad.test.js': 'ok' })
+  t.strictSame(rerun('--quick', '--test=one'), [0, '1 passed, 0 failed', 'bad'])
+  t.strictSame(rerun(), [1, '1 passed, 1 failed', 'bad slow'])
+  t.strictSame(rerun('--quick'), [0, '0 passed, 0 failed', ''])
+})
