@@ -16,6 +16,7 @@ import { withTimeLeft } from './routing/region-call.js'
 import type { CallSettings, Outcome } from './routing/region-call.js'
 import type { Route } from './routing/region-cache.js'
 import type { Router } from './routing/router.js'
+import { withBytes } from './flow/store-window.js'
 
 /** The keys of one request, as indexes into the caller's list. */
 export type Part = readonly number[]
@@ -185,7 +186,10 @@ export class Batch<N extends RpcName> {
     const { part, first, last } = group
     let settings: CallSettings
     try {
-      settings = this.#left()
+      settings = withBytes(
+        this.#left(),
+        part.reduce((sum, index) => sum + this.#shape.valueBytes(index), 0),
+      )
     } catch (error) {
       return this.#fail(part, error, done)
     }

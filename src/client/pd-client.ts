@@ -291,14 +291,14 @@ class RemotePdClient implements PdClient {
   async #tsoBatch(batch: readonly TsoWaiter[], count: number): Promise<void> {
     const above = this.#lastTs
     const ahead = ++this.#tsoInFlight
-    const sentAtMs = ahead > this.#tsoWindow.least || this.#tsoWindow.isNarrowed ? this.#nowMs : undefined
+    const sentAtMs = this.#nowMs
+    this.#tsoWindow.onSend(sentAtMs, ahead >= this.#tsoWindow.limit)
     let response: Responses['Tso']
     try {
       response = await this.#call('Tso', { count })
-      if (sentAtMs !== undefined) {
-        const [nowMs, targetMs] = [this.#nowMs, tsoWindow.targetMs + (this.#leader.roundTripMs ?? 0)]
-        this.#tsoWindow.observe(nowMs, ahead, nowMs - sentAtMs, targetMs, false)
-      }
+      const tookMs = this.#nowMs - sentAtMs
+      const serverMs = Math.max(0, tookMs - (this.#leader.roundTripMs ?? 0))
+      this.#tsoWindow.observe(this.#nowMs, { ahead, tookMs, serverMs, hasBase: true, targetMs: tsoWindow.targetMs })
     } finally {
       if (--this.#tsoInFlight < this.#tsoWindow.limit && this.#tsoGathering !== undefined) this.#sendTso()
     }

@@ -9,6 +9,10 @@ export interface Progress {
   stage: 'new' | 'admitted' | 'served'
   /** Set while its first request is queued in the client. Its other requests wait for that one, since they are wasted if it fails. */
   first: FirstCall | undefined
+  /** Set when its first request is sent. */
+  start: Start | undefined
+  /** The number of its requests that have been sent. */
+  requests: number
 }
 
 export interface FirstCall {
@@ -18,8 +22,37 @@ export interface FirstCall {
   readonly followers: ((isRefused: boolean) => void)[]
 }
 
-export const newProgress = (stage: Progress['stage'] = 'new'): Progress => ({ stage, first: undefined })
+export interface Start {
+  readonly atMs: number
+  readonly deadlineMs: number
+  /** The lane of the first request, which learns how long the later steps take. */
+  readonly lane: { onLaterStep(afterMs: number, nowMs: number): void } | undefined
+}
 
-/** The order in which queued calls are sent: the highest first. */
-export const Rank = { low: 0, new: 1, admitted: 2, served: 3, committing: 4 } as const
+export const newProgress = (stage: Progress['stage'] = 'new'): Progress => ({
+  stage,
+  first: undefined,
+  start: undefined,
+  requests: 0,
+})
+
+/** The deadlines of requests that were made together, or under one time limit, differ by less than this. */
+export const sameDeadlineMs = 10
+
+/** Whether a later request must end by the deadline of the first, as in a batch or with `withinMs`. */
+export const sharesDeadline = ({ start }: Progress, deadlineMs: number): boolean =>
+  start !== undefined && Math.abs(deadlineMs - start.deadlineMs) < sameDeadlineMs
+
+/** Records that one of its requests is sent. */
+export function countRequest(progress: Progress, request: Start): void {
+  if (progress.stage === 'new') progress.stage = 'admitted'
+  progress.requests++
+  const { start } = progress
+  if (start === undefined) progress.start = request
+  else if (sharesDeadline(progress, request.deadlineMs))
+    start.lane?.onLaterStep(request.atMs - start.atMs, request.atMs)
+}
+
+/** The order in which queued calls get a free place: the highest first. `finishing` requests never queue. */
+export const Rank = { low: 0, normal: 1, high: 2, continuing: 3, finishing: 4 } as const
 export type Rank = (typeof Rank)[keyof typeof Rank]

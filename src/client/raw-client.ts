@@ -26,6 +26,7 @@ import { RawScan, outcomeError, ownValue, upper } from './raw-scan.js'
 import { withTimeLeft } from './routing/region-call.js'
 import type { Build, CallKind, CallSettings, Outcome } from './routing/region-call.js'
 import type { Router } from './routing/router.js'
+import { withBytes } from './flow/store-window.js'
 import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './values/typed-values.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'
 import type { Erased, Input, Plain, SomeTyped, ValueKey, ValueRange, ValueRow, ValuesOf } from './values/value-keys.js'
@@ -214,7 +215,7 @@ export class RawClient {
         'RawPut',
         wire,
         context => ({ context: isExplained ? explaining(context) : context, key: wire, value: bytes, ttlSeconds }),
-        this.#settings(writeKind(options), options),
+        withBytes(this.#settings(writeKind(options), options), bytes.length),
         outcome => {
           if (outcome.kind !== 'done') return resolve(rejection(outcomeError(outcome)))
           resolve(isExplained ? { value: undefined, waterfall: outcome.value.waterfall } : undefined)
@@ -463,7 +464,7 @@ export class RawClient {
         'RawCas',
         wire,
         context => ({ context, key: wire, expected: before, value: after, ttlSeconds }),
-        this.#settings('write', options),
+        withBytes(this.#settings('write', options), bytes),
         outcome =>
           outcome.kind === 'done'
             ? resolve({ swapped: outcome.value.swapped, previous: ownValue(outcome.value.previous) })

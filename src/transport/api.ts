@@ -1,5 +1,6 @@
 import type { ReadHints } from '../common/flow/waiting-request.js'
 import type { RaftEnvelope, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
+import type { QueueReport } from '../wire/queue-report.js'
 import type { StoreId } from '../common/ids.js'
 import type { Identity } from '../common/roles.js'
 
@@ -10,7 +11,7 @@ export type CallFailure = {
   readonly reason: string
 }
 export type CallResult<N extends RpcName> =
-  | { readonly answered: true; readonly result: RpcResult<N> }
+  | { readonly answered: true; readonly result: RpcResult<N>; readonly queued?: QueueReport }
   | { readonly answered: false; readonly failure: CallFailure }
 
 export interface CallOptions {
@@ -18,9 +19,10 @@ export interface CallOptions {
   /**
    * The caller's overall time limit, which is never exceeded. If it is set, `timeoutMs` limits only inactivity: it is extended by the
    * round-trip time, and restarts whenever something that delays the call makes progress: the dial, its upload, data ahead of it in
-   * either direction, or the server's replication over a slow link.
+   * either direction, or the server's replication over a slow link. It is also extended by the wait for admission that the server
+   * reports for other calls.
    */
-  readonly limitMs?: number
+  readonly limitMs?: number | undefined
   /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
   readonly isBulk?: boolean
   readonly signal?: AbortSignal
@@ -41,8 +43,8 @@ export interface RpcChannel {
   readonly isConnected: boolean
   /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
   readonly isSilent?: boolean
-  /** When the server last confirmed a segment of a large request, in monotonic time. */
-  readonly bulkAtMs?: number
+  /** The round-trip time of the path, without queues; 0 until it has been measured. */
+  readonly rttMs?: number
   /** Called once a second while `isSilent` is true. */
   onSilent?: (() => void) | undefined
   /** Closes the connection as if it had failed. Calls that were sent have an unknown outcome. The next call reconnects. */
@@ -73,6 +75,8 @@ export interface RpcHandlerContext {
   readonly arrivedAtMs: number
   /** A later time, if a large read has waited until then for its client to consume earlier responses. That wait is no sign of load. */
   readonly readyAtMs?: number
+  /** Call it directly before `respond`, if the request has waited for admission. The response then reports that. */
+  readonly reportWait?: (ms: number) => void
   /** Whether the request's connection has closed. */
   readonly isClosed?: () => boolean
   /** The request's gRPC call, or its BatchCommands stream. */

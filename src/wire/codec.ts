@@ -73,9 +73,11 @@ export function encodeResponse<N extends RpcName>(
   requestId: number,
   result: RpcResult<N>,
   w: FrameWriter,
+  queueReportBits = 0,
 ): LimitExceeded | undefined {
   const codec = rpcCodecs[name]
   w.beginRpcFrame(codec.kind, responseBit, requestId)
+  w.setLowFlags(queueReportBits)
   return finish(w, () => (result.ok ? codec.writeResponse(w, result.value) : writeErrorResponse(w, result.error)))
 }
 

@@ -13,6 +13,11 @@ export interface RequestContext {
   readonly peerId: PeerId
   /** The time limit from the request's arrival, after which the server stops working on it. 0: the server's default. */
   readonly timeoutMs: number
+  /**
+   * The time left to the whole call, of which `timeoutMs` is one attempt. The request may wait this long for admission, and its response
+   * has a queue report (queue-report.ts).
+   */
+  readonly limitMs?: number | undefined
   /** Rarely used fields, kept separate so that other requests do not pay for them. */
   readonly extras?: RequestExtras | undefined
   /** The request's trace. It is not sent over the wire: the store that serves the request adds it. */

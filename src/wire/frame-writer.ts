@@ -82,6 +82,11 @@ export class FrameWriter {
     this.setU16(this.#frame + wideKindAt, kind)
   }
 
+  /** Sets the lower half of the flags of the frame under construction. */
+  setLowFlags(bits: number): void {
+    this.setU16(this.#frame + 4, bits)
+  }
+
   /** Starts a frame whose body is not a table. */
   beginRawFrame(kind: number, requestId = 0): void {
     const at = (this.#frame = this.reserve(frameHeaderBytes))

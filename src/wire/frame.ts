@@ -7,7 +7,7 @@ import { protocolVersion } from './messages.js'
 /**
  * A frame is a 24-byte little-endian header followed by a body, which is a FlatBuffers table.
  *
- *   0  u16 magic      2  u8 version   3  u8 kind (0x80: response)   4  u32 flags (0, or a wide kind: kinds.ts)
+ *   0  u16 magic      2  u8 version   3  u8 kind (0x80: response)   4  u32 flags (kinds.ts, queue-report.ts)
  *   8  u64 request id (< 2^53)       16  u32 body bytes            20  u32 crc32c of bytes 0..19
  *
  * A message holds one or more whole frames. Messages to a server are split into smaller pieces and reassembled there

@@ -80,4 +80,21 @@ export interface RequestRow<N extends RpcName> {
   readonly response: ResponseSize<N>
   /** The fields that hold keys. The first one identifies the request in the slow log. */
   readonly keys: { readonly [Field in keyof Requests[N]]?: KeyUse }
+
+  // The columns below apply to few requests. The other rows leave them out.
+
+  /** The key-value API that it belongs to. */
+  readonly api?: 'raw' | 'txn'
+  /** The dashboard's rate and latency that it counts for. Lock requests have none: their latency says nothing about the store. */
+  readonly traffic?: 'reads' | 'writes'
+  /** A store may keep it in the queue of a lock, for as long as its `waitMs` allows. */
+  readonly waitsForLocks?: true
+  /** It runs in the coprocessor's workers, so its response time says little about that of other requests. */
+  readonly usesWorkers?: true
+  /** It is sent on a timer while a transaction lasts. It passes the client's window, and waits in a share of its own at the store. */
+  readonly isKeepAlive?: true
+  /** Overrides what follows from `keys` in a keyspace that is not enabled (keyspace-gate.ts). */
+  readonly inClosedKeyspace?: 'served' | 'refused'
+  /** An exception in its handler stops the store, which must not continue from half a step. */
+  readonly isUncontained?: true
 }

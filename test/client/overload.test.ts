@@ -2,6 +2,7 @@ import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { OverloadedError, TimeoutError } from '../../src/client/errors.js'
 import type { Requests } from '../../src/wire/messages.js'
+import type { WaitCause } from '../../src/wire/queue-report.js'
 import { failure } from './kit.js'
 import { QueueingCluster } from './queueing-cluster.js'
 import type { Outcome } from './queueing-cluster.js'
@@ -9,9 +10,9 @@ import type { Outcome } from './queueing-cluster.js'
 // Thousands of calls fail, and tap maps every frame of their errors to its source.
 Error.stackTraceLimit = 0
 
-function clusterOf(costMs: number): QueueingCluster {
+function clusterOf(costMs: number, reports?: WaitCause): QueueingCluster {
   const cluster = new QueueingCluster()
-  for (const store of cluster.stores) store.costMs = () => costMs
+  for (const store of cluster.stores) Object.assign(store, { costMs: () => costMs, reports })
   return cluster
 }
 
@@ -54,10 +55,15 @@ const workloads: Record<string, { requests: number; call: (client: KarstClient) 
   },
 }
 
-for (const [name, { requests, call }] of Object.entries(workloads)) {
+const overloads = Object.entries(workloads).flatMap(([name, workload]) => [
+  { ...workload, name, reports: 'admission' as const },
+  { ...workload, name: `without queue reports, ${name}`, reports: undefined },
+])
+
+for (const { name, requests, call, reports } of overloads) {
   t.test(`${name} at four times the capacity keep the store useful, fail quickly, and recover`, async t => {
     const capacity = 40
-    const cluster = clusterOf(1_000 / capacity / requests)
+    const cluster = clusterOf(1_000 / capacity / requests, reports)
     const client = cluster.client()
     const outcomes = cluster.offer(4 * capacity, 0, 20_000, () => call(client))
     cluster.offer(0.7 * capacity, 20_000, 25_000, () => call(client), outcomes)
@@ -133,14 +139,16 @@ for (const name of ['gets', 'puts']) {
 t.test('a long queue is failed in small groups, so that the program keeps running', async t => {
   const cluster = clusterOf(1)
   const { raw } = cluster.client()
-  const outcomes = cluster.offer(4_000, 0, 4_000, () => raw.get('k'))
+  const outcomes = cluster.offer(2_000, 0, 1_000, () => raw.get('k'))
+  // These have the same deadline, so those that do not fit are too late at the same moment.
+  for (let at = 0; at < 4_000; at++) cluster.offer(1, 1_000, 1_001, () => raw.get('k'), outcomes)
   await cluster.advance(8_000)
   const together = new Map<number, number>()
   for (const { endMs } of failures(outcomes)) together.set(endMs, (together.get(endMs) ?? 0) + 1)
   const most = Math.max(...together.values())
   t.ok(most > 100 && most <= 256, `${most} calls failed at once`)
   t.ok(failures(outcomes).every(({ error }) => error instanceof OverloadedError))
-  t.equal(outcomes.length, 16_000)
+  t.equal(outcomes.length, 6_000)
 })
 
 t.test('refused calls do not pile up in a program that starts more than a group in each iteration', async t => {
@@ -222,7 +230,7 @@ for (const callers of [8, 5]) {
 }
 
 t.test('a store that is late even with the smallest window gets more requests only briefly', async t => {
-  const cluster = clusterOf(200)
+  const cluster = clusterOf(200, 'admission')
   const [{ env }, store] = [cluster, cluster.stores[0]]
   const counts = addCallers(cluster.client(30_000), 30)
   await cluster.advance(20_000)
@@ -253,7 +261,7 @@ t.test('calls that wait for locks do not keep other calls from the store', async
   await t.resolves(env.settle(client.raw.get('k', { timeoutMs: 1_500 })))
 })
 
-t.test('refusals are retried within a budget, and end in a definite error that names the overload', async t => {
+t.test('refusals are retried at a limited rate, and end in a definite error that names the overload', async t => {
   const cluster = clusterOf(0)
   const [store, { raw }] = [cluster.stores[0], cluster.client()]
   store.refuses = () => true
@@ -268,7 +276,7 @@ t.test('refusals are retried within a budget, and end in a definite error that n
   })
 })
 
-t.test('patient calls outlast refusals beyond the budget', async t => {
+t.test('patient calls outlast refusals', async t => {
   const cluster = clusterOf(0)
   const [{ env }, { raw }] = [cluster, cluster.client(60_000)]
   const untilMs = env.nowMs + 5_000

@@ -9,6 +9,7 @@ import { err, ok } from '../../src/common/result.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../src/transport/api.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
+import type { WaitCause } from '../../src/wire/queue-report.js'
 import { TestEnv } from '../world.js'
 import { makeRegion } from './kit.js'
 
@@ -32,6 +33,8 @@ export class QueueingServer {
   costMs: (name: RpcName) => number = () => 0
   delayMs: (name: RpcName) => number = () => 1
   refuses: (name: RpcName) => boolean = () => false
+  /** What its responses report that they have waited for. Default: nothing, like a server before 0.7.0. */
+  reports: WaitCause | undefined
   freeAtMs = 0
   readonly received: { readonly name: RpcName; readonly request: Requests[RpcName] }[] = []
 
@@ -68,10 +71,12 @@ export class QueueingCluster {
       const isRefused = server.refuses(name)
       if (!isRefused) server.freeAtMs = Math.max(server.freeAtMs, env.nowMs) + server.costMs(name)
       const tookMs = isRefused ? 1 : server.freeAtMs - env.nowMs + server.delayMs(name)
+      const cause = server.reports
+      const queued = cause && { cause, ms: cause === 'admission' ? server.freeAtMs - env.nowMs : tookMs }
       const result =
         tookMs > options.timeoutMs
           ? { answered: false, failure: { kind: 'Timeout', sent: true, reason: 'no response in time' } }
-          : { answered: true, result: isRefused ? err(overloadRefusal) : ok(this.#responseTo(name, request)) }
+          : { answered: true, result: isRefused ? err(overloadRefusal) : ok(this.#responseTo(name, request)), queued }
       env.setTimer(Math.min(tookMs, options.timeoutMs), () => {
         done(result as CallResult<N>)
       })

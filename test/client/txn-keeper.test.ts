@@ -31,5 +31,5 @@ t.test('a transaction has one heartbeat in flight, however slow its primary key 
   t.equal(responders.length, 2)
   responders[1]!([{ kind: 'TxnNotFound' }])
   await passSeconds(1)
-  t.equal(responders.length, 3, 'a commit goes on sending them, because its prewrite may still be queued')
+  t.equal(responders.length, 3, 'a commit goes on sending them, until it learns its outcome from the stores')
 })

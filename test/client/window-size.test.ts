@@ -1,31 +1,52 @@
 import t from 'tap'
 import { WindowSize } from '../../src/client/flow/window-size.js'
+import type { Sample } from '../../src/client/flow/window-size.js'
+
+const targetMs = 300
+const running = (ahead: number, ms: number): Sample => ({ ahead, tookMs: ms, serverMs: ms, hasBase: true, targetMs })
+const queued = (ahead: number, ms: number): Sample => ({ ...running(ahead, ms), hasBase: false })
 
 t.test('a delay that the smallest window does not shorten stops limiting a few callers', async t => {
-  const [callers, tookMs, targetMs] = [12, 1_500, 250]
+  const callers = 12
   const size = new WindowSize(1_024, undefined)
   const limits: number[] = []
-  for (let nowMs = 0; nowMs < 6 * tookMs; nowMs += tookMs) {
-    size.observe(nowMs, Math.min(callers, size.limit), tookMs, targetMs, false)
+  for (let nowMs = 0; nowMs < 9_000; nowMs += 1_500) {
+    size.observe(nowMs, running(Math.min(callers, size.limit), 1_500))
     limits.push(size.limit)
   }
   t.ok(limits.includes(size.least), 'it tries the smallest window')
   t.ok(size.limit >= callers, `and then admits all callers: ${limits.join()}`)
 })
 
-t.test('a window that has had no room to shrink does not accept the delay', async t => {
+t.test('a wait for admission is never taken for a base', async t => {
   const size = new WindowSize(1_024, undefined)
-  for (let nowMs = 0; nowMs < 15_000; nowMs += 1_500) size.observe(nowMs, size.least, 1_500, 250, false)
+  for (let nowMs = 0; nowMs < 15_000; nowMs += 1_500) size.observe(nowMs, queued(size.least, 1_500))
   t.equal(size.limit, size.least)
 })
 
-t.test('a stall that hides the effect of a smaller window is not taken for distance', async t => {
-  const [costMs, targetMs] = [5, 300]
+t.test('time outside the server does not narrow the window', async t => {
   const size = new WindowSize(1_024, undefined)
-  size.observe(0, 160, 160 * costMs, targetMs, false)
+  for (let nowMs = 0; nowMs < 5_000; nowMs += 100) size.observe(nowMs, { ...queued(500, 4), tookMs: 2_000 })
+  t.equal(size.status, 'open')
+})
+
+t.test('a stall that hides the effect of a smaller window is not taken for distance', async t => {
+  const costMs = 5
+  const size = new WindowSize(1_024, undefined)
+  size.observe(0, running(160, 160 * costMs))
   // The store stalls for 400 ms just when the requests in flight have halved.
-  for (const nowMs of [400, 500, 600]) size.observe(nowMs, 80, 80 * costMs + 400, targetMs, false)
-  for (let nowMs = 700; nowMs < 6_000; nowMs += 100)
-    size.observe(nowMs, size.limit, size.limit * costMs, targetMs, false)
+  for (const nowMs of [400, 500, 600]) size.observe(nowMs, running(80, 80 * costMs + 400))
+  t.equal(size.status, 'testing')
+  for (let nowMs = 700; nowMs < 6_000; nowMs += 100) size.observe(nowMs, running(size.limit, size.limit * costMs))
   t.ok(size.responseMs < 1.5 * targetMs, `responses take ${size.responseMs} ms`)
+})
+
+t.test('a refusal cuts the window, which opens when it is no longer needed', async t => {
+  const size = new WindowSize(1_024, undefined)
+  size.cut(0, 100)
+  for (const nowMs of [100, 200, 300]) size.observe(nowMs, queued(70, 1))
+  size.onSend(900, false)
+  t.strictSame([size.status, size.limit], ['cut', 70])
+  size.onSend(1_100, false)
+  t.strictSame([size.status, size.limit], ['open', 1_024])
 })

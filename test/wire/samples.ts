@@ -31,6 +31,7 @@ export const context: RequestContext = {
   epoch: { confVer: 3, version: top },
   peerId: peerId(5),
   timeoutMs: 4_000,
+  limitMs: 9_000,
   extras: {
     storeId: storeId(top),
     term: term(9),

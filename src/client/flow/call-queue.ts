@@ -6,15 +6,15 @@ export interface QueuedCall {
   /** The time limit that the caller set. */
   readonly limitMs: number
   readonly deadlineMs: number
-  /** How many response times it must have left to be worth sending. */
-  readonly steps: number
+  readonly writes: boolean
+  /** Its position among the requests of a transaction, scan or batch. */
+  readonly stage: 'only' | 'first' | 'later'
   /** Called once, unless the call is removed first: with true if it may be sent, and with false if it is too late for that. */
   readonly resume: (isInTime: boolean) => void
 }
 
 export interface QueueEntry {
   readonly call: QueuedCall
-  readonly sinceMs: number
   previous: QueueEntry | undefined
   next: QueueEntry | undefined
 }
@@ -34,13 +34,13 @@ export class CallQueue {
     return this.#lines[rank]!.length
   }
 
-  get first(): QueueEntry | undefined {
-    return this.#lines.findLast(line => line.length > 0)?.first
+  firstOf(rank: Rank): QueueEntry | undefined {
+    return this.#lines[rank]!.first
   }
 
-  push(call: QueuedCall, sinceMs: number): QueueEntry {
+  push(call: QueuedCall): QueueEntry {
     const line = this.#lines[call.rank]!
-    const entry: QueueEntry = { call, sinceMs, previous: line.last, next: undefined }
+    const entry: QueueEntry = { call, previous: line.last, next: undefined }
     if (line.last === undefined) line.first = entry
     else line.last.next = entry
     line.last = entry

@@ -1,12 +1,17 @@
+import type { Env, Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
+import { rowOf } from '../../wire/requests.js'
 import type { Lane } from './lane.js'
+import type { Rank } from '../progress.js'
+import type { StoreWindow } from './store-window.js'
 
 type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
 
-/** A refused request keeps its place for the store's back-off, within these bounds. Quick refusals would otherwise speed the client up. */
+/** A refused request keeps its place for the store's estimated wait, within these bounds. That limits the rate of retries. */
 const refusedPlaceMs = { least: 20, most: 250 }
+const lockPlaceMsMin = 20
 
 /** Whether a server refused a request because it is overloaded. ServerIsBusy also has other causes, such as a start or a merge. */
 export const isOverload = (error: ServerError): error is Busy & { readonly estimatedWaitMs: number } =>
@@ -14,61 +19,86 @@ export const isOverload = (error: ServerError): error is Busy & { readonly estim
 
 /** Whether a store may keep the request in the queue of a lock. */
 export const mayWaitForLock = (name: RpcName, request: Requests[RpcName]): boolean =>
-  (name === 'KvPessimisticLock' || name === 'KvPrewrite' || name === 'KvFlush') &&
-  ((request as Requests['KvFlush']).waitMs ?? 0) > 0
+  rowOf(name).waitsForLocks === true && ((request as Requests['KvFlush']).waitMs ?? 0) > 0
 
-/** A request in flight whose response adapts its lane's window. It takes a place in the lane, until `leave`. */
+export interface SentRequest {
+  readonly window: StoreWindow
+  readonly lane: Lane
+  readonly channel: RpcChannel
+  readonly rank: Rank
+  readonly bytes: number
+  readonly writes: boolean
+  readonly waitsForLock: boolean
+  /** The time limit that the caller set. */
+  readonly limitMs: number
+  readonly sentAtMs: number
+}
+
+/** A request in flight. It takes a place in its lane until `leave`, and its response adapts the lane's window. */
 export class Flight {
-  readonly #lane: Lane
-  readonly #channel: RpcChannel
-  readonly #sentAtMs: number
+  readonly #env: Env
+  readonly #request: SentRequest
   readonly #targetMs: number
   readonly #ahead: number
-  /** Set for a request that may wait for a lock. That wait is no sign of load, and must not keep other calls from the store. */
-  readonly #leaveEarly: (() => void) | undefined
+  #timer: Timer | undefined
   #heldMs = 0
+  #hasPlace = true
 
-  constructor(lane: Lane, channel: RpcChannel, sentAtMs: number, limitMs: number, waitsForLock: boolean) {
-    this.#lane = lane
-    this.#channel = channel
-    this.#sentAtMs = sentAtMs
-    this.#targetMs = lane.targetMsOf(limitMs)
-    this.#ahead = ++lane.inFlight
-    if (this.#ahead <= lane.size.least + 1) lane.movedAtMs = sentAtMs
-    else if (sentAtMs - lane.movedAtMs > 2 * this.#targetMs && !this.#hasSentBulkSince(lane.movedAtMs))
-      lane.size.hold(this.#ahead)
-    this.#leaveEarly = waitsForLock ? lane.leaveWithin(2 * this.#targetMs) : undefined
+  constructor(env: Env, request: SentRequest) {
+    const { window, lane, channel, sentAtMs } = request
+    this.#env = env
+    this.#request = request
+    this.#targetMs = lane.targetMsOf(request.limitMs)
+    lane.enter(request.rank, request.bytes, sentAtMs)
+    this.#ahead = lane.inFlight
+    // A wait for a lock must not keep other calls from the store, least of all those of the lock's holder.
+    if (request.waitsForLock)
+      this.#freeAfter(lane.size.isNarrowed ? Math.max(lockPlaceMsMin, 2 * lane.size.responseMs) : 2 * this.#targetMs)
+    else if (request.writes && lane.stallAfter(2 * this.#targetMs + (channel.rttMs ?? 0), sentAtMs))
+      window.onSlow(lane, 'write', sentAtMs)
   }
 
   observe(result: CallResult<RpcName>, nowMs: number): void {
-    const lane = this.#lane
-    if (result.answered) lane.movedAtMs = nowMs
-    const isSuccess = result.answered && result.result.ok
-    if (isSuccess) lane.retries.addSuccess()
-    else if (!result.answered) {
-      // A store that is unreachable or hung is not overloaded.
-      if (result.failure.kind !== 'Timeout' || this.#channel.isSilent === true) return
-    } else if (!result.result.ok) {
-      const { error } = result.result
-      if (isOverload(error)) {
-        lane.size.cut(nowMs, lane.inFlight)
-        this.#heldMs = Math.min(Math.max(refusedPlaceMs.least, error.backoffMs), refusedPlaceMs.most)
-      } else if (error.kind !== 'DeadlineExceeded') return
+    const { window, lane, channel, writes, waitsForLock, sentAtMs } = this.#request
+    const error = result.answered && !result.result.ok ? result.result.error : undefined
+    if (result.answered) lane.onResponse(nowMs)
+    // A store that is unreachable or hung is not overloaded.
+    else if (result.failure.kind !== 'Timeout' || channel.isSilent === true) return
+    if (error !== undefined && isOverload(error)) {
+      lane.size.cut(nowMs, lane.inFlight)
+      window.onRefusal(lane, error.reason, nowMs)
+      this.#heldMs = Math.min(Math.max(refusedPlaceMs.least, error.estimatedWaitMs), refusedPlaceMs.most)
+      return
     }
-    const tookMs = nowMs - this.#sentAtMs
-    if (this.#leaveEarly !== undefined || (tookMs > this.#targetMs && this.#hasSentBulkSince(this.#sentAtMs))) return
-    lane.size.observe(nowMs, this.#ahead, tookMs, this.#targetMs, !isSuccess)
-  }
-
-  /** Such a delay is the link's. Small requests overtake large ones there, but in a narrow window they would wait for them. */
-  #hasSentBulkSince(atMs: number): boolean {
-    return (this.#channel.bulkAtMs ?? -Infinity) > atMs
+    if (error !== undefined && error.kind !== 'DeadlineExceeded') return
+    const report = result.answered ? result.queued : undefined
+    const cause = report?.cause ?? (writes ? 'write' : 'read')
+    if (waitsForLock && cause !== 'admission') return
+    const tookMs = nowMs - sentAtMs
+    // Servers before 0.7.0 make no report.
+    const serverMs = report?.ms ?? Math.max(0, tookMs - (channel.rttMs ?? 0))
+    const hasBase = cause !== 'admission' && result.answered && error === undefined
+    if (serverMs > this.#targetMs / 2) window.onSlow(lane, cause, nowMs)
+    lane.size.observe(nowMs, { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs })
   }
 
   leave(): void {
-    if (this.#leaveEarly !== undefined) {
-      if (this.#heldMs === 0) this.#leaveEarly()
-    } else if (this.#heldMs > 0) this.#lane.leaveWithin(this.#heldMs)
-    else this.#lane.leave()
+    this.#timer?.cancel()
+    if (!this.#hasPlace) this.#request.lane.drain()
+    else if (this.#heldMs > 0) this.#freeAfter(this.#heldMs)
+    else this.#free()
+  }
+
+  #freeAfter(ms: number): void {
+    const free = (): void => {
+      this.#free()
+    }
+    this.#timer = this.#env.setTimer(ms, free, true)
+  }
+
+  #free(): void {
+    const { lane, rank, bytes } = this.#request
+    this.#hasPlace = false
+    lane.leave(rank, bytes)
   }
 }

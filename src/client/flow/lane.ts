@@ -1,47 +1,62 @@
-import type { Env } from '../../common/env.js'
-import { CallQueue } from './call-queue.js'
-import type { QueuedCall, QueueEntry } from './call-queue.js'
-import { Rank } from '../progress.js'
-import { RetryBudget } from './retry-budget.js'
-import { WindowSize } from './window-size.js'
-
-/** A response should take at most this share of its call's time limit, which leaves time for the other steps of a transaction. */
-const targetShare = 0.1
-const targetMsMin = 25
-/** The time that a call must have left to be sent is at most this share of its limit, so that a pause of the store fails no call. */
-const reserveShareMax = 0.25
-/** The same for a prewrite. One that gets no response leaves its transaction undetermined, which is worse than a failure. */
-const commitReserveShareMax = 0.4
-/** For how long after a call was too late the lane sheds load, and for how much of that time it keeps its queue short. */
-const shedding = { ms: 10_000, strictMs: 5_000 }
-/** While it sheds, the share of its time that a new call may expect to wait, strictly and later, and may have waited when it is sent. */
-const waitShares = { strict: 0.25, lenient: 1 / 3, most: 0.4 }
-const rateSpanMs = 2_000
-
 /**
  * The window and the queue for one kind of work at one store. Refusing a request costs a store almost as much as serving it, so the
  * excess of an overload has to stay in the client.
  *
- * A queued call normally waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause
- * look like an overload at first. Only a call that was too late proves one. The lane then sheds load: it refuses a new call at once if
- * the queue would take a quarter of its time, so that the admitted calls have time to finish. After some seconds it allows a third, and
- * only a refusal at that length prolongs the shedding. A closed loop, whose queue does not grow, therefore stops failing.
+ * A queued call waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause look
+ * like an overload at first. Only a call that was too late proves one. Until the window is mostly unused, the lane then *sheds* load: it
+ * refuses a new call at once if the queue would leave it too little time.
  */
+import type { Env } from '../../common/env.js'
+import { CallQueue } from './call-queue.js'
+import type { QueuedCall, QueueEntry } from './call-queue.js'
+import { Rank } from '../progress.js'
+import { WindowSize } from './window-size.js'
+
+/** A request should queue at the store for at most this share of its call's time limit, which leaves time for further steps. */
+const targetShare = 0.1
+const targetMsMin = 25
+/** By rank: the share of the window that it may use even if the other ranks have filled it. So no rank stops another. */
+const reservedShares = [1 / 64, 1 / 16, 1 / 8, 1 / 2, Infinity] as const
+const queuedRanks = [Rank.continuing, Rank.high, Rank.normal, Rank.low] as const
+/** The bound on the bytes of large requests in flight. It is below a channel's own limit, which would refuse small requests too. */
+const bytesMax = 20 << 20
+/** The estimates of the time that a call needs are at most these shares of its limit, so that a pause of the store fails no call. */
+const neededSharesMax = { response: 1 / 6, laterSteps: 0.6 }
+/** A store's speed varies. Calls that a forecast admits with less of their limit to spare often time out after they were sent. */
+const forecastErrorShare = 0.3
+/** Shedding also ends when no call has failed for this long. */
+const sheddingMs = 3_000
+/** How often a lane that sheds measures its window's base again. A false base would keep a long queue at the store. */
+const baseKeptMs = 10_000
+/** The time over which the rates of the queue and the duration of later steps are remembered. */
+const memoryMs = { rates: 2_000, laterSteps: 8_000 }
+
+interface Shedding {
+  /** The time limit of the calls that were too late. Calls with a much longer one are not shed. */
+  limitMs: number
+  failedAtMs: number
+  baseDroppedAtMs: number
+}
+
 export class Lane {
   readonly size: WindowSize
-  readonly retries = new RetryBudget()
   inFlight = 0
-  /** When the store last responded to a watched request, or when the lane began to watch. */
-  movedAtMs = 0
   readonly #env: Env
   readonly #targetMsMax: number
   readonly #queue = new CallQueue()
-  /** When a call was last too late, and its time limit. Calls with a much longer limit are not shed. */
-  #provenAtMs = -Infinity
-  #provenLimitMs = 0
-  /** For each rank, the calls that were sent recently. The counts decay over `rateSpanMs`. */
-  readonly #sent = Object.values(Rank).map(() => 0)
-  #sentAtMs = 0
+  readonly #inFlightOf = reservedShares.map(() => 0)
+  #bytes = 0
+  /** When the store last responded, or had too few requests for its silence to matter. */
+  #movedAtMs = 0
+  /** Set while the store is silent: the requests that were in flight when that was noticed. */
+  #stalledAt: number | undefined
+  #shedding: Shedding | undefined
+  /** For each rank, the calls that have left the queue for the store in `#sentSpanMs`. Both decay. */
+  readonly #sent = reservedShares.map(() => 0)
+  #sentSpanMs = 0
+  /** The longest time between the first request of a call and its last. */
+  #laterStepsMs = 0
+  #decayedAtMs = 0
   #isDraining = false
 
   constructor(env: Env, inFlightMax: number, targetMsMax: number) {
@@ -50,110 +65,158 @@ export class Lane {
     this.size = new WindowSize(inFlightMax, env.knobs)
   }
 
-  get isFull(): boolean {
-    return this.inFlight >= this.size.limit
-  }
-
-  /** Whether the response time of a request that is sent now could change the window. */
-  get isWatching(): boolean {
-    return this.inFlight >= this.size.least || this.size.isNarrowed
+  /** Whether the store's load, or its silence, limits the requests. */
+  get isLimited(): boolean {
+    return this.size.isNarrowed || this.#stalledAt !== undefined
   }
 
   targetMsOf(limitMs: number): number {
-    return Math.max(targetMsMin, Math.min(this.#targetMsMax, targetShare * limitMs))
+    // Calls of many steps pass the store's queue many times.
+    const spentMs =
+      this.#shedding === undefined ? 0 : Math.min(this.#laterStepsMs, neededSharesMax.laterSteps * limitMs)
+    return Math.max(targetMsMin, Math.min(this.#targetMsMax, targetShare * (limitMs - spentMs)))
   }
+
+  sheds(limitMs: number, nowMs: number): boolean {
+    const shedding = this.#shedding
+    return shedding !== undefined && nowMs - shedding.failedAtMs < sheddingMs && limitMs <= 2 * shedding.limitMs
+  }
+
+  /** Whether a call may be sent now. It does not overtake the queued calls of its rank. */
+  admits(rank: Rank): boolean {
+    return this.#hasPlace(rank) && (this.#isDraining || this.#queue.lengthOf(rank) === 0)
+  }
+
+  #hasPlace(rank: Rank): boolean {
+    const limit = Math.min(this.size.limit, this.#stalledAt ?? Infinity)
+    const own = this.#inFlightOf[rank]!
+    if (this.#bytes >= bytesMax) return own === 0
+    return this.inFlight < limit || own < reservedShares[rank] * limit
+  }
+
+  // ---- requests in flight
+
+  enter(rank: Rank, bytes: number, nowMs: number): void {
+    this.inFlight++
+    this.#inFlightOf[rank] = this.#inFlightOf[rank]! + 1
+    this.#bytes += bytes
+    if (this.inFlight <= this.size.least) this.#movedAtMs = nowMs
+    this.size.onSend(nowMs, this.inFlight >= this.size.limit || this.#queue.size > 0)
+  }
+
+  /**
+   * Stops the window at its present use if the store has not responded for too long, until it does. More writes would only add to its
+   * backlog, with an unknown outcome each. @returns whether it has
+   */
+  stallAfter(silentMs: number, nowMs: number): boolean {
+    if (nowMs - this.#movedAtMs <= silentMs + this.size.baseMs) return false
+    this.#stalledAt ??= this.inFlight
+    return true
+  }
+
+  onResponse(nowMs: number): void {
+    this.#movedAtMs = nowMs
+    this.#stalledAt = undefined
+  }
+
+  leave(rank: Rank, bytes: number): void {
+    this.inFlight--
+    this.#inFlightOf[rank] = this.#inFlightOf[rank]! - 1
+    this.#bytes -= bytes
+    this.drain()
+    if (this.#queue.size === 0 && this.inFlight < this.size.limit / 4) this.#shedding = undefined
+  }
+
+  /** Records that a call sends a request this long after its first, under the same deadline. */
+  onLaterStep(afterMs: number, nowMs: number): void {
+    this.#decay(nowMs)
+    this.#laterStepsMs = Math.max(this.#laterStepsMs, afterMs)
+  }
+
+  // ---- the queue
 
   /** @returns undefined if the call is refused */
   enqueue(call: QueuedCall): QueueEntry | undefined {
     const nowMs = this.#env.clock.monotonicMs()
-    const length = this.#queue.lengthOf(call.rank)
-    if (call.rank <= Rank.admitted && length >= this.size.least && this.#sheds(call, nowMs)) {
-      this.#decay(nowMs)
-      const waitShare = (length * rateSpanMs) / Math.max(1, this.#sent[call.rank]!) / (call.deadlineMs - nowMs)
-      const isStrict = nowMs - this.#provenAtMs < shedding.strictMs
-      if (waitShare > waitShares.lenient && !isStrict) this.#prove(call, nowMs)
-      if (waitShare > (isStrict ? waitShares.strict : waitShares.lenient)) return undefined
+    this.#decay(nowMs)
+    if (this.#queue.size === 0 && !this.sheds(0, nowMs)) {
+      this.#sent.fill(0)
+      this.#sentSpanMs = 0
     }
-    return this.#queue.push(call, nowMs)
+    const length = this.#queue.lengthOf(call.rank)
+    if (call.stage !== 'later' && length >= this.size.least && this.sheds(call.limitMs, nowMs)) {
+      const waitMs = (length * this.#sentSpanMs) / Math.max(1, this.#sent[call.rank]!)
+      const neededMs = this.#responseMs(call) + Math.max(this.#neededMs(call, nowMs), forecastErrorShare * call.limitMs)
+      if (nowMs + waitMs + neededMs > call.deadlineMs) {
+        this.#shedding!.failedAtMs = nowMs
+        return undefined
+      }
+    }
+    return this.#queue.push(call)
   }
 
   /** Removes a call that has ended while it was queued. */
   withdraw(entry: QueueEntry, hasExpired: boolean): void {
     this.#queue.remove(entry)
-    if (hasExpired && this.size.isNarrowed) this.#prove(entry.call, this.#env.clock.monotonicMs())
+    if (hasExpired && this.isLimited) this.#onTooLate(entry.call, this.#env.clock.monotonicMs())
   }
 
-  /** Counts a call that is sent while the window is narrowed. */
-  countSent(rank: Rank, nowMs: number): void {
-    this.#decay(nowMs)
-    this.#sent[rank] = this.#sent[rank]! + 1
-  }
-
-  /** Frees a place after `ms`, or earlier when the returned function is called. */
-  leaveWithin(ms: number): () => void {
-    let hasLeft = false
-    const leave = (): void => {
-      if (hasLeft) return
-      hasLeft = true
-      timer.cancel()
-      this.leave()
-    }
-    const timer = this.#env.setTimer(ms, leave, true)
-    return leave
-  }
-
-  leave(): void {
-    this.inFlight--
-    if (this.#queue.size === 0) return
-    this.size.hasWaiting = true
-    if (!this.#isDraining) this.#drain()
-  }
-
-  #drain(): void {
+  /** Gives the free places to queued calls. */
+  drain(): void {
+    if (this.#queue.size === 0 || this.#isDraining) return
     const nowMs = this.#env.clock.monotonicMs()
+    this.#decay(nowMs)
     this.#isDraining = true
     try {
-      while (!this.isFull) {
-        const entry = this.#queue.first
-        if (entry === undefined) return
+      for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
+        const { call } = entry
+        const isInTime = nowMs + this.#neededMs(call, nowMs) <= call.deadlineMs
         this.#queue.remove(entry)
-        entry.call.resume(!this.size.isNarrowed || this.#isInTime(entry, nowMs))
+        if (isInTime) this.#sent[call.rank] = this.#sent[call.rank]! + 1
+        else this.#onTooLate(call, nowMs)
+        call.resume(isInTime)
       }
     } finally {
       this.#isDraining = false
     }
   }
 
-  #isInTime({ call, sinceMs }: QueueEntry, nowMs: number): boolean {
-    const leftMs = call.deadlineMs - nowMs
-    const shareMax = call.rank === Rank.committing ? commitReserveShareMax : reserveShareMax
-    if (leftMs < Math.min(call.steps * this.size.responseMs, shareMax * call.limitMs)) {
-      this.#prove(call, nowMs)
-      return false
+  #next(): QueueEntry | undefined {
+    for (const rank of queuedRanks) {
+      const entry = this.#queue.firstOf(rank)
+      if (entry !== undefined && this.#hasPlace(rank)) return entry
     }
-    // When shedding begins, the queue is far too long, and each of its calls would start at the last moment.
-    return (
-      call.rank > Rank.new ||
-      nowMs - sinceMs < waitShares.most * (call.deadlineMs - sinceMs) ||
-      !this.#sheds(call, nowMs)
-    )
+    return undefined
   }
 
-  #sheds({ limitMs }: QueuedCall, nowMs: number): boolean {
-    return nowMs - this.#provenAtMs < shedding.ms && limitMs <= 2 * this.#provenLimitMs && this.size.isNarrowed
+  #responseMs({ limitMs }: QueuedCall): number {
+    return Math.min(this.size.responseMs, neededSharesMax.response * limitMs)
   }
 
-  #prove({ limitMs }: QueuedCall, nowMs: number): void {
-    // A call with a short limit must not prolong the shedding of those with a long one.
-    if (nowMs - this.#provenAtMs < shedding.ms && 2 * limitMs < this.#provenLimitMs) return
-    this.#provenAtMs = nowMs
-    this.#provenLimitMs = limitMs
+  /** The time that a call must have left when it is sent. A write has a margin, because a late response leaves its outcome unknown. */
+  #neededMs(call: QueuedCall, nowMs: number): number {
+    const responseMs = this.#responseMs(call)
+    if (call.stage !== 'first' || !this.sheds(call.limitMs, nowMs)) return call.writes ? 1.5 * responseMs : responseMs
+    return 1.5 * responseMs + Math.min(this.#laterStepsMs, neededSharesMax.laterSteps * call.limitMs)
+  }
+
+  #onTooLate({ limitMs }: QueuedCall, nowMs: number): void {
+    if (!this.sheds(0, nowMs)) this.#shedding = { limitMs, failedAtMs: nowMs, baseDroppedAtMs: nowMs - baseKeptMs }
+    const shedding = this.#shedding!
+    shedding.limitMs = Math.max(shedding.limitMs, limitMs)
+    shedding.failedAtMs = nowMs
+    if (nowMs - shedding.baseDroppedAtMs < baseKeptMs) return
+    shedding.baseDroppedAtMs = nowMs
+    this.size.baseMs = 0
   }
 
   #decay(nowMs: number): void {
-    if (nowMs - this.#sentAtMs < rateSpanMs / 50) return
-    const kept = Math.exp((this.#sentAtMs - nowMs) / rateSpanMs)
-    this.#sentAtMs = nowMs
+    const passedMs = nowMs - this.#decayedAtMs
+    if (passedMs < memoryMs.rates / 50) return
+    const kept = Math.exp(-passedMs / memoryMs.rates)
+    this.#decayedAtMs = nowMs
+    this.#sentSpanMs = this.#sentSpanMs * kept + memoryMs.rates * (1 - kept)
+    this.#laterStepsMs *= Math.exp(-passedMs / memoryMs.laterSteps)
     for (const [rank, count] of this.#sent.entries()) this.#sent[rank] = count * kept
   }
 }

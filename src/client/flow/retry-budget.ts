@@ -3,8 +3,8 @@ const perSuccess = 0.1
 const perMs = 0.01
 
 /**
- * The quick retries of requests that a store has refused for overload: one for every ten successes, and ten a second. Without a budget,
- * retries would multiply the load exactly when the store can least take it.
+ * The quick retries of requests that PD has refused for overload: one for every ten successes, and ten a second. Without a budget,
+ * retries would multiply the load exactly when PD can least take it.
  */
 export class RetryBudget {
   #saved = savedMax

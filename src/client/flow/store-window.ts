@@ -1,11 +1,26 @@
 import type { Env } from '../../common/env.js'
 import { transportLimits } from '../../transport/limits.js'
-import type { RpcName } from '../../wire/messages.js'
-import type { Priority } from '../../common/flow/priority.js'
+import { smallBytesMax } from '../../transport/segments/segment-sender.js'
+import type { WaitCause } from '../../wire/queue-report.js'
+import type { rowOf } from '../../wire/requests.js'
 import { withoutFrames } from '../caller-stack.js'
-import { OverloadedError } from '../errors.js'
+import { givenMsOf, OverloadedError } from '../errors.js'
+import type { TimeLimit } from '../errors.js'
 import { Fifo } from './fifo.js'
 import { Lane } from './lane.js'
+import type { Progress } from '../progress.js'
+
+/** The settings of a call that choose its lane. */
+export interface LaneChoice extends TimeLimit {
+  /** Shared by the requests of one transaction, scan or batch. */
+  readonly progress?: Progress | undefined
+  /** The size of a large write's values. See `withBytes`. */
+  readonly bytes?: number | undefined
+}
+
+/** Marks a write as large, if it is. On a slow link, small requests overtake those above this size. */
+export const withBytes = <Settings extends LaneChoice>(settings: Settings, bytes: number): Settings =>
+  bytes > smallBytesMax ? { ...settings, bytes } : settings
 
 /** The limit of requests in flight is just below a channel's own limit, which leaves room for pings. */
 const inFlightMax = transportLimits.requestsInFlightMax - 384
@@ -13,24 +28,35 @@ const inFlightMax = transportLimits.requestsInFlightMax - 384
 const requestTargetMsMax = 500
 /** In a flood of failures, only one in this time gets a stack. The client would otherwise have no time left for the responses. */
 const stackEveryMs = 100
+/** For how long a slow response or a refusal describes the store. */
+const recentMs = 1_000
 
 /**
  * Limits the requests in flight to one store. Further calls wait in order, each until its own deadline. If they retried with a
  * back-off instead, the retries of a large burst would keep the event loop from reading the responses.
  *
- * Reads and writes first pass a lane, whose window adapts to the store's load. Push-down queries have their own, because they queue
- * for the store's workers and may take seconds, which must not hold up a get.
+ * Reads and writes first pass a lane, whose window adapts to the store's load. They share one, because they share the store's event
+ * loop. Work that waits for something else must not hold up a get, so push-down queries and large writes have lanes of their own, and
+ * reads change to another while only writes are slow.
  */
 export class StoreWindow {
   readonly #waiting = new Fifo<() => void>()
   readonly #requests: Lane
   readonly #queries: Lane
+  readonly #largeWrites: Lane
+  readonly #reads: Lane
+  /** When a request last waited long for anything but a write, and whether only writes have been slow for a while since. */
+  #readsSlowAtMs = -Infinity
+  #areOnlyWritesSlow = false
+  #refusal: { readonly reason: string; readonly atMs: number } | undefined
   #inFlight = 0
   #stackAtMs = -Infinity
 
   constructor(env: Env) {
     this.#requests = new Lane(env, inFlightMax, requestTargetMsMax)
     this.#queries = new Lane(env, inFlightMax, Infinity)
+    this.#largeWrites = new Lane(env, inFlightMax, Infinity)
+    this.#reads = new Lane(env, inFlightMax, requestTargetMsMax)
   }
 
   get inFlight(): number {
@@ -40,10 +66,31 @@ export class StoreWindow {
     return this.#inFlight >= inFlightMax
   }
 
-  /** @returns undefined for watches, bulk work and an operator's commands, whose response time says nothing about the load */
-  laneOf(name: RpcName, priority: Priority): Lane | undefined {
-    if (priority === 'exempt' || priority === 'background') return undefined
-    return name === 'Query' ? this.#queries : this.#requests
+  /** @returns undefined for watches, heartbeats, bulk work and an operator's commands, which no window limits */
+  laneOf(row: ReturnType<typeof rowOf>, call: LaneChoice, nowMs: number): Lane | undefined {
+    if (row.priority === 'exempt' || row.priority === 'background' || row.isKeepAlive === true) return undefined
+    if (row.usesWorkers === true) return this.#queries
+    if (row.writes) return call.bytes === undefined ? this.#requests : this.#largeWrites
+    if (!this.#areOnlyWritesSlow) return this.#requests
+    // A transaction's reads are wasted if its writes then fail.
+    return call.progress !== undefined && this.#requests.sheds(givenMsOf(call), nowMs) ? this.#requests : this.#reads
+  }
+
+  /** Records what a slow request has waited for. */
+  onSlow(lane: Lane, cause: WaitCause, nowMs: number): void {
+    if (lane !== this.#requests && lane !== this.#reads) return
+    if (cause !== 'write') this.#readsSlowAtMs = nowMs
+    this.#areOnlyWritesSlow = nowMs - this.#readsSlowAtMs > recentMs
+  }
+
+  onRefusal(lane: Lane, reason: string, nowMs: number): void {
+    this.#refusal = { reason, atMs: nowMs }
+    this.onSlow(lane, 'admission', nowMs)
+  }
+
+  /** Why the store has refused a request for overload, if it has just done so. */
+  refusalAt(nowMs: number): string | undefined {
+    return this.#refusal !== undefined && nowMs - this.#refusal.atMs < recentMs ? this.#refusal.reason : undefined
   }
 
   overloadedError(nowMs: number, ...fields: ConstructorParameters<typeof OverloadedError>): OverloadedError {

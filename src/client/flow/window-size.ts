@@ -1,147 +1,177 @@
+/**
+ * How many requests a client may have in flight to one server, so that they queue there for about a target time. It does no I/O.
+ *
+ * A request that had `ahead` requests in flight with it and took `tookMs` shows a rate of ahead ÷ tookMs. By Little's law, the window
+ * that meets the target is that rate times the response time with the target in place of the time queued. Distance therefore widens the
+ * window. Each round moves the limit towards that figure, as FAST TCP does. It adds twice the square root, so that clients that share a
+ * server converge on equal windows.
+ *
+ * The server reports the time queued. A wait for admission is all queue. The time of a request that has begun also has a *base* that
+ * sending less does not shorten, such as a slow disk or the way to the other replicas, and only the rest counts.
+ */
 import { knob, knobValue } from '../../common/knobs.js'
 import type { Knobs } from '../../common/knobs.js'
 
 /** The smallest window. Fewer requests than this are too few to be the cause of a queue. */
 const leastKnob = knob('client.window.least', { usual: 8, least: 2 })
 const roundMs = 100
-/** A round that no response has ended for this long describes the past, and is dropped. */
-const staleRoundMs = 5_000
 /** A refusal leaves this share of the window, which then does not grow for `cutHoldsMs`. */
 const cutShare = 0.7
 const cutHoldsMs = 500
-/** How long a delay that the window could not shorten is tolerated before the window tries again. */
-const baseKeptMs = 10_000
-/** How often the smallest window tries twice its size while calls wait for it. */
-const probeEveryMs = 10_000
+/** A narrow window and a base are dropped when they have not been needed for this long, beyond a response time. */
+const unneededMs = 1_000
+
+/** What one request has shown. */
+export interface Sample {
+  /** The requests in flight when it was sent, including itself. */
+  readonly ahead: number
+  readonly tookMs: number
+  /** The part of `tookMs` that it spent in the server. */
+  readonly serverMs: number
+  /** Whether it had begun by then, so that `serverMs` includes the base. */
+  readonly hasBase: boolean
+  readonly targetMs: number
+}
 
 /**
- * How many requests a client may have in flight to one server, so that responses take about a target time.
+ *            late round               late with a base
+ *   open ───────────────► narrowed ◄──────────────────► testing
+ *     ▲                    │    ▲
+ *     └──── not needed ────┘    └──── cut ◄──── a refusal, in any state
  *
- * Delay is the signal, because it comes before any loss, and because servers of 0.5.0 give no other. A request that had `ahead` requests
- * in flight with it and took `tookMs` shows a rate of ahead ÷ tookMs, so by Little's law a window of that rate times the target would
- * have met the target. Each round moves the limit towards that figure, as FAST TCP does. It adds twice the square root, so that
- * clients that share a server converge on equal windows, and one that needs little is not squeezed by the delay of the others.
- *
- * Distance, a slow disk or clients without a window also cause delay, and sending less does not shorten that. If halving the requests
- * in flight, or going down to the smallest window, leaves the delay as it was, the window accepts that delay as its base for a while.
- * A stall of the server looks the same at first, and a false base would keep a long queue at an overloaded server. So the delay must
- * also stay for the requests that are sent afterwards.
- * A window that is already the smallest has nothing to compare with. If calls wait for it, it doubles for one response time, and the
- * way back down shows whether the delay is its own.
- *
- * The limit stays at `most` until responses are late, so a server below its capacity never sees the window.
+ * - `open`: the limit is `most`, so a server below its capacity never sees the window.
+ * - `narrowed`: the limit follows the time queued.
+ * - `testing`: like `narrowed`, but the delay may be a new base. It is one if it stays at half of the requests in flight. A pause of the
+ *   server looks the same at first, so it must also stay for the requests that are sent after `halvedAtMs`.
+ * - `cut`: the server has refused a request, and the limit does not grow.
  */
+type State =
+  | { readonly status: 'open' | 'narrowed' }
+  | { readonly status: 'testing'; readonly ahead: number; readonly slowMs: number; halvedAtMs: number | undefined }
+  | { readonly status: 'cut'; readonly atMs: number }
+
+/** Sums over the samples of a round. Slow samples are those that have a base and exceed their target. */
+class Round {
+  count = 0
+  ahead = 0
+  tookMs = 0
+  queuedMs = 0
+  lateness = 0
+  slowCount = 0
+  slowMs = 0
+
+  constructor(readonly atMs: number) {}
+}
+
 export class WindowSize {
   readonly least: number
   readonly #most: number
   limit: number
-  /** The mean response time of the last round. */
+  /** The response time to expect, while the window is narrowed. */
   responseMs = 0
-  /** Set by the owner when a call waits for a place. Each round clears it. */
-  hasWaiting = false
-  #baseMs = 0
-  #baseAtMs = -Infinity
-  #cutAtMs = -Infinity
-  #probedAtMs = -Infinity
-  #probeUntilMs = -Infinity
-  /** The late round that a smaller window has to improve on, and from when on a round that does not improve on it proves a base. */
-  #anchor: { readonly ahead: number; readonly responseMs: number; provesAtMs?: number } | undefined
-  readonly #round = { atMs: 0, count: 0, ahead: 0, tookMs: 0, lateness: 0, hasLoss: false }
+  baseMs = 0
+  #state: State = { status: 'open' }
+  #round: Round | undefined
+  /** When a request last queued, in the client or at the server, and when the last slow sample came. */
+  #neededAtMs = 0
+  #slowAtMs = 0
 
   constructor(most: number, knobs: Knobs | undefined) {
     this.least = knobValue(leastKnob, knobs)
     this.limit = this.#most = most
   }
 
-  /** The server has been late or has refused a request, and the window has not grown back since. */
-  get isNarrowed(): boolean {
-    return this.limit < this.#most
+  get status(): State['status'] {
+    return this.#state.status
   }
 
-  /** @param isLoss  the request was refused or got no response */
-  observe(nowMs: number, ahead: number, tookMs: number, targetMs: number, isLoss: boolean): void {
-    const round = this.#round
-    if (round.count > 0 && (nowMs - round.atMs >= roundMs || round.count >= this.limit)) this.#endRound(nowMs)
-    const lateness = tookMs / (targetMs + this.#baseMs)
-    if (round.count === 0) {
-      if (lateness <= 1 && !this.isNarrowed) return
-      round.atMs = nowMs
-    }
+  get isNarrowed(): boolean {
+    return this.#state.status !== 'open'
+  }
+
+  /** Call it before a request is sent. An earlier load must not limit the next burst. @param isFull  the request takes the last place */
+  onSend(nowMs: number, isFull: boolean): void {
+    if (isFull) this.#neededAtMs = nowMs
+    else if (nowMs - this.#neededAtMs > unneededMs + this.responseMs) this.#open()
+  }
+
+  observe(nowMs: number, sample: Sample): void {
+    const { ahead, tookMs, serverMs, hasBase, targetMs } = sample
+    const last = this.#round
+    if (last !== undefined && (nowMs - last.atMs >= roundMs || last.count >= this.limit)) this.#endRound(last, nowMs)
+    const isSlow = hasBase && serverMs > targetMs
+    if (nowMs - this.#slowAtMs > unneededMs + 2 * this.baseMs) this.baseMs = 0
+    if (isSlow) this.#slowAtMs = nowMs
+    if (isSlow && ahead === 1) this.baseMs = serverMs
+    const queuedMs = Math.min(tookMs, hasBase ? Math.max(0, serverMs - this.baseMs) : serverMs)
+    if (queuedMs > targetMs / 2) this.#neededAtMs = nowMs
+    if (this.#round === undefined && queuedMs <= targetMs && !this.isNarrowed) return
+    const round = (this.#round ??= new Round(nowMs))
     round.count++
     round.ahead += ahead
     round.tookMs += tookMs
-    round.lateness += lateness
-    round.hasLoss ||= isLoss
+    round.queuedMs += queuedMs
+    round.lateness += queuedMs / targetMs
+    if (!isSlow) return
+    round.slowCount++
+    round.slowMs += serverMs
   }
 
   /** The server has refused a request for overload. The refusals of one round count once. */
   cut(nowMs: number, inFlight: number): void {
-    if (nowMs - this.#cutAtMs < roundMs) return
-    this.#cutAtMs = nowMs
-    this.#probeUntilMs = -Infinity
+    if (this.#state.status === 'cut' && nowMs - this.#state.atMs < roundMs) return
+    this.#state = { status: 'cut', atMs: nowMs }
+    this.#neededAtMs = nowMs
     this.limit = Math.max(this.least, Math.floor(cutShare * Math.min(this.limit, inFlight)))
   }
 
-  /** The server has sent no response for a long time. More requests would only add to its backlog, with an unknown outcome each. */
-  hold(inFlight: number): void {
-    this.limit = Math.max(this.least, Math.min(this.limit, inFlight))
+  #open(): void {
+    this.#round = undefined
+    if (!this.isNarrowed) return
+    this.#state = { status: 'open' }
+    this.limit = this.#most
+    this.responseMs = 0
   }
 
-  #endRound(nowMs: number): void {
-    const round = this.#round
-    if (nowMs - round.atMs < staleRoundMs) {
-      const [ahead, lateness] = [round.ahead / round.count, round.lateness / round.count]
-      this.responseMs = round.tookMs / round.count
-      const next = this.#nextLimit(ahead, lateness)
-      const most = nowMs - this.#cutAtMs < cutHoldsMs ? this.limit : this.#most
-      this.limit = Math.max(this.least, Math.min(most, Math.ceil(next)))
-      const isLate = lateness > 1 && !round.hasLoss
-      this.#reviewBase(nowMs, ahead, isLate)
-      if (isLate) this.#probe(nowMs)
-    }
-    round.count = round.ahead = round.tookMs = round.lateness = 0
-    round.hasLoss = this.hasWaiting = false
+  #endRound(round: Round, nowMs: number): void {
+    this.#round = undefined
+    const isLate = round.lateness > round.count
+    if (!isLate && !this.isNarrowed) return
+    const isHeld = this.#state.status === 'cut' && nowMs - this.#state.atMs < cutHoldsMs
+    const ahead = round.ahead / round.count
+    this.limit = Math.max(this.least, Math.min(isHeld ? this.limit : this.#most, Math.ceil(this.#nextLimit(round))))
+    // After a burst, the next request has fewer ahead of it than these had.
+    this.responseMs = (round.tookMs - round.queuedMs * Math.max(0, 1 - this.limit / ahead)) / round.count
+    if (isHeld) return
+    const slowMs = round.slowCount === 0 ? this.baseMs : round.slowMs / round.slowCount
+    this.baseMs = Math.min(this.baseMs, slowMs)
+    if (isLate && round.slowMs > round.queuedMs / 2) this.#testBase(nowMs, ahead, slowMs)
+    else this.#state = { status: 'narrowed' }
   }
 
-  #nextLimit(ahead: number, lateness: number): number {
+  #nextLimit(round: Round): number {
     const { limit } = this
-    const fit = ahead / Math.max(lateness, 1e-3)
-    const wanted = fit + 2 * Math.sqrt(fit)
-    if (!this.isNarrowed) return lateness > 1 ? wanted : limit
-    const halfway = Math.min((limit + wanted) / 2, 2 * limit)
+    const ahead = round.ahead / round.count
+    const lateness = round.lateness / round.count
     // Few requests in flight say little about how many the server could take, so timely responses never narrow the window.
-    return lateness > 1 ? halfway : Math.max(halfway, lateness < 0.5 ? 1.25 * limit : limit)
+    if (lateness < 0.25) return Math.max(limit, Math.min(2 * limit, 4 * ahead))
+    const fit = (ahead * (round.tookMs - round.queuedMs + round.queuedMs / lateness)) / round.tookMs
+    const wanted = fit + 2 * Math.sqrt(fit)
+    if (!this.isNarrowed) return wanted
+    return Math.max(Math.min((limit + wanted) / 2, 2 * limit), lateness > 1 ? 0 : limit)
   }
 
-  #reviewBase(nowMs: number, ahead: number, isLate: boolean): void {
-    const { responseMs } = this
-    const anchor = this.#anchor
-    this.#baseMs = nowMs - this.#baseAtMs > baseKeptMs ? 0 : Math.min(this.#baseMs, responseMs)
-    if (!isLate) this.#anchor = undefined
-    else if (anchor === undefined || ahead > anchor.ahead || responseMs < 0.75 * anchor.responseMs)
-      this.#anchor = { ahead, responseMs }
-    else if (ahead <= anchor.ahead / 2 || (ahead <= this.least && anchor.ahead > this.least)) {
-      // A delay that is the window's own falls in proportion. Half of that fall is enough to blame the window.
-      if (responseMs < (anchor.responseMs * (1 + ahead / anchor.ahead)) / 2) {
-        this.#anchor = { ahead, responseMs }
-        return
-      }
-      const isRenewal = nowMs - this.#baseAtMs < 2 * baseKeptMs
-      anchor.provesAtMs ??= isRenewal ? nowMs : nowMs + responseMs
-      if (nowMs < anchor.provesAtMs) return
-      this.#baseMs = responseMs
-      this.#baseAtMs = nowMs
-      this.#anchor = undefined
-      this.limit = Math.max(this.limit, Math.ceil(anchor.ahead))
+  #testBase(nowMs: number, ahead: number, slowMs: number): void {
+    const test = this.#state
+    if (test.status !== 'testing' || ahead > test.ahead || slowMs < 0.75 * test.slowMs) {
+      this.#state = { status: 'testing', ahead, slowMs, halvedAtMs: undefined }
+      return
     }
-  }
-
-  #probe(nowMs: number): void {
-    const isStuck = this.limit === this.least && (this.#anchor?.ahead ?? Infinity) <= this.least && this.hasWaiting
-    if (isStuck && nowMs - Math.max(this.#probedAtMs, this.#cutAtMs) >= probeEveryMs) {
-      this.#probedAtMs = nowMs
-      this.#probeUntilMs = nowMs + this.responseMs
-    }
-    if (nowMs < this.#probeUntilMs) this.limit = Math.max(this.limit, Math.min(this.#most, 2 * this.least))
+    if (ahead > Math.max(this.least, test.ahead / 2)) return
+    test.halvedAtMs ??= nowMs
+    if (nowMs - slowMs < test.halvedAtMs) return
+    this.baseMs = slowMs
+    this.limit = Math.max(this.limit, Math.ceil(test.ahead))
+    this.#state = { status: 'narrowed' }
   }
 }

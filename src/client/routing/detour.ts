@@ -133,6 +133,9 @@ class TunnelChannel implements RpcChannel {
   get isConnected(): boolean {
     return this.#tunnel.isConnected
   }
+  get rttMs(): number {
+    return this.#tunnel.rttMs ?? 0
+  }
   breakOff(reason: string): void {
     this.#tunnel.breakOff?.(reason)
   }

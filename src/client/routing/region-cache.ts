@@ -113,11 +113,11 @@ export class Route {
   }
 
   /** The request context for a peer. It is cached for the next request with the same peer and timeout. */
-  context(peer: PeerRef, timeoutMs: number): RequestContext {
+  context(peer: PeerRef, timeoutMs: number, limitMs?: number): RequestContext {
     const kept = this.#context
-    if (kept !== undefined && kept.timeoutMs === timeoutMs && kept.peerId === peer.peerId) return kept
+    if (kept?.timeoutMs === timeoutMs && kept.limitMs === limitMs && kept.peerId === peer.peerId) return kept
     const { regionId, epoch } = this.region
-    const context = { regionId, epoch, peerId: peer.peerId, timeoutMs }
+    const context = { regionId, epoch, peerId: peer.peerId, timeoutMs, limitMs }
     if (peer === this.#leader) this.#context = context
     return context
   }

@@ -31,14 +31,14 @@ import {
   UndeterminedError,
   UnsupportedError,
 } from '../errors.js'
-import type { KarstError, TimeLimit } from '../errors.js'
+import type { KarstError } from '../errors.js'
 import type { QueueEntry } from '../flow/call-queue.js'
 import type { Counts } from '../counts.js'
 import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
 import type { Lane } from '../flow/lane.js'
 import type { LocalStores } from './local-stores.js'
-import { Rank } from '../progress.js'
-import type { FirstCall, Progress } from '../progress.js'
+import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
+import type { FirstCall } from '../progress.js'
 import type { Refusals } from '../refusals.js'
 import type { RegionCache, Route } from './region-cache.js'
 import { reactTo } from './region-errors.js'
@@ -46,6 +46,7 @@ import type { Reaction } from './region-errors.js'
 import type { RetryPauses } from '../flow/retry-pauses.js'
 import type { Place, RouteFinder } from './route-finder.js'
 import type { StorePool } from './store-pool.js'
+import type { LaneChoice } from '../flow/store-window.js'
 import type { ResponseTime } from '../flow/response-time.js'
 import type { RequestMessage, Tracing } from '../tracing.js'
 
@@ -58,7 +59,7 @@ export type CallKind = 'read' | 'write' | 'idempotentWrite'
 /** `local` is `nearest` for a timestamp so old that a replica needs neither its leader nor PD. */
 export type ReadSource = ReadFrom | 'local'
 
-export interface CallSettings extends TimeLimit {
+export interface CallSettings extends LaneChoice {
   readonly kind: CallKind
   /** The time limit for the whole call, including region lookups and retries. */
   readonly timeoutMs: number
@@ -75,8 +76,6 @@ export interface CallSettings extends TimeLimit {
   readonly priority?: Priority | undefined
   /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
   readonly responseTime?: ResponseTime | undefined
-  /** Shared by the requests of one transaction, scan or batch. */
-  readonly progress?: Progress | undefined
 }
 
 /** The settings for a further request of the same call. */
@@ -138,11 +137,10 @@ const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['k
 const slowReplicaMs = 500
 /** The most consecutive retries without a back-off. More would spin between stores that redirect to each other. */
 const hopsMax = 4
-/** The deadlines of requests that were made together differ by less than this. */
-const sameDeadlineMs = 10
-/** Once the retry budget is used up, a refused request waits at least this long, and only a patient call can afford that. */
-const unbudgetedRetryMs = 1_000
+/** After this many requests, a transaction's reads queue like new calls. Workers that share one would otherwise crowd those out. */
+const preferredReadsMax = 64
 const queueIsLong = 'too many calls are queued in the client'
+const refusalText = (storeId: StoreId, reason: string): string => `ServerIsBusy at store ${storeId}: ${reason}`
 
 /**
  * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
@@ -285,13 +283,14 @@ export class RegionCall<N extends RpcName> {
   }
 
   #send(channel: RpcChannel, route: Route, peer: PeerRef): void {
-    const { signal, waitMs, responseTime, progress } = this.#settings
+    const { responseTime, progress } = this.#settings
     if (progress?.first !== undefined && progress.first !== this.#asFirst)
       return this.#follow(progress.first, route, peer)
     const window = this.#parts.pool.window(peer.storeId)
-    const { priority } = rowOf(this.#name)
-    const lane = window.laneOf(this.#name, priority)
-    if (lane?.isFull === true && priority !== 'finishing') return this.#enqueue(lane, route, peer)
+    const nowMs = this.#nowMs
+    const lane = window.laneOf(rowOf(this.#name), this.#settings, nowMs)
+    const rank = this.#rankIn(lane, nowMs)
+    if (lane?.admits(rank) === false) return this.#enqueue(lane, rank, route, peer)
     if (window.isFull) {
       this.#obstacle = `too many requests to store ${peer.storeId} are in flight`
       this.#arm()
@@ -301,7 +300,7 @@ export class RegionCall<N extends RpcName> {
     }
     let timeoutMs = this.#settings.timeoutMs
     if (this.#timer !== undefined || this.#hops > 0) {
-      timeoutMs = Math.ceil(this.#deadlineMs - this.#parts.env.clock.monotonicMs())
+      timeoutMs = Math.ceil(this.#deadlineMs - nowMs)
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
     // Once the outcome is unknown, another attempt can only help.
@@ -314,11 +313,8 @@ export class RegionCall<N extends RpcName> {
     const attemptMs = Math.max(this.#attemptMs, window.inFlight * queuedRequestMs)
     let limitMs = timeoutMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
-    const context = route.context(peer, timeoutMs)
-    let extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
-    if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
-    const isNarrowed = lane?.size.isNarrowed === true
-    if (isNarrowed && progress?.stage === 'served') extras = { ...(extras ?? noExtras), continues: true }
+    const context = route.context(peer, timeoutMs, limitMs)
+    const extras = this.#extrasFor(lane, rank)
     const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
@@ -327,27 +323,32 @@ export class RegionCall<N extends RpcName> {
       Object.assign(this.#message, { regionId: route.region.regionId, storeId: peer.storeId })
     }
     this.#refusedBy = undefined
-    this.#isSentLate = isNarrowed && limitMs <= attemptMs && 2 * limitMs < this.#settings.timeoutMs
-    const waitsForLock = mayWaitForLock(this.#name, request)
-    const isWatched = lane !== undefined && (waitsForLock ? isNarrowed : lane.isWatching)
-    const sentAtMs = responseTime === undefined && !isWatched ? 0 : this.#nowMs
-    const flight = isWatched ? new Flight(lane, channel, sentAtMs, givenMsOf(this.#settings), waitsForLock) : undefined
-    const unwatched = isWatched || waitsForLock ? undefined : lane
-    if (unwatched !== undefined) unwatched.inFlight++
-    if (isNarrowed && priority !== 'finishing') lane.countSent(this.#rank, sentAtMs)
-    if (progress?.stage === 'new') progress.stage = 'admitted'
-    const dueAtMs = waitMs === undefined ? undefined : this.#parts.env.clock.monotonicMs() + timeoutMs
+    this.#isSentLate = lane?.isLimited === true && limitMs <= attemptMs && 2 * limitMs < givenMsOf(this.#settings)
+    const { signal, waitMs, bytes = 0 } = this.#settings
+    const flight =
+      lane &&
+      new Flight(this.#parts.env, {
+        window,
+        lane,
+        channel,
+        rank,
+        bytes,
+        writes: rowOf(this.#name).writes,
+        waitsForLock: mayWaitForLock(this.#name, request),
+        limitMs: givenMsOf(this.#settings),
+        sentAtMs: nowMs,
+      })
+    if (progress !== undefined) countRequest(progress, { atMs: nowMs, deadlineMs: this.#deadlineMs, lane })
+    const dueAtMs = waitMs === undefined ? undefined : nowMs + timeoutMs
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
     channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
       this.#isSent = false
-      if (responseTime !== undefined && result.answered && result.result.ok)
-        responseTime.observe(this.#parts.env.clock.monotonicMs() - sentAtMs)
+      if (result.answered && result.result.ok) responseTime?.observe(this.#nowMs - nowMs)
       if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
       flight?.observe(result, this.#nowMs)
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()
       flight?.leave()
-      unwatched?.leave()
     })
     window.enter()
     if (this.#asFirst !== undefined) this.#releaseFollowers(false)
@@ -357,35 +358,52 @@ export class RegionCall<N extends RpcName> {
     return this.#parts.env.clock.monotonicMs()
   }
 
-  get #rank(): Rank {
-    const { progress, priority, kind } = this.#settings
-    if (progress?.stage === 'served') return kind === 'read' ? Rank.served : Rank.committing
-    if (progress?.stage === 'admitted' || priority === 'high') return Rank.admitted
-    return priority === 'low' ? Rank.low : Rank.new
+  #extrasFor(lane: Lane | undefined, rank: Rank): RequestExtras | undefined {
+    let extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
+    if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
+    const mayQueue = lane !== undefined && (lane.isLimited || lane.inFlight >= lane.size.least)
+    const continues = mayQueue && rank === Rank.continuing && this.#settings.progress?.stage === 'served'
+    return continues ? { ...(extras ?? noExtras), continues } : extras
+  }
+
+  /**
+   * A later step goes first if the earlier ones have used its time, or if calls are failing. Otherwise it has a time limit of its own,
+   * and waits its turn: if it went first, a new call would have to wait for all steps of every transaction ahead of it.
+   */
+  #rankIn(lane: Lane | undefined, nowMs: number): Rank {
+    const { progress, priority = 'normal' } = this.#settings
+    const row = rowOf(this.#name)
+    if (row.priority === 'finishing') return Rank.finishing
+    if (progress === undefined || progress.stage === 'new') return Rank[priority]
+    if (!row.writes && progress.requests > preferredReadsMax) return Rank[priority]
+    const goesFirst =
+      sharesDeadline(progress, this.#deadlineMs) || lane?.sheds(givenMsOf(this.#settings), nowMs) === true
+    return goesFirst ? Rank.continuing : Rank[priority]
   }
 
   /** Waits for a place in the lane, or fails if the call could not be sent in time. */
-  #enqueue(lane: Lane, route: Route, peer: PeerRef): void {
+  #enqueue(lane: Lane, rank: Rank, route: Route, peer: PeerRef): void {
     const { progress, kind } = this.#settings
     const { storeId } = peer
     const isNew = progress?.stage === 'new'
     const resume = (isInTime: boolean): void => {
       this.#queued = undefined
-      if (isInTime) this.#resume(route, peer)
-      else this.#refuse(storeId)
+      if (!isInTime) return this.#refuse(storeId)
+      if (lane.isLimited) this.#refusedBy = storeId
+      this.#resume(route, peer)
     }
     const entry = lane.enqueue({
-      rank: this.#rank,
+      rank,
       limitMs: givenMsOf(this.#settings),
       deadlineMs: this.#deadlineMs,
-      // A write needs a margin, or its outcome would be unknown. More requests follow a first read.
-      steps: isNew ? 4 : kind === 'read' ? 1.25 : 2,
+      writes: kind !== 'read',
+      stage: progress === undefined ? 'only' : isNew ? 'first' : 'later',
       resume,
     })
     if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
     if (entry === undefined) return this.#refuse(storeId)
     this.#queued = { lane, entry, storeId }
-    this.#obstacle = `too many requests to store ${storeId} are in flight`
+    this.#obstacle = lane.isLimited ? queueIsLong : `too many requests to store ${storeId} are in flight`
     this.#arm()
   }
 
@@ -426,29 +444,12 @@ export class RegionCall<N extends RpcName> {
     else this.#attempt()
   }
 
-  /** Retries a request that a store has refused for overload, if the call has the time to wait its turn. */
-  #onOverload(storeId: StoreId, reason: string, backoffMs: number, waitMs: number): void {
-    const nowMs = this.#nowMs
-    const { priority } = rowOf(this.#name)
-    const lane = this.#parts.pool.window(storeId).laneOf(this.#name, priority)
-    lane?.size.cut(nowMs, lane.inFlight)
-    this.#refusedBy = storeId
-    const obstacle = `ServerIsBusy at store ${storeId}: ${reason}`
-    const leftMs = this.#deadlineMs - nowMs
-    // Giving up would leave locks behind, or an unknown outcome.
-    if (lane === undefined || priority === 'finishing' || this.#mayHaveHappened)
-      return this.#wait('busy', obstacle, backoffMs)
-    if (leftMs <= Math.max(backoffMs, waitMs)) return this.#overloaded(storeId, obstacle)
-    if (lane.retries.take(nowMs)) return this.#wait('busy', obstacle, backoffMs)
-    const pauseMs = Math.max(backoffMs, waitMs, unbudgetedRetryMs)
-    if (leftMs < 4 * pauseMs) this.#overloaded(storeId, obstacle)
-    else this.#wait('busy', obstacle, pauseMs)
-  }
-
   #overloaded(storeId: StoreId, obstacle: string): void {
     const { pool, counts } = this.#parts
     const isSilent = pool.ready(storeId)?.isSilent === true
-    const cause = isSilent ? `${obstacle}, and the store does not respond: it may also be down` : obstacle
+    const refusal = obstacle === queueIsLong ? pool.window(storeId).refusalAt(this.#nowMs) : undefined
+    let cause = refusal === undefined ? obstacle : `${obstacle}, after ${refusalText(storeId, refusal)}`
+    if (isSilent) cause += ', and the store does not respond: it may also be down'
     counts.add('client_overloaded_calls_total')
     this.#fail(pool.window(storeId).overloadedError(this.#nowMs, givenMsOf(this.#settings), `store ${storeId}`, cause))
   }
@@ -494,7 +495,10 @@ export class RegionCall<N extends RpcName> {
     const isReplicaRead = this.#replica !== undefined
     if (isReplicaRead && this.#isOfReplica(error, route, peer))
       return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
-    if (isOverload(error)) return this.#onOverload(peer.storeId, error.reason, error.backoffMs, error.estimatedWaitMs)
+    if (isOverload(error)) {
+      this.#refusedBy = peer.storeId
+      return this.#wait('busy', refusalText(peer.storeId, error.reason), error.backoffMs)
+    }
     if (isRegionError(error)) {
       const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
       // The cached route was stale and the replica is not at fault, so try replica reads again.
@@ -607,7 +611,7 @@ export class RegionCall<N extends RpcName> {
     if (queued !== undefined) {
       this.#queued = undefined
       queued.lane.withdraw(queued.entry, true)
-      if (queued.lane.size.isNarrowed) return this.#overloaded(queued.storeId, queueIsLong)
+      if (queued.lane.isLimited) return this.#overloaded(queued.storeId, queueIsLong)
     }
     if (this.#refusedBy !== undefined) return this.#overloaded(this.#refusedBy, this.#obstacle)
     if (this.#pdError !== undefined) {

@@ -29,6 +29,8 @@ export interface CommitPlan {
   readonly onePc: boolean
   /** A timestamp above every commit acknowledged before `commit` was called; undefined if one must be fetched from PD. */
   readonly minCommitTs: Ts | undefined
+  /** Called when the primary key's prewrite has left a lock, with the time from which its TTL counts at the earliest. */
+  readonly onPrimaryLocked: (atMs: number) => void
   /**
    * Runs after all prewrites, and throws if the transaction must not commit at this timestamp. It forces two phases, because with async
    * or one-phase commit a prewrite already decides the transaction.
@@ -85,6 +87,7 @@ export class Committer {
   /** The region split after a one-phase request was sent. That request may have committed although its response was lost. */
   #isCut = false
   #triedOnePc = false
+  #primarySentAtMs = Infinity
   /** Set once a prewrite has met a lock. */
   #hotKeys: HotKeys | undefined
 
@@ -186,7 +189,10 @@ export class Committer {
           if (response.errors.length > 0) left.push(...part.map(at => round[at]!))
           else {
             for (const at of part) granted.push(round[at]!.key)
-            this.#granted(response)
+            this.#granted(
+              response,
+              part.some(at => equalBytes(round[at]!.key, this.#plan.primary)),
+            )
           }
           return part.length
         },
@@ -241,7 +247,8 @@ export class Committer {
     const tryOnePc = this.#tryOnePc && mutations.length === this.#plan.mutations.length
     if (tryOnePc) this.#triedOnePc = true
     else if (this.#triedOnePc) this.#isCut = true
-    const hasPrimary = this.#secondaries !== undefined && mutations.some(({ key }) => equalBytes(key, primary))
+    const hasPrimary = mutations.some(({ key }) => equalBytes(key, primary))
+    if (hasPrimary) this.#primarySentAtMs = Math.min(this.#primarySentAtMs, this.#calls.nowMs)
     return {
       context,
       mutations,
@@ -264,7 +271,8 @@ export class Committer {
     }
   }
 
-  #granted({ minCommitTs, onePcCommitTs }: Responses['KvPrewrite']): void {
+  #granted({ minCommitTs, onePcCommitTs }: Responses['KvPrewrite'], hasPrimary: boolean): void {
+    if (hasPrimary && onePcCommitTs === tsZero) this.#plan.onPrimaryLocked(this.#primarySentAtMs)
     this.#onePcCommitTs = laterTs(this.#onePcCommitTs, onePcCommitTs)
     this.#asyncCommitTs = laterTs(this.#asyncCommitTs, minCommitTs)
     if (minCommitTs === tsZero) this.#isAsync = false

@@ -1,7 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import type { Timer } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
-import type { Progress } from '../progress.js'
 import type { TxnCalls } from './calls.js'
 
 /** The callbacks of the transaction that owns the locks. */
@@ -24,7 +23,6 @@ export interface LockHolder {
   readonly startedAtMs: number
   readonly ttlMs: number
   readonly user: LockUser
-  readonly progress?: Progress
 }
 
 /** The LockUser of a commit in progress, which is never idle and learns its outcome from the stores. */
@@ -61,9 +59,13 @@ export class Keeper {
     return this.#kept.size
   }
 
-  keep(txn: LockHolder): void {
+  /**
+   * Call it once the primary key is locked. Heartbeats for a request that is still queued would only lengthen the queue.
+   * @param lockedAtMs  the time from which the lock's TTL counts
+   */
+  keep(txn: LockHolder, lockedAtMs = this.#calls.nowMs): void {
     if (this.#isClosed) return txn.user.onClosed()
-    this.#kept.set(txn, this.#calls.nowMs)
+    this.#kept.set(txn, lockedAtMs)
     this.#timer ??= this.#calls.env.setTimer(checkMs, this.#check)
   }
 
@@ -80,9 +82,6 @@ export class Keeper {
       if (idleSinceMs !== undefined && nowMs - idleSinceMs >= user.idleMsMax) {
         this.#kept.delete(txn)
         user.onForgotten()
-      } else if (txn.progress?.stage === 'new') {
-        // Its first request is still queued in the client, so it has no lock. The lock's TTL will count from when it is sent.
-        this.#kept.set(txn, nowMs)
       } else if (!this.#beating.has(txn) && nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
         this.#kept.set(txn, nowMs)
         this.#beating.add(txn)
@@ -105,7 +104,6 @@ export class Keeper {
       context => ({ context, primary, startTs, adviseLockTtl, minCommitTs: 0n as Ts }),
       this.#calls.deadline(ttlMs),
     )
-    // A heartbeat can overtake the prewrite of its primary key, which may still be queued in the client or at the store.
     if (errors.length > 0 && txn.user !== committing && this.#kept.delete(txn)) txn.user.onLost()
   }
 

@@ -473,9 +473,9 @@ export class Transaction {
     this.#requested.delete(keys)
   }
 
-  #keep(startTs: Ts, primary: Uint8Array, ttlMs: number, user: LockUser): void {
-    this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs, user, progress: this.#activity.progress }
-    this.#services.keeper.keep(this.#kept)
+  #keep(startTs: Ts, primary: Uint8Array, ttlMs: number, user: LockUser, lockedAtMs?: number): void {
+    this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs, user }
+    this.#services.keeper.keep(this.#kept, lockedAtMs)
   }
 
   #user(startTs: Ts): LockUser {
@@ -638,7 +638,6 @@ export class Transaction {
     const isKnown = (isFresh || causal) && this.#options.isolation !== 'committed'
     const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#timestamps.readTs ?? tsZero)) : undefined
     const ttlMs = this.#ttlMs(this.#kept === undefined ? commitTtlMs : pessimisticTtlMs)
-    if (this.#kept === undefined) this.#keep(startTs, primary, ttlMs, committing)
     const checks = this.#commitChecks
     return await new Committer(this.#services, {
       startTs,
@@ -649,6 +648,9 @@ export class Transaction {
       asyncCommit,
       onePc,
       minCommitTs,
+      onPrimaryLocked: atMs => {
+        if (this.#kept === undefined) this.#keep(startTs, primary, ttlMs, committing, atMs)
+      },
       checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#timestamps.readsAt(ts), deadline)))),
       forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
     }).run(deadline)

@@ -32,7 +32,7 @@ const knobs = {
 export const admissionLimits = {
   /** The longest wait in an overloaded share. */
   overloadedWaitMs: { background: 100, new: 250, continuing: 1_000, finishing: Infinity, exempt: Infinity },
-  /** A request is refused when less than a quarter of its time limit is left, or less than this. It could not finish in time. */
+  /** A request that could not finish in time is refused. It is taken to need at most this, and a quarter of its time limit. */
   reserveMsMax: 1_000,
   /** A request that has waited this long before it is dispatched is part of a backlog. */
   lagMs: 20,
@@ -315,5 +315,5 @@ export class AdmissionQueue {
 }
 
 /** The wait after which a request is no longer started. */
-const lastStartMs = ({ timeoutMs, waitMsMax }: Ticket): number =>
-  Math.min(waitMsMax, timeoutMs - Math.min(timeoutMs / 4, admissionLimits.reserveMsMax))
+const lastStartMs = ({ timeoutMs, waitMsMax, reserveMs = Infinity }: Ticket): number =>
+  Math.min(waitMsMax, timeoutMs - Math.min(reserveMs, timeoutMs / 4, admissionLimits.reserveMsMax))

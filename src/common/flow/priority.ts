@@ -9,7 +9,7 @@ export type Priority =
   | 'new'
   /** A later step of a transaction. Refusing it wastes the earlier steps. */
   | 'continuing'
-  /** It finishes or unblocks a transaction. It never waits, and is never refused for the load. */
+  /** It finishes or unblocks a transaction. Except for a heartbeat, it never waits, and is never refused for the load. */
   | 'finishing'
   /** Traffic between nodes, health checks and an operator's commands. Like `finishing`, it always passes. */
   | 'exempt'

@@ -14,6 +14,8 @@ export interface Ticket {
   readonly arrivedAtMs: number
   /** Its time limit, from its arrival. */
   readonly timeoutMs: number
+  /** The time that it needs once it runs, if that is known. */
+  readonly reserveMs?: number | undefined
   /** A longer wait is a sign of overload, if the queue does not shrink. */
   readonly patienceMs: number
   /** After this wait it is refused, whether or not the server is overloaded. */
@@ -107,8 +109,17 @@ class Lines {
   }
 }
 
-/** A later step of a transaction goes before new work, unless that has waited this much longer. */
-const headStartMs = 1_000
+/** A later step of a transaction has this head start over new work, and at most this share of the new request's time limit. */
+const headStart = { ms: 1_000, share: 0.1 } as const
+/** While later steps and new work both wait, each gets a turn after this many of the other. */
+const turnsInRowMax = 15
+
+/** Whether the later step goes first: with its head start, it has arrived earlier or has the earlier deadline. */
+function goesFirst(started: Ticket, fresh: Ticket): boolean {
+  const laterMs = started.arrivedAtMs - fresh.arrivedAtMs - Math.min(headStart.ms, headStart.share * fresh.timeoutMs)
+  return laterMs <= 0 || laterMs + started.timeoutMs <= fresh.timeoutMs
+}
+
 /** A share is overloaded after this many bad periods in a row, and until this many in a row have had no refusal. */
 const badPeriodsMin = 3
 const calmPeriodsMin = 4
@@ -136,6 +147,9 @@ export class WaitingShare {
   /** The working time of its requests, or in a blocked queue their number, divided by its weight. The share with the least runs next. */
   usedMs = 0
   isOverloaded = false
+  /** Which of the two kinds last went before the other, and how often in a row. */
+  #wasStarted = false
+  #turnsInRow = 0
   /** What has happened in the current period. */
   #arrived = 0
   #ran = 0
@@ -189,8 +203,16 @@ export class WaitingShare {
 
   /** Removes the request whose turn it is. The share must not be empty. */
   shift(): Ticket {
-    const [started, fresh] = [this.#started.next, this.#fresh.next]
-    const isStarted = started !== undefined && started.arrivedAtMs - headStartMs <= (fresh?.arrivedAtMs ?? Infinity)
+    const started = this.#started.next
+    const fresh = this.#fresh.next
+    let isStarted = started !== undefined
+    if (started !== undefined && fresh !== undefined) {
+      // Extra turns for the transactions of clients without a window would only add prewrites that end undetermined.
+      const isOthersTurn = this.#turnsInRow >= turnsInRowMax && fresh.addsToBacklog === undefined
+      isStarted = isOthersTurn ? !this.#wasStarted : goesFirst(started, fresh)
+      this.#turnsInRow = isStarted === this.#wasStarted ? this.#turnsInRow + 1 : 1
+      this.#wasStarted = isStarted
+    }
     this.length--
     this.#ran++
     return (isStarted ? this.#started : this.#fresh).shift()

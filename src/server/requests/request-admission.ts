@@ -18,16 +18,20 @@ import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
 import { keyAt, keyFieldsOf } from '../../wire/request-keys.js'
 import { rowOf } from '../../wire/requests.js'
+import { CallLimits, limitMsOf, readyAtOf, withExtraTime } from './call-limits.js'
 import { QueuedLocks } from './queued-locks.js'
 import { SlowWrites } from './slow-writes.js'
 import { TransactionAges } from './transaction-ages.js'
 
-/** The time limit of a request that states none, as in the store's services. */
-const timeoutMsDefault = 10_000
 /** TiKV's clients send a fixed time limit of 20 s or more, and not the deadline of their caller, who rarely waits that long. */
 const kvprotoPatienceMs = 1_000
 /** A caller that still retries a transaction of this age has a long deadline, or none. */
 const patientMs = 5_000
+/**
+ * The longer transactions wait, the more heartbeats they send. If those passed the queue, a store would end up serving nothing else. In
+ * a share of their own, a few run at once, and many get a quarter of a keyspace's time.
+ */
+const heartbeats = { share: 'heartbeats', weight: 2, priority: 'finishing', patienceMs: Infinity } as const
 
 /** What a store knows and PD does not. */
 export interface AdmissionPorts {
@@ -50,11 +54,6 @@ interface Kind {
   readonly priority: Priority
   readonly writes: boolean
 }
-
-const timeoutOf = ({ context }: Admitted): number =>
-  context === undefined || context.timeoutMs === 0 ? timeoutMsDefault : context.timeoutMs
-
-const readyAtOf = (rpc: RpcHandlerContext): number => rpc.readyAtMs ?? rpc.arrivedAtMs
 
 const hasWaited = ({ hints }: RpcHandlerContext): boolean => hints?.isAdmitted === true || hints?.hasStarted === true
 
@@ -99,23 +98,36 @@ export class RequestAdmission implements EarlyAdmission {
         this.#locks.start((request as Requests[typeof name]).startTs)
         handler(request, respond, rpc)
       }
-    if (row.priority === 'finishing' || row.priority === 'exempt') return handler
+    const { isKeepAlive = false } = row
+    if ((row.priority === 'finishing' && !isKeepAlive) || row.priority === 'exempt') return handler
+    const limits = new CallLimits(this.#env.clock)
     const loop = this.#loop
     const [keyField] = row.server.includes('pd') ? [] : keyFieldsOf(name, 'data', 'start', 'engineStart')
     const keyOf = (request: Requests[RpcName]): Uint8Array =>
       keyField === undefined ? emptyBytes : keyAt(request, keyField)
     return (request, respond, rpc) => {
+      // TiKV's clients send heartbeats only for transactions that last many seconds.
+      if (isKeepAlive && rpc.protocol === 'kvproto') return handler(request, respond, rpc)
       const admitted = request as Admitted
       const mustQueue = isRawWrite
         ? this.#rawWrites.isSlow(admitted.context!.regionId)
         : isTransactional && rpc.protocol === 'kvproto' && this.#rationsTransactions(admitted)
-      if ((!mustQueue && loop.mayRun(readyAtOf(rpc), timeoutOf(admitted))) || this.#passes(admitted, rpc))
+      if ((!mustQueue && loop.mayRun(readyAtOf(rpc), limitMsOf(admitted.context))) || this.#passes(admitted, rpc))
         return handler(request, respond, rpc)
-      // A write of a closed connection would otherwise replace what its client has written since, on a new one.
-      const run = (): void => (isAbandoned(rpc) ? respond(expired) : handler(request, respond, rpc))
+      const run = (): void => {
+        // A write of a closed connection would otherwise replace what its client has written since, on a new one.
+        if (isAbandoned(rpc)) return respond(expired)
+        limits.start(admitted.context, rpc, respond, (extraMs, done) => {
+          handler(withExtraTime(request, extraMs), done, rpc)
+        })
+      }
       const own = { run, refuse: respond }
       const ends = name === 'KvPessimisticLock' ? this.#locks.add(admitted.startTs!, own) : own
-      loop.add(this.#ticket(waitingOf(row, admitted, keyOf(request), rpc, ends)))
+      const ticket = this.#ticket(
+        waitingOf(row, admitted, keyOf(request), rpc, ends),
+        limits.reserveMsOf(admitted.context),
+      )
+      loop.add(isKeepAlive ? { ...ticket, ...heartbeats } : ticket)
     }
   }
 
@@ -130,6 +142,7 @@ export class RequestAdmission implements EarlyAdmission {
    */
   scans(service: Coprocessor, isBacklogged: () => boolean): Coprocessor {
     this.#areWorkersBusy = isBacklogged
+    const limits = new CallLimits(this.#env.clock)
     const start = (request: CoprocessorRequest, done: (result: CoprocessorResult) => void): (() => void) =>
       service.run(request, result => {
         this.#workers.wake()
@@ -138,7 +151,7 @@ export class RequestAdmission implements EarlyAdmission {
     return {
       run: (given, done, rpc) => {
         const request = extend(given, { claim: this.claimOf(given.context, given.codec.space.start, rpc) })
-        if (rpc === undefined || (this.#loop.mayRun(readyAtOf(rpc), timeoutOf(request)) && this.#hasFreeWorker))
+        if (rpc === undefined || (this.#loop.mayRun(readyAtOf(rpc), limitMsOf(request.context)) && this.#hasFreeWorker))
           return start(request, done)
         if (hasWaited(rpc) || this.#isMisrouted(request)) return start(request, done)
         let stop: (() => void) | undefined
@@ -149,9 +162,13 @@ export class RequestAdmission implements EarlyAdmission {
           done(refusal)
         }
         const run = (): void => {
-          if (!isOver) stop = start(request, done)
+          if (isOver) return
+          limits.start(request.context, rpc, done, (extraMs, finish) => {
+            stop = start(extraMs === 0 ? request : { ...request, deadlineAtMs: request.deadlineAtMs + extraMs }, finish)
+          })
         }
-        this.#addScan(this.#ticket(waitingOf(rowOf('Query'), request, request.codec.space.start, rpc, { run, refuse })))
+        const waiting = waitingOf(rowOf('Query'), request, request.codec.space.start, rpc, { run, refuse })
+        this.#addScan(this.#ticket(waiting, limits.reserveMsOf(request.context)))
         return () => (stop === undefined ? refuse(expired) : stop())
       },
     }
@@ -200,7 +217,7 @@ export class RequestAdmission implements EarlyAdmission {
   }
 
   // Hot path: measure changes with bench overload --open-loop --client go.
-  #ticket(request: WaitingRequest): Ticket {
+  #ticket(request: WaitingRequest, reserveMs?: number): Ticket {
     const control = this.#ports.control?.() ?? noResourceControl
     const hints = trustedHints(control, request)
     const { priority, keyspace, regionId, timeoutMs } = request
@@ -219,7 +236,12 @@ export class RequestAdmission implements EarlyAdmission {
       client: request.remote,
       arrivedAtMs: request.arrivedAtMs,
       timeoutMs,
-      patienceMs: Math.min(timeoutMs / 4, request.isKvproto ? kvprotoPatienceMs : Infinity),
+      reserveMs,
+      // A client that sends its call's limit also narrows its window, so the store steps in only when calls are about to fail.
+      patienceMs: Math.min(
+        timeoutMs * (reserveMs === undefined ? 0.25 : 0.75),
+        request.isKvproto ? kvprotoPatienceMs : Infinity,
+      ),
       waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,
       isBehind:
         isFirst && request.writes && regionId !== undefined ? () => this.#rawWrites.isSlow(regionId) : undefined,
@@ -283,7 +305,7 @@ function waitingOf(
     regionId: request.context?.regionId,
     startMs: rpc.hints === undefined ? 0 : transactionMsOf(request.startTs ?? request.at?.ts),
     arrivedAtMs: readyAtOf(rpc),
-    timeoutMs: timeoutOf(request),
+    timeoutMs: limitMsOf(request.context),
     remote: rpc.remote,
     identity: rpc.identity,
     isKvproto: rpc.protocol === 'kvproto',

@@ -4,8 +4,9 @@ import { err, ok } from '../../common/result.js'
 import { encodeErrorOfKind, encodeResponse } from '../../wire/codec.js'
 import { FrameReader, frameHeaderBytes } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
-import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import type { Hello, RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { requestKindOf } from '../../wire/kinds.js'
+import { queueReportBits } from '../../wire/queue-report.js'
 import { rowsByKind } from '../../wire/requests.js'
 import type { NamedRow } from '../../wire/requests.js'
 import { serveTenant } from '../../wire/tenant-rules.js'
@@ -62,6 +63,11 @@ export class RequestDispatcher {
   /** Whether the large reads wait for the client to consume responses, and when such a wait last ended. */
   #awaitsClient = false
   #resumedAtMs = -Infinity
+  /** How long the request whose response comes next has waited for admission. */
+  #admissionMs = 0
+  readonly #reportWait = (ms: number): void => {
+    this.#admissionMs = ms
+  }
 
   constructor(parts: Parts, ports: DispatcherPorts) {
     this.#parts = parts
@@ -239,7 +245,8 @@ export class RequestDispatcher {
     if (handler !== undefined) {
       // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
       const own = row.work === 'job' ? this.#cancelled.stoppable(id, context) : context
-      const respond = this.#responder(row, id, frameBytes, reserveBytes)
+      const wantsReport = (request as { readonly context?: RequestContext }).context?.limitMs !== undefined
+      const respond = this.#responder(row, id, frameBytes, reserveBytes, wantsReport ? context.readyAtMs : undefined)
       if (context.identity?.standing !== 'tenant') return handler(request, respond, own)
       return serveTenant(context.identity, name, request, respond, (admitted, done) => {
         handler(admitted, done, own)
@@ -249,18 +256,30 @@ export class RequestDispatcher {
     else this.#respond(row, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
   }
 
+  /** @param readyAtMs  set if the response has a queue report */
   #responder(
     row: NamedRow,
     id: number,
     frameBytes: number,
     reserveBytes: number,
+    readyAtMs: number | undefined,
   ): (result: RpcResult<RpcName>) => void {
     let hasResponded = false
     return result => {
       assert(!hasResponded, () => `${row.name} was answered twice`)
       hasResponded = true
-      this.#respond(row, id, result, frameBytes, reserveBytes)
+      this.#respond(row, id, result, frameBytes, reserveBytes, this.#takeReport(row, readyAtMs))
     }
+  }
+
+  /** Reports the wait for admission if that was most of the request's time. */
+  #takeReport({ writes }: NamedRow, readyAtMs: number | undefined): number {
+    const admissionMs = this.#admissionMs
+    this.#admissionMs = 0
+    if (readyAtMs === undefined) return 0
+    const totalMs = this.#parts.env.clock.monotonicMs() - readyAtMs
+    if (2 * admissionMs > totalMs) return queueReportBits('admission', admissionMs)
+    return queueReportBits(writes ? 'write' : 'read', totalMs)
   }
 
   /** Creates the context that all requests of one message share. */
@@ -276,12 +295,20 @@ export class RequestDispatcher {
       arrivedAtMs,
       readyAtMs,
       isClosed: this.#hasClosed,
+      reportWait: this.#reportWait,
       isWrittenAtOnce: true,
       isForwarded,
     }
   }
 
-  #respond(row: NamedRow, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {
+  #respond(
+    row: NamedRow,
+    id: number,
+    result: RpcResult<RpcName>,
+    frameBytes: number,
+    reserveBytes: number,
+    reportBits = 0,
+  ): void {
     this.#inFlight--
     this.#memory.changeRequests(-frameBytes)
     if (this.#isClosed) return
@@ -289,16 +316,16 @@ export class RequestDispatcher {
       const size = row.response
       const valueBytes = reserveBytes === 0 && result.ok ? (size.valueBytes?.(result.value) ?? 0) : 0
       const isOver = !this.#isPeer && this.#memory.isOutOfMemory(valueBytes)
-      this.#write(row.name, id, isOver ? withoutValues(size, result) : result)
+      this.#write(row.name, id, isOver ? withoutValues(size, result) : result, reportBits)
     }
     if (reserveBytes > 0) this.#unreserve(reserveBytes)
   }
 
-  #write(name: RpcName, id: number, result: RpcResult<RpcName>): void {
+  #write(name: RpcName, id: number, result: RpcResult<RpcName>, reportBits: number): void {
     this.#outbox.flushIfFull()
     const writer = this.#outbox.writer
     const before = writer.length
-    const excess = encodeResponse(name, id, result, writer)
+    const excess = encodeResponse(name, id, result, writer, reportBits)
     if (excess !== undefined) encodeResponse(name, id, err(excess), writer)
     this.#cost += unitsOfBytes(writer.length - before)
     this.#outbox.markDirty()

@@ -6,6 +6,7 @@ import { FrameDecoder, encodeCancel, encodeRequest } from '../../wire/codec.js'
 import type { FrameError, FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import type { Hello, Requests, RpcName } from '../../wire/messages.js'
+import { queueReportOf } from '../../wire/queue-report.js'
 import type { CallFailure, CallOptions, CallResult, RpcChannel } from '../api.js'
 import { AbortWatch } from './abort-watch.js'
 import { Backoff } from './backoff.js'
@@ -97,6 +98,8 @@ class Channel implements RpcChannel, LinkOwner {
   #isFlushDue = false
   #sweepTimer: Timer | undefined
   #sweepAtMs = Infinity
+  /** When the server's queue for admission will have drained, by its reports. Repeating a call before then would lengthen it. */
+  #queueEndsAtMs = 0
   #isClosed = false
 
   constructor(options: ChannelOptions) {
@@ -119,8 +122,8 @@ class Channel implements RpcChannel, LinkOwner {
     return this.#link?.isSilent === true && this.#calls.size > 0
   }
 
-  get bulkAtMs(): number {
-    return this.#link?.segments?.movedAtMs ?? -Infinity
+  get rttMs(): number {
+    return this.#path.rttMs
   }
 
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
@@ -230,7 +233,10 @@ class Channel implements RpcChannel, LinkOwner {
     // Clear `done`: a long-lived Map's outgrown tables keep their entries, and so the caller's closure, until a full GC.
     const { done } = call
     call.done = answered
-    done({ answered: true, result: result.value })
+    const queued = queueReportOf(frame.flags)
+    if (queued?.cause === 'admission')
+      this.#queueEndsAtMs = Math.max(this.#queueEndsAtMs, this.#env.clock.monotonicMs() + queued.ms)
+    done(queued ? { answered: true, result: result.value, queued } : { answered: true, result: result.value })
     return undefined
   }
 
@@ -419,7 +425,8 @@ class Channel implements RpcChannel, LinkOwner {
       call.sinceMs,
       call.outgoing === undefined ? -Infinity : link.segments!.movedAtMs,
     )
-    this.#postpone(call, movedAtMs + call.timeoutMs + this.#path.rttMs)
+    const queueMs = Math.max(0, this.#queueEndsAtMs - nowMs)
+    this.#postpone(call, movedAtMs + queueMs + call.timeoutMs + this.#path.rttMs)
     if (call.deadlineMs <= nowMs && link.isMidFrame && !call.hadGrace) {
       // Extend the deadline once, until a ping has had time to show whether there is a backlog.
       call.hadGrace = true

@@ -463,6 +463,8 @@ export function writeRequestContext(w: FrameWriter, v: RequestContext): number {
   w.setU32(t + 36, v.timeoutMs)
   if (v.extras === undefined) w.absent(t, 12)
   else w.link(t + 40, writeRequestExtras(w, v.extras))
+  if (v.limitMs === undefined) w.absent(t, 14)
+  else w.setU32(t + 44, v.limitMs)
   return t
 }
 
@@ -474,6 +476,7 @@ export function readRequestContext(r: BodyReader, t: number): RequestContext {
     peerId: r.fieldU64(t, vt, 8) as never,
     timeoutMs: r.fieldU32(t, vt, 10),
     extras: r.tableOrNone(t, vt, 12, readRequestExtras),
+    limitMs: r.fieldU32OrNone(t, vt, 14),
   }
 }
 

@@ -444,13 +444,14 @@ export const waterfallLayout: Layout = {
 }
 
 export const requestContextLayout: Layout = {
-  name: 'RequestContext', isResponse: false, tableBytes: 44, vtable: [14, 44, 4, 12, 28, 36, 40],
+  name: 'RequestContext', isResponse: false, tableBytes: 48, vtable: [16, 48, 4, 12, 28, 36, 40, 44],
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'epoch', slot: 6, bytes: 16, kind: FieldKind.Struct, required: true, names: undefined, struct: epochStruct, table: undefined },
     { path: 'peerId', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'timeoutMs', slot: 10, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'extras', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => requestExtrasLayout },
+    { path: 'limitMs', slot: 14, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -24,6 +24,7 @@ import type { RequestExtras, Requests, RpcName } from '../../../src/wire/message
 interface Load {
   readonly name?: RpcName
   readonly timeoutMs?: number
+  readonly limitMs?: number
   readonly keyspace?: number
   /** The server leads all regions but 9. */
   readonly regionId?: number
@@ -67,7 +68,7 @@ class Server {
   }
 
   send(load: Load, done?: () => void): Call {
-    const { name = 'RawGet', timeoutMs = 3_000, keyspace = 0, extras, hints } = load
+    const { name = 'RawGet', timeoutMs = 3_000, limitMs, keyspace = 0, extras, hints } = load
     const call: Call = { startMs: this.scheduler.now, endMs: Infinity, hasRun: false, error: undefined }
     const handler: RpcHandler<RpcName> = (_request, respond) => {
       call.hasRun = true
@@ -77,7 +78,7 @@ class Server {
       this.env.setTimer(this.#pipelineFreeAtMs - this.scheduler.now, () => respond(ok({})))
     }
     const key = wireKey(keyspace, utf8('k'))
-    const context = { regionId: load.regionId ?? 1, timeoutMs, extras: extras && { ...noExtras, ...extras } }
+    const context = { regionId: load.regionId ?? 1, timeoutMs, limitMs, extras: extras && { ...noExtras, ...extras } }
     const request = { context, key, keys: [key], ...load.fields?.() } as unknown as Requests[RpcName]
     const read = (withGroup: boolean): ReadHints => ({
       ...{ isRetry: false, busyThresholdMs: 0, group: '', priority: 0, source: '', ...hints },
@@ -165,6 +166,37 @@ t.test('a burst that fits its deadlines, a closed loop and a pause cause no refu
     closed.run()
     t.ok(longestMs(made) > 3_900 && failed(made).length === 0)
   }
+})
+
+t.test("a request waits until its call's limit, and reports the wait", async t => {
+  const server = new Server()
+  const waits: number[] = []
+  const load = {
+    timeoutMs: 1_000,
+    limitMs: 3_200,
+    rpc: { arrivedAtMs: server.rpc().arrivedAtMs, reportWait: (ms: number) => waits.push(ms) },
+  }
+  const calls = Array.from({ length: 600 }, () => server.send(load))
+  server.run()
+  t.equal(failed(calls).length, 0)
+  t.equal(Math.round(Math.max(...waits) / 100), 30)
+})
+
+t.test('heartbeats and other requests leave each other a share', async t => {
+  const server = new Server()
+  const heartbeats = server.offer(400, 8_000, { name: 'KvTxnHeartBeat' })
+  const gets = server.offer(400, 8_000)
+  server.run()
+  t.ok(rateOf(gets) > 150, `${rateOf(gets)} gets a second`)
+  t.ok(rateOf(heartbeats) > 30, `${rateOf(heartbeats)} heartbeats a second`)
+})
+
+t.test('later steps of transactions leave a share to new requests', async t => {
+  const server = new Server()
+  server.offer(400, 8_000, { name: 'KvGet', extras: { continues: true } })
+  const gets = server.offer(10, 8_000, { timeoutMs: 500 })
+  server.run()
+  t.equal(failed(gets).length, 0)
 })
 
 t.test('a request that has expired, or is about to, does not run', async t => {

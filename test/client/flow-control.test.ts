@@ -1,0 +1,131 @@
+// Flow control must not fail a program that the cluster can serve. All settings are those of production.
+import t from 'tap'
+import type { KarstClient } from '../../src/client/client.js'
+import type { TransactOptions } from '../../src/client/txn/txn-options.js'
+import type { GeoPlan } from '../../src/sim/geography.js'
+import { burst, closedLoop, countOf, paced, underLoad } from './load-kit.js'
+import { threeZones } from './sim-cluster.js'
+
+type Call = (client: KarstClient, at: number) => Promise<unknown>
+
+const update =
+  (options: TransactOptions = {}): Call =>
+  (client, at) =>
+    client.transact(async txn => {
+      await txn.get(`k${at}`)
+      txn.put(`k${at}`, 'v')
+    }, options)
+const get: Call = client => client.raw.get('k')
+const put: Call = (client, at) => client.raw.put(`k${at}`, 'v')
+const farClient: GeoPlan = { stores: ['a', 'a', 'a'], members: ['a'], paths: [['a', 'b', { rttMs: 150 }]] }
+
+const bursts: Record<string, { count: number; requestMs: number; timeoutMs?: number; call: Call }> = {
+  'transactions of a get and a put': { count: 2_000, requestMs: 1, call: update() },
+  'transactions with a long limit': { count: 500, requestMs: 4, timeoutMs: 60_000, call: update() },
+  'transactions whose steps each take most of the limit': { count: 400, requestMs: 16, call: update() },
+  'two-phase commits': { count: 400, requestMs: 6, call: update({ onePc: false, asyncCommit: false }) },
+  'pessimistic transactions': { count: 400, requestMs: 10, call: update({ pessimistic: true }) },
+  'blind writes': { count: 600, requestMs: 10, call: (client, at) => client.transact(txn => txn.put(`k${at}`, 'v')) },
+  gets: { count: 700, requestMs: 4.1, call: get },
+  'gets that need nearly all their time': { count: 700, requestMs: 13.5, call: get },
+  puts: { count: 500, requestMs: 4.8, timeoutMs: 3_000, call: put },
+  scans: { count: 400, requestMs: 16, call: client => client.raw.scan({ prefix: 'k' }).toArray() },
+}
+
+for (const [name, { count, call, ...options }] of Object.entries(bursts)) {
+  t.test(`a burst of ${count} ${name} succeeds`, t =>
+    underLoad(options, async client => {
+      t.strictSame(await burst(count, at => call(client, at)), {})
+    }),
+  )
+}
+
+for (const [name, requests, call] of [
+  ['gets', 1, get],
+  ['puts', 1, put],
+  ['transactions', 2, update({ withinMs: 3_000 })],
+] as const) {
+  t.test(`of too many ${name}, those that fit the time finish, and so does the next burst`, t =>
+    underLoad({ requestMs: 10 / requests, timeoutMs: 3_000 }, async client => {
+      const finished = 900 - countOf(await burst(900, at => call(client, at)))
+      t.ok(finished >= 0.8 * 300, `${finished} of the 300 that fit`)
+      t.strictSame(await burst(200, at => call(client, 900 + at)), {})
+    }),
+  )
+}
+
+t.test('200 workers that read through one transaction leave room for a lock and for other gets', t =>
+  underLoad({ requestMs: 4 }, async (client, cluster) => {
+    const lock = await client.lock('job')
+    const txn = client.begin()
+    let reads = 0
+    const failures = await Promise.all([
+      closedLoop(cluster, { workers: 200, ms: 22_000 }, () => txn.get(`k${reads++}`)),
+      paced(cluster, { count: 200, everyMs: 50 }, at => get(client, at)),
+    ])
+    t.strictSame(failures, [{}, {}])
+    t.equal(lock.signal.aborted, false)
+  }),
+)
+
+t.test('calls of high priority leave a share to the others', t =>
+  underLoad({ requestMs: 10, timeoutMs: 3_000 }, async (client, cluster) => {
+    const read = (priority: 'high' | 'normal' | 'low') => () => client.transact(txn => txn.get('k'), { priority })
+    const failures = await Promise.all([
+      closedLoop(cluster, { workers: 100, ms: 8_000 }, read('high')),
+      closedLoop(cluster, { workers: 4, ms: 8_000 }, read('normal')),
+      closedLoop(cluster, { workers: 2, ms: 8_000 }, read('low')),
+    ])
+    t.strictSame(failures, [{}, {}, {}])
+  }),
+)
+
+/** Bytes that the links between zones cannot compress. */
+function noise(length: number, seed: number): Uint8Array {
+  let state = seed + 1
+  return new Uint8Array(length).map(() => (state = (Math.imul(state, 1_664_525) + 1_013_904_223) | 0) >>> 24)
+}
+
+const uploads: Record<string, (client: KarstClient) => Promise<unknown>> = {
+  'a batchPut of 30 MB': ({ raw }) =>
+    raw.batchPut(
+      Array.from({ length: 300 }, (_, at) => [`b${at}`, noise(100_000, at)] as const),
+      { timeoutMs: 60_000 },
+    ),
+  'a burst of small puts': ({ raw }) =>
+    Promise.all(Array.from({ length: 1_000 }, (_, at) => raw.put(`b${at}`, noise(10_000, at), { timeoutMs: 60_000 }))),
+}
+
+for (const [name, upload] of Object.entries(uploads)) {
+  const slow = { rttMs: 20, mbitPerSecond: 20 }
+  t.test(`${name} over 20 Mbit/s between zones does not delay local gets`, t =>
+    underLoad({ requestMs: 0.02, geo: threeZones(slow, slow) }, async (client, cluster) => {
+      const txn = client.begin()
+      await txn.get('k')
+      const gets = paced(cluster, { count: 200, everyMs: 60 }, at =>
+        at % 2 === 0 ? client.raw.get('k', { timeoutMs: 500 }) : txn.get(`k${at}`, { timeoutMs: 500 }),
+      )
+      await upload(client)
+      t.strictSame(await gets, {})
+    }),
+  )
+}
+
+for (const [name, call] of Object.entries({ gets: get, puts: put, transactions: update() })) {
+  t.test(`150 ms away with a limit of 1 s, 500 ${name} succeed after light use and an idle minute`, t =>
+    underLoad({ requestMs: 0.02, geo: farClient, zone: 'b', timeoutMs: 1_000 }, async (client, cluster) => {
+      t.strictSame(await closedLoop(cluster, { workers: 10, ms: 1_000 }, at => call(client, at)), {})
+      await cluster.pause(60_000)
+      t.strictSame(await burst(500, at => call(client, at)), {})
+    }),
+  )
+}
+
+t.test('the distance between replicas does not limit a closed loop of puts', t =>
+  underLoad(
+    { requestMs: 0.02, geo: threeZones({ rttMs: 250 }, { rttMs: 250 }), timeoutMs: 1_000 },
+    async (client, cluster) => {
+      t.strictSame(await closedLoop(cluster, { workers: 100, ms: 12_000 }, at => put(client, at)), {})
+    },
+  ),
+)
