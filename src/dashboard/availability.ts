@@ -1,5 +1,5 @@
 /** How many regions cannot serve, and how many have too few live replicas. */
-import { keepsVote } from '../common/cluster/region.js'
+import { haveMajority, keepsVote } from '../common/cluster/region.js'
 import { rulesOf } from '../pd/core/placement.js'
 import type { RegionRecord } from '../pd/core/regions/region-record.js'
 import type { Leadership } from '../pd/leadership.js'
@@ -21,11 +21,11 @@ export interface Availability {
  * @param silent  the stores that do not respond, which the dashboard knows some seconds before missing heartbeats show it
  */
 export function isAvailable({ health }: Leadership, region: RegionRecord, silent: ReadonlySet<number>): boolean {
-  const [leader, voters] = [health.leaderOf(region), region.peers().filter(keepsVote)]
+  const leader = health.leaderOf(region)
   return (
     leader !== undefined &&
     !silent.has(leader.storeId) &&
-    2 * voters.filter(peer => !silent.has(peer.storeId)).length > voters.length
+    haveMajority(region.peers(), peer => !silent.has(peer.storeId))
   )
 }
 

@@ -1,4 +1,5 @@
 /** Plans the commands that go from host to host: `restart` and `renew-certificates`, and what the other planners share with them. */
+import { isMajority } from '../common/quorum.js'
 import {
   checkClock,
   checkLostData,
@@ -85,7 +86,7 @@ export function checkStarts(
   isWanted: (address: string, service: Service) => boolean,
 ): void {
   const members = survey.hosts.filter(({ host }) => host.services.includes('pd'))
-  if (survey.live === undefined && 2 * members.length <= addressesOf(state, 'pd').length)
+  if (survey.live === undefined && !isMajority(members.length, addressesOf(state, 'pd').length))
     found.warnings.push(
       'PD does not serve, and these hosts will wait for most of its members: `karst cluster start` starts all',
     )

@@ -6,6 +6,7 @@
  * a count cannot see: a store that responds but cannot commit, a process that could not start again, and a service that this command has
  * restarted and that has not come back.
  */
+import { isMajority, pdVotersOf } from '../common/quorum.js'
 import { problemKindsWith } from '../meta/conditions.js'
 import { pdQuorumText } from '../pd/core/member-hosts.js'
 import { instanceOf } from './layout.js'
@@ -101,11 +102,11 @@ export function stopObstacles(
     // `karst ctl status` counts learners too.
     return kind !== 'pd-without-quorum'
   }
-  const voters = members.filter(({ role = 'voter' }) => role === 'voter')
+  const voters = pdVotersOf(members)
   const others = voters.filter(
     ({ name }) => name !== member && !details.some(one => absentMemberKinds.includes(one.kind) && one.subject === name),
   )
-  const losesQuorum = stopsPd && voters.some(({ name }) => name === member) && others.length <= voters.length / 2
+  const losesQuorum = stopsPd && voters.some(({ name }) => name === member) && !isMajority(others.length, voters.length)
   return [...details.filter(isObstacle).map(one => one.text), ...(losesQuorum ? [pdQuorumText] : [])]
 }
 

@@ -1,4 +1,5 @@
 import { addressOf } from '../client/pd-leader.js'
+import { pdVotersOf } from '../common/quorum.js'
 import { pdQuorumObstacles, pdQuorumText } from '../pd/core/member-hosts.js'
 import type { PdVoter } from '../pd/core/member-hosts.js'
 import { nodeStatuses } from '../pd/core/stores/node-status.js'
@@ -24,9 +25,7 @@ export async function quorumObstacles(
   if (known.length > 0) return known
   const { pd } = connection
   const [members, stores, scheduling] = await Promise.all([pd.getMembers(), pd.getStores(), pd.getScheduling()])
-  const voters = await Promise.all(
-    members.filter(({ role = 'voter' }) => role === 'voter').map(member => probe(connection, member)),
-  )
+  const voters = await Promise.all(pdVotersOf(members).map(member => probe(connection, member)))
   const nodes = new Nodes(stores, { hostParents: scheduling.hostParents })
   return pdQuorumObstacles(nodes.of(node.stores[0]!.storeId) ?? node, nodes.all, voters, other =>
     nodeStatuses([other], scheduling, [])[0]!.state === 'maintenance'

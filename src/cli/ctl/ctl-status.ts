@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { addressOf } from '../../client/pd-leader.js'
+import { majorityOf, pdVotersOf } from '../../common/quorum.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
@@ -165,17 +166,18 @@ export async function silentStores(
   return polled.filter((_store, at) => responses[at]?.answered !== true)
 }
 
-function memberProblems(members: readonly MemberView[], hasLeader: boolean): readonly Problem[] {
+export function memberProblems(members: readonly MemberView[], hasLeader: boolean): readonly Problem[] {
   const problems: Problem[] = []
   for (const { name, answers, knowsLeader } of members) {
     if (!answers) problems.push({ kind: 'pd-member-down', subject: name, text: `PD member ${name} does not respond` })
     else if (!knowsLeader)
       problems.push({ kind: 'pd-member-leaderless', subject: name, text: `PD member ${name} knows no leader` })
   }
-  const up = members.filter(member => member.answers).length
-  const needed = Math.floor(members.length / 2) + 1
+  const voters = pdVotersOf(members)
+  const up = voters.filter(member => member.answers).length
+  const needed = majorityOf(voters.length)
   if (up < needed) {
-    const text = `PD has no quorum: ${up} of ${members.length} members respond, ${needed} are needed`
+    const text = `PD has no quorum: ${up} of ${voters.length} members respond, ${needed} are needed`
     problems.push({ kind: 'pd-without-quorum', subject: 0, text })
   }
   const text = 'PD has no leader that serves requests, so the state of stores and regions is unknown'

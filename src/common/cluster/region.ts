@@ -1,5 +1,6 @@
 import { compareBytes, equalBytes } from '../encoding/bytes.js'
 import type { PeerId, RegionId, StoreId } from '../ids.js'
+import { isMajority } from '../quorum.js'
 
 /** The role of a replica. `incomingVoter` and `demotingVoter` exist only in a joint configuration. */
 export type PeerRole = 'voter' | 'learner' | 'incomingVoter' | 'demotingVoter'
@@ -16,7 +17,7 @@ export const votes = ({ role }: PeerRef): boolean => role !== 'learner'
 export function haveMajority(peers: readonly PeerRef[], agrees: (peer: PeerRef) => boolean): boolean {
   const among = (isVoter: (peer: PeerRef) => boolean): boolean => {
     const voters = peers.filter(isVoter)
-    return voters.filter(agrees).length * 2 > voters.length
+    return isMajority(voters.filter(agrees).length, voters.length)
   }
   return among(keepsVote) && (!isJoint(peers) || among(({ role }) => role === 'voter' || role === 'demotingVoter'))
 }

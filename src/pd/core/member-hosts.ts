@@ -1,5 +1,6 @@
 /** Which of PD's members run on the hosts of which nodes, and whether PD keeps its quorum when such a host stops. */
 import { listText } from '../../common/error-text.js'
+import { isMajority } from '../../common/quorum.js'
 import { hostNameOf } from '../../meta/host-name.js'
 import { labelOf } from '../../meta/labels.js'
 import { diskLabel } from '../../meta/nodes.js'
@@ -71,7 +72,7 @@ export function pdQuorumObstacles(
     return absence === undefined ? [] : `${voter.name} counts as stopped because ${absence}`
   })
   const left = voters.length - here.length - absences.length
-  if (here.length === 0 || 2 * left > voters.length) return []
+  if (here.length === 0 || isMajority(left, voters.length)) return []
   const causes = [`this host runs ${listText(here.map(voter => voter.name))}`, ...absences].join(', and ')
   return [`${pdQuorumText}, with ${left} of ${voters.length} voters left: ${causes}`]
 }

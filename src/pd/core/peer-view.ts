@@ -14,8 +14,6 @@ export interface PeerView {
   readonly isLeader: boolean
 }
 
-export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
-
 /**
  * Why a step should no longer wait for a replica: PD, or the region's leader, has had no message from it for `storeDisconnectMs`.
  * @returns undefined if both have heard from the replica

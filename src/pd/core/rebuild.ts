@@ -3,6 +3,7 @@ import { storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { epochIsStale, sameEpoch, sameRange } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import { isMajority } from '../../common/quorum.js'
 import { gapsOfBounds } from '../../meta/tso-gaps.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { features, hasFeature } from '../../wire/features.js'
@@ -153,7 +154,7 @@ function findLostQuorums(tree: RegionTree, surveys: readonly StoreSurvey[], doub
   tree.walk(record => {
     const voters = record.peers().filter(peer => peer.role !== 'learner')
     const there = voters.filter(peer => present.has(`${peer.storeId}/${record.regionId}`))
-    if (there.length * 2 <= voters.length) {
+    if (!isMajority(there.length, voters.length)) {
       const count = `${there.length} of ${voters.length}`
       doubts.push(
         `region ${record.regionId} has ${count} replicas on reachable stores: it is unavailable until more return`,

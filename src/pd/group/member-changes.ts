@@ -1,5 +1,6 @@
 import type { Random } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
+import { isMajority } from '../../common/quorum.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { hasFeature } from '../../wire/features.js'
@@ -154,7 +155,7 @@ export class MemberChanges {
   #quorumRefusal({ name }: Member, voters: readonly Member[]): ServerError | undefined {
     if (voters.length === 0) return invalid(`${name} is the last voter of PD: let another member join first`)
     const silent = voters.filter(one => !this.#node.group.isAlive(one.memberId))
-    if (2 * silent.length < voters.length) return undefined
+    if (isMajority(voters.length - silent.length, voters.length)) return undefined
     // Retryable: a new leader may not have heard from every member yet.
     return busy(`without ${name} no majority of PD would be reachable: start or remove ${namesOf(silent)} first`)
   }

@@ -1,3 +1,4 @@
+import { majorityOf } from '../../common/quorum.js'
 import type { IdSet } from './id-set.js'
 
 export type VoteResult = 'pending' | 'lost' | 'won'
@@ -28,7 +29,7 @@ export function majorityCommittedIndex(voters: IdSet, acked: AckedIndexes): numb
     for (; at > 0 && indexes[at - 1]! > index; at--) indexes[at] = indexes[at - 1]!
     indexes[at] = index
   }
-  return indexes[count - (Math.floor(count / 2) + 1)]!
+  return indexes[count - majorityOf(count)]!
 }
 
 const median = (first = 0, second = 0, third = 0): number =>
@@ -44,7 +45,7 @@ export function majorityVoteResult(voters: IdSet, votes: Votes): VoteResult {
     if (vote === undefined) missing++
     else if (vote) granted++
   }
-  const quorum = Math.floor(voters.size / 2) + 1
+  const quorum = majorityOf(voters.size)
   if (granted >= quorum) return 'won'
   return granted + missing >= quorum ? 'pending' : 'lost'
 }

@@ -1,3 +1,4 @@
+import { majorityOf } from '../../common/quorum.js'
 import type { Operator } from '../../wire/messages.js'
 import type { PeerId } from '../../common/ids.js'
 import { isJoint, keepsVote, votes } from '../../common/cluster/region.js'
@@ -6,8 +7,6 @@ import { storeLimits } from '../config.js'
 import { DiskState, diskStateText } from '../health/disk-states.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
-
-const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
 
 /**
  * Validates an operator on the leader, with the rules of PD's checker. The leader has fresher data than PD on which replicas

@@ -1,5 +1,6 @@
 /** `karst ctl node` checks PD's quorum itself, because PD's leader may not know yet that a member is down. */
 import t from 'tap'
+import { memberProblems } from '../../../src/cli/ctl/ctl-status.js'
 import { quorumObstacles } from '../../../src/health/pd-quorum.js'
 import { Nodes } from '../../../src/pd/core/stores/nodes.js'
 import type { Connection } from '../../../src/client/connect/connection.js'
@@ -49,4 +50,23 @@ t.test('a leader that reports no obstacle, as release 0.4.0 never does', async t
 t.test("PD's own obstacle is not repeated", async t => {
   const own = 'PD would lose its quorum, by its own count'
   t.equal(await obstacles({ hosts: 'aab', ofPd: ['regions 1 would lose their quorum', own] }), own)
+})
+
+t.test('ctl status does not count learners for the quorum', async t => {
+  /** @param members  `v` is a voter and `l` a learner. Those in upper case respond. */
+  const hasQuorum = (members: string): boolean =>
+    memberProblems(
+      members.split('').map((letter, at) => ({
+        memberId: at + 1,
+        name: `p${at + 1}`,
+        clientUrls: [],
+        peerUrls: [],
+        isLeader: false,
+        role: 'vV'.includes(letter) ? 'voter' : 'learner',
+        answers: 'VL'.includes(letter),
+        knowsLeader: true,
+      })),
+      true,
+    ).every(({ kind }) => kind !== 'pd-without-quorum')
+  t.strictSame(['Vl', 'VVvl', 'VvL', 'VvvLL'].map(hasQuorum), [true, true, false, false])
 })

@@ -1,4 +1,5 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
+import { isMajority } from '../../../common/quorum.js'
 import { labelOf } from '../../../meta/labels.js'
 import { diskLabel } from '../../../meta/nodes.js'
 import { rulesOf } from '../placement.js'
@@ -39,10 +40,9 @@ export function removalObstacles(round: Round, leaving: readonly StoreSums[]): r
       shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
     }
     const responsive = voters.filter(peer => round.views.get(peer.storeId)?.standing.isResponsive === true).length
-    const reason =
-      2 * responsive > voters.length
-        ? leaderlessRefusal(round, region)
-        : `${responsive} of its ${voters.length} voters are up`
+    const reason = isMajority(responsive, voters.length)
+      ? leaderlessRefusal(round, region)
+      : `${responsive} of its ${voters.length} voters are up`
     if (reason !== undefined) stuck.push(`region ${id} cannot move: ${reason}`)
   }
   const lacks = [
