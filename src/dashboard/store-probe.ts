@@ -8,6 +8,7 @@ import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
 import type { StoreVitals } from '../wire/latency-messages.js'
+import { requestRows } from '../wire/requests.js'
 import { coprocessorRates, outcomesSince, perSecond } from './activity.js'
 import type { CoprocessorRates, Outcomes, Sample } from './activity.js'
 import type { LockWaitRow, SlowRow, StoreRow, TxnAge } from './api.js'
@@ -24,20 +25,16 @@ export const slowWithinMs = 300_000
 /** CPU and memory use count as current if both of their samples are this recent. */
 const processMsMax = 60_000
 
-/**
- * Classifies requests as reads or writes. Those that may wait for a lock are neither, because their latency says nothing about the store.
- */
-const kinds = {
-  reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/,
-  writes: /^Raw.*(Put|Delete|DeleteRange|Cas)$|^Kv(Prewrite|Commit|Flush)$/,
-}
+/** By the name of a request. A store of a later release may report names that have no row here. */
+const trafficOf = new Map<string, string | undefined>(requestRows.map(({ name, traffic }) => [name, traffic]))
+
 type Pair<T> = { readonly reads: T; readonly writes: T }
-const both = <T>(of: (kind: keyof typeof kinds) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })
+const both = <T>(of: (kind: keyof Pair<unknown>) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })
 
 /** A store's rates, per second. */
 export interface Rates
   extends CoprocessorRates,
-    Readonly<Record<`${keyof typeof kinds}${'' | 'Ok' | 'Failed'}`, number>> {}
+    Readonly<Record<`${keyof Pair<unknown>}${'' | 'Ok' | 'Failed'}`, number>> {}
 
 export const ageOf = (txn: Ts, nowMs: number): TxnAge => ({
   txn: String(txn),
@@ -95,7 +92,7 @@ export class StoreProbe {
     this.#slowest = { rows: slowRows(this.store.storeId, sample), atMs }
     if (last === undefined) return undefined
     const before = sample.uptimeMs < last.sample.uptimeMs ? undefined : last.sample
-    const added = both(of => outcomesSince(sample, before, kind => kinds[of].test(kind)))
+    const added = both(of => outcomesSince(sample, before, kind => trafficOf.get(kind) === of))
     // Heartbeats show that nothing succeeded while the store was idle, but they say nothing about failures.
     const ok = both(of => perSecond(added[of].okCount, atMs - last.idleAtMs))
     const failed = both(of => perSecond(added[of].failedCount, atMs - last.atMs))

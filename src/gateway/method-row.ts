@@ -54,6 +54,10 @@ export interface CommandColumns {
   readonly isLarge: boolean
   /** As in TiKV, its response has execution details. Reads add theirs, with their statistics, themselves. */
   readonly hasDetails: boolean
+  /** A cluster without TTL refuses it, whatever its fields are. */
+  readonly needsTtl?: true
+  /** It refuses a range with an empty bound. */
+  readonly needsBounds?: true
 }
 
 type RowOf<Method> = Method extends { readonly request: infer Request; readonly kind: infer Kind }

@@ -72,15 +72,14 @@ function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Enc
 
 export function v1Commands(commands: UnaryCalls<TikvService>, keys: V1Keys): UnaryCalls<TikvService> {
   const translating =
-    ({ name, api }: Command, run: Call): Call =>
+    ({ name, api, needsTtl, needsBounds }: Command, run: Call): Call =>
     async (request, caller) => {
       const isRaw = api === 'raw' || request['isRawKv'] === true
-      if (keys.api === '1' && usesTtl(name, request))
+      if (keys.api === '1' && (needsTtl || hasTtl(request)))
         return { ...inRegionError('TTL is not enabled in this cluster (storage.enable-ttl)') }
       if (api === 'codec') return regionErrorOnly(await run(request, caller), keys)
       // Pass an empty bound on untranslated, so that the command refuses it. Translated, it would cover the whole key space.
-      if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange))
-        return await run(request, caller)
+      if (needsBounds && isOpen(request as unknown as kvrpcpb.KeyRange)) return await run(request, caller)
       const encode = isRaw ? keys.raw : keys.txn
       // Open ends are resolved first: afterwards they cannot be told from the end of the key space.
       const closed =
@@ -120,9 +119,9 @@ function regionErrorOnly(response: Message, keys: V1Keys): Message {
 
 const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
 
-function usesTtl(name: string, request: Message): boolean {
+function hasTtl(request: Message): boolean {
   const { ttl = 0n, ttls } = request as { ttl?: bigint; ttls?: readonly bigint[] }
-  return name === 'RawGetKeyTTL' || ttl !== 0n || ttls?.some(one => one !== 0n) === true
+  return ttl !== 0n || ttls?.some(one => one !== 0n) === true
 }
 
 interface WithRegions {

@@ -8,8 +8,7 @@ import { rowOf } from '../../wire/requests.js'
 /** An exception in the handler, or in sending its response, fails this request and leaves the store running. */
 // Hot path: measure changes with bench get, bench put.
 export function containedHandler(env: Env, name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> {
-  // Unsafe recovery rewrites Raft state: a store must not continue from half a step.
-  if (name === 'Salvage') return handler
+  if (rowOf(name).isUncontained) return handler
   const errorOf = rowOf(name).writes ? undetermined : failed
   return (request, respond, rpc) => {
     let hasResponded = false

@@ -89,8 +89,8 @@ export class RequestAdmission implements EarlyAdmission {
   // Hot path: measure changes with bench get, bench put.
   admitted(name: RpcName, given: RpcHandler<RpcName>): RpcHandler<RpcName> {
     const row = rowOf(name)
-    const isRawWrite = row.writes && row.priority === 'new' && name.startsWith('Raw')
-    const isTransactional = name.startsWith('Kv')
+    const isRawWrite = row.writes && row.priority === 'new' && row.api === 'raw'
+    const isTransactional = row.api === 'txn'
     const timer = isRawWrite ? this.#rawWrites : name === 'KvPrewrite' ? this.#prewrites : undefined
     const handler = timer?.timed(given) ?? given
     if (name === 'KvPessimisticRollback')

@@ -35,17 +35,23 @@ function closedInRange(closed: Closed, start: Uint8Array, end: Uint8Array): Keys
 
 /** @returns a function that finds the closed keyspace that a request would use; undefined if the request is always allowed */
 function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) => Keyspace | undefined) | undefined {
+  const { work, inClosedKeyspace } = rowOf(name)
+  if (inClosedKeyspace === 'served') return undefined
   const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
   if (start !== undefined && end !== undefined) {
-    if (rowOf(name).work === 'control' || name === 'KvScanLock') return undefined
+    if (work === 'control') return undefined
     return (request, closed) => closedInRange(closed, keyAt(request, start), keyAt(request, end))
   }
   const search: { closed?: Closed; found?: Keyspace | undefined } = {}
   // Without its heartbeats, a transaction's locks expire, so that it cannot hold back GC.
-  const hasClosedKey = keyTest(name, name === 'KvTxnHeartBeat' ? ['lock'] : ['data', 'start'], key => {
-    search.found = search.closed!.get(keyspaceIdOf(key) ?? 0)
-    return search.found !== undefined
-  })
+  const hasClosedKey = keyTest(
+    name,
+    inClosedKeyspace === 'refused' ? ['data', 'start', 'lock'] : ['data', 'start'],
+    key => {
+      search.found = search.closed!.get(keyspaceIdOf(key) ?? 0)
+      return search.found !== undefined
+    },
+  )
   if (hasClosedKey === undefined) return undefined
   return (request, closed) => {
     search.closed = closed
