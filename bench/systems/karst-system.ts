@@ -13,6 +13,9 @@ import { helloFrame, karstTemplates, stampBytes } from '../workloads/templates.j
 import { isTxn, keyOf } from '../workloads/workloads.js'
 import { Rng } from '../workloads/zipf.js'
 
+/** Why the native clients skip a workload. */
+export const onlyTypeScript = 'only the TypeScript client runs it'
+
 const preloadBatchKeys = 1_000
 const preloadBytesMax = 256 << 10
 const preloadLanes = 4
@@ -52,7 +55,7 @@ export class KarstSystem implements System {
       sharing,
       skips: cell =>
         cell.work.mix === undefined || regions > 1 || hasTls
-          ? 'only the TypeScript client runs it'
+          ? onlyTypeScript
           : isWide && cell.inFlight === 1
             ? ''
             : undefined,

@@ -14,7 +14,7 @@ import { EtcdSystem } from '../systems/etcd-system.js'
 import { buildGoLoader } from '../systems/go-load.js'
 import { GrpcSystem } from '../systems/grpc-system.js'
 import { withTls, type KarstOptions } from '../systems/karst-cluster.js'
-import { KarstSystem } from '../systems/karst-system.js'
+import { KarstSystem, onlyTypeScript } from '../systems/karst-system.js'
 import { TidbSystem } from '../systems/tidb-system.js'
 import { stampOf } from '../workloads/templates.js'
 import { variantNames, type SetUp, type Target } from './rows.js'
@@ -115,7 +115,7 @@ async function measure(
     results.outcomes.push(...rows.map(row => outcomeOf(row, measurements)))
     results.measurements.push(...measurements.map(one => ({ ...one, setUp })))
     results.notes.push(
-      ...[...notes].filter(note => !note.endsWith('only the TypeScript client runs it')),
+      ...[...notes].filter(note => !note.endsWith(onlyTypeScript)),
       ...measurements
         .filter(one => one.failed > 0)
         .map(one => `${one.work}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`),

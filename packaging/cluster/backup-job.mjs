@@ -25,6 +25,8 @@ const dayMs = 86_400_000
 const retryMs = 6 * 3_600_000
 /** A running backup renews its GC barrier to an hour every minute. */
 const renewedLeftMs = 57 * 60_000
+/** The owner of that barrier. Only an admin can use it: PD puts the name of any other certificate in front. */
+const backupOwner = /^backup-[\da-f]{12}$/
 
 /** @param {string[]} words @returns the command's JSON, also if it reports problems with its exit code */
 function karst(...words) {
@@ -42,7 +44,7 @@ const logTask = () => karst('backup', 'status', ...job.connection, '--timeout', 
 /** PD's leader may have changed since another host began, and two commands must not resume one backup together. */
 const isAnotherRunning = () =>
   karst('ctl', 'gc', ...job.connection).barriers.some(
-    (/** @type {{ reason: string, leftMs: number }} */ { reason, leftMs }) => reason.startsWith('backup to ') && leftMs > renewedLeftMs,
+    (/** @type {{ owner: string, leftMs: number }} */ { owner, leftMs }) => backupOwner.test(owner) && leftMs > renewedLeftMs,
   )
 
 function createBase(/** @type {boolean} */ startsLog) {

@@ -5,7 +5,7 @@ import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { TextFileError } from '../runtime/files/text-file.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { StartupError } from '../runtime/process/startup-error.js'
-import { isSecretMismatch, wrongSecretHint } from '../transport/auth/handshake.js'
+import { wrongSecretHint } from '../transport/auth/handshake.js'
 import { printJson, printNote } from './output.js'
 import { withConnectionFlags } from './pasting.js'
 
@@ -28,10 +28,14 @@ export function failureOf(error: unknown): Failure {
     return { code: error.code, message: error.message, exitCode, details }
   }
   if (error instanceof PdUnavailableError) {
-    const message = isSecretMismatch(error.message)
+    const isSecretWrong = error.refusal === 'WrongSecret'
+    const summary = isSecretWrong
       ? `cannot authenticate with PD: ${wrongSecretHint}`
-      : `PD is unavailable (${error.message}). Check --pd and that the cluster is running. \`karst playground\` starts a local one.`
-    return { code: 'PdUnavailable', message, exitCode: exitCodes.failed }
+      : `PD is unavailable (${error.message})`
+    const advice = isSecretWrong
+      ? ''
+      : '. Check --pd and that the cluster is running. `karst playground` starts a local one.'
+    return { code: 'PdUnavailable', message: summary + advice, exitCode: exitCodes.failed, details: { summary } }
   }
   if (error instanceof PdRefusedError) {
     return { code: error.error.kind, message: error.message, exitCode: exitCodes.failed, details: { ...error.error } }

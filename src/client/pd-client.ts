@@ -1,7 +1,7 @@
 import { unreachable } from '../common/assert.js'
 import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Env, Timer } from '../common/env.js'
-import type { ServerError } from '../common/errors.js'
+import type { DialRefusal, ServerError } from '../common/errors.js'
 import { composeTs } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
@@ -60,6 +60,7 @@ type Attempt<N extends RpcName> =
   | {
       readonly kind: 'retry'
       readonly reason: string
+      readonly refusal?: DialRefusal | undefined
       readonly lostLeader: boolean
       readonly isLate?: boolean
       readonly leastMs?: number
@@ -134,7 +135,7 @@ class RemotePdClient implements PdClient {
 
   async #call<N extends RpcName>(name: N, request: Requests[N], extraMs = 0): Promise<Responses[N]> {
     const deadlineMs = this.#nowMs + this.#deadlineMs + extraMs
-    let reason: string | undefined
+    let last: Extract<Attempt<N>, { kind: 'retry' }> | undefined
     let wasBusy = false
     // A leader that is far from its quorum needs one round trip to it for a read, and two for a write.
     let attemptMs = this.#attemptMs + this.#leader.lastResponseMs + extraMs
@@ -148,7 +149,7 @@ class RemotePdClient implements PdClient {
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
       // The deadline usually cuts the last attempt to a distant leader short. That must not hide why the leader was busy.
       const isCutShort = attempt.isLate === true && this.#nowMs >= deadlineMs
-      if (leader !== undefined && !(isCutShort && wasBusy)) reason = attempt.reason
+      if (leader !== undefined && !(isCutShort && wasBusy)) last = attempt
       wasBusy = leader !== undefined && !attempt.lostLeader
       if (attempt.isLate === true) attemptMs *= 2
       if (attempt.lostLeader) this.#leader.forget(leader)
@@ -160,9 +161,9 @@ class RemotePdClient implements PdClient {
       const pauseMs = this.#backoffMs(failures++) + (attempt.leastMs ?? 0)
       await this.#sleep(Math.min(pauseMs, deadlineMs - this.#nowMs))
     }
-    throw new PdUnavailableError(
-      this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`,
-    )
+    if (this.#isClosed) throw new PdUnavailableError(`${name}: the PD client is closed`)
+    const { reason, refusal } = last ?? { reason: this.#leader.whyNone, refusal: this.#leader.dialRefusal }
+    throw new PdUnavailableError(`${name}: ${reason}`, { refusal })
   }
 
   /**
@@ -208,8 +209,14 @@ class RemotePdClient implements PdClient {
       .call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
     this.#leader.end(response.answered, sentAtMs)
     if (!response.answered) {
-      const { kind, reason } = response.failure
-      return { kind: 'retry', reason: `${address}: ${kind} ${reason}`, lostLeader: true, isLate: kind === 'Timeout' }
+      const { kind, reason, refusal } = response.failure
+      return {
+        kind: 'retry',
+        reason: `${address}: ${kind} ${reason}`,
+        refusal,
+        lostLeader: true,
+        isLate: kind === 'Timeout',
+      }
     }
     const { result } = response
     if (result.ok) {

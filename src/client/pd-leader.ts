@@ -1,5 +1,6 @@
 import type { Env, LogFields, Timer } from '../common/env.js'
 import { RoundTrip } from '../common/cluster/round-trip.js'
+import type { DialRefusal } from '../common/errors.js'
 import { memberRefreshMs } from '../pd/api.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
 import type { Member, Responses, StoreMeta } from '../wire/messages.js'
@@ -89,7 +90,7 @@ export class PdLeader {
   /** The members that responded to the last search, with or without a leader. */
   #answering = new Set<string>()
   /** Set when a member rejected this node's cluster secret or TLS failed, until a member responds. */
-  #authFailure: string | undefined
+  #authFailure: { readonly text: string; readonly refusal: DialRefusal } | undefined
   /** Why each address that is not a responding member failed in the last search. */
   readonly #failures = new Map<string, string>()
   #refusal: { readonly reason: string; readonly atMs: number } | undefined
@@ -135,8 +136,13 @@ export class PdLeader {
     this.#refusal = { reason: `ServerIsBusy: ${reason}`, atMs: this.#nowMs }
   }
 
+  /** The code of `whyNone`, if it has one. */
+  get dialRefusal(): DialRefusal | undefined {
+    return this.#authFailure?.refusal
+  }
+
   get whyNone(): string {
-    if (this.#authFailure !== undefined) return this.#authFailure
+    if (this.#authFailure !== undefined) return this.#authFailure.text
     if (this.#answering.size > 0) return `${[...this.#answering].join(', ')} answers, but no member of PD leads`
     const causes = this.#addresses.flatMap(address => {
       const failure = this.#failures.get(address)
@@ -311,8 +317,8 @@ export class PdLeader {
             this.#failures.delete(address)
           } else if (!isVague) this.#failures.set(address, failure)
           if (response.answered) this.#authFailure = undefined
-          else if (/cluster secret|TLS/.test(response.failure.reason))
-            this.#authFailure = `${address}: ${response.failure.reason}`
+          else if (response.failure.refusal !== undefined)
+            this.#authFailure = { text: `${address}: ${response.failure.reason}`, refusal: response.failure.refusal }
           if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
           else if (named !== undefined && this.#leader === undefined) this.#goAround(named)
           if (--left === 0) this.#hasSearched = true

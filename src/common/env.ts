@@ -5,6 +5,7 @@
  *
  * When a node is killed, its timers and deferred calls never run, and its connections close.
  */
+import type { DialRefusal } from './errors.js'
 import type { Knobs } from './knobs.js'
 import type { Identity } from './roles.js'
 
@@ -110,5 +111,5 @@ export interface ConnectionHandler {
   /** The send buffer has drained. */
   onDrain?(): void
   /** Called exactly once. No message is delivered after it. */
-  onClose(reason: string): void
+  onClose(reason: string, refusal?: DialRefusal): void
 }

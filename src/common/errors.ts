@@ -22,6 +22,7 @@ export type RegionError =
       readonly backoffMs: number
       /** Set only if the server is overloaded: how long requests like this one are waiting there. */
       readonly estimatedWaitMs?: number
+      readonly code?: BusyCode
     }
   | { readonly kind: 'StaleCommand' }
   | { readonly kind: 'StoreNotMatch'; readonly requestStoreId: StoreId; readonly actualStoreId: StoreId }
@@ -54,11 +55,38 @@ export interface UndeterminedError {
   readonly reason: string
 }
 
-/**
- * The invalid arguments that a program can react to. `FileNotStaged`: the store lacks a file that it was to ingest. `UnderCollectedDelete`:
- * a version to ingest lies under a Delete record that GC may have collected. `MissedIngest`: a watch cannot deliver ingested versions.
- */
-export type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete' | 'MissedIngest'
+/** The invalid arguments that a program can react to. */
+export type RefusalCode =
+  /** The store lacks a file that it was to ingest. */
+  | 'FileNotStaged'
+  /** A version to ingest lies under a Delete record that GC may have collected. */
+  | 'UnderCollectedDelete'
+  /** A watch cannot deliver ingested versions. */
+  | 'MissedIngest'
+  /** A log can be replayed only while GC is paused. */
+  | 'GcNotPaused'
+  /** The store that sent a heartbeat has been removed. */
+  | 'StoreTombstone'
+  /** The store that registers has since run from another copy of its folder. */
+  | 'OutdatedCopy'
+
+/** The causes of ServerIsBusy that a program can react to. */
+export type BusyCode =
+  /** The caller requests too many timestamps. */
+  | 'Throttled'
+  /** The recipient of a delegated Raft snapshot is busy, and not the delegate. */
+  | 'RecipientBusy'
+
+/** Why a connection failed, if the cause is one that an operator must fix. */
+export type DialRefusal =
+  /** The TLS handshake failed, a certificate is not valid, or only one side uses TLS. */
+  | 'Tls'
+  /** The server does not admit the name in the client's certificate. */
+  | 'NameRefused'
+  /** The two sides have different cluster secrets. */
+  | 'WrongSecret'
+  /** The other side is too old to prove a cluster secret. */
+  | 'NoSecret'
 
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 export type RequestError =

@@ -10,7 +10,7 @@ import type { KeyView } from '../gateway/keys/key-view.js'
 import type { StoreIncarnation } from '../pd/api.js'
 import { refuseNewerIdentity } from '../runtime/files/data-version.js'
 import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
-import { StartupError } from '../runtime/process/startup-error.js'
+import { DataDirError, StartupError } from '../runtime/process/startup-error.js'
 
 /**
  * A store's identity. It is kept in three places: the Raft log, which is authoritative; STORE.json, a readable copy; and the
@@ -76,27 +76,30 @@ export class IdentityKeeper {
     const record = this.#readRecord()
     const file = this.#file
     if (record === undefined && file !== undefined) {
-      throw new StartupError(
+      throw new DataDirError(
         'dataDirDamaged',
         `${this.#path} says store ${file.storeId}, but the raft log beside it is empty: ` +
-          `the data of store ${file.storeId} is lost. ${howToReplace(file.storeId)}`,
+          `the data of store ${file.storeId} is lost.`,
+        howToReplace(file.storeId),
       )
     }
     const mark = this.#readMark()
     if (record === undefined) {
       if (mark !== undefined && this.#engineHasRegions()) {
-        throw new StartupError(
+        throw new DataDirError(
           'dataDirDamaged',
           `the data says store ${mark.storeId}, but the raft log beside it is empty: store ` +
-            `${mark.storeId} has lost its Raft state. ${howToReplace(mark.storeId)}`,
+            `${mark.storeId} has lost its Raft state.`,
+          howToReplace(mark.storeId),
         )
       }
       return undefined
     }
     if (mark === undefined) {
-      throw new StartupError(
+      throw new DataDirError(
         'dataDirDamaged',
-        `the raft log says store ${record.storeId}, but the data beside it is gone. ` + howToReplace(record.storeId),
+        `the raft log says store ${record.storeId}, but the data beside it is gone.`,
+        howToReplace(record.storeId),
       )
     }
     if (mark.clusterId !== record.clusterId || mark.storeId !== record.storeId) {

@@ -7,7 +7,6 @@ import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
 import type { Grant } from '../meta/grants.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
-import { pdQuorumText } from '../pd/core/member-hosts.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { commandTls, tlsEnvironment } from '../security/command-tls.js'
 import { httpGet } from '../runtime/network/http-get.js'
@@ -106,9 +105,8 @@ export const healthOf = ({ problems, members }: StatusJson): Health => ({
  * Whether an obstacle of `karst ctl node maintenance` still allows a restart. If PD cannot move the leaders, the node hands them over
  * when it stops. Maintenance also assumes that the host's PD member stops.
  */
-export const allowsRestart = (obstacle: string, stopsPd: boolean): boolean =>
-  /^(all scheduling is paused: resume it|it still leads \d+ regions)$/.test(obstacle) ||
-  (!stopsPd && obstacle.startsWith(pdQuorumText))
+export const allowsRestart = (kind: string, stopsPd: boolean): boolean =>
+  kind === 'scheduling-paused' || kind === 'leaders-left' || (kind === 'pd-quorum' && !stopsPd)
 
 export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number): LiveCluster {
   const ctl = <T>(...args: string[]): Promise<T> =>
@@ -120,17 +118,13 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
         const parsed = parseJson(out)
         const result = parsed.ok && isObject(parsed.value) ? parsed.value : undefined
         const { error } = (result ?? { error: { message: `karst ctl ${args.join(' ')} did not finish ${err}` } }) as {
-          error?: { message: string; details?: Record<string, unknown> }
+          error?: { message: string; details?: { summary?: string } }
         }
+        // The summary lacks the advice, which is about the flags of `karst ctl`.
         if (error === undefined) resolve(result as T)
         else
           reject(
-            new CommandError(
-              'CtlFailed',
-              error.message.replace(/\. (Nothing was|It stays in|Check --pd).*/s, ''),
-              exitCodes.failed,
-              error.details,
-            ),
+            new CommandError('CtlFailed', error.details?.summary ?? error.message, exitCodes.failed, error.details),
           )
       })
     })
@@ -171,8 +165,8 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
     },
     beginMaintenance: async (name, stopsPd) => {
       await ctl('node', 'maintenance', name).catch((error: unknown) => {
-        const obstacles = (error as CommandError).details?.['obstacles'] as readonly string[] | undefined
-        if (obstacles?.every(obstacle => allowsRestart(obstacle, stopsPd)) !== true) throw error
+        const kinds = (error as CommandError).details?.['obstacleKinds'] as readonly string[] | undefined
+        if (kinds?.every(kind => allowsRestart(kind, stopsPd)) !== true) throw error
       })
     },
     endMaintenance: name => ctl('node', 'maintenance', name, '--end'),

@@ -1,6 +1,8 @@
 import { addressOf } from '../client/pd-leader.js'
+import type { Obstacle } from '../common/obstacles.js'
+import { obstaclesOf } from '../common/obstacles.js'
 import { pdVotersOf } from '../common/quorum.js'
-import { pdQuorumObstacles, pdQuorumText } from '../pd/core/member-hosts.js'
+import { pdQuorumObstacles } from '../pd/core/member-hosts.js'
 import type { PdVoter } from '../pd/core/member-hosts.js'
 import { nodeStatuses } from '../pd/core/stores/node-status.js'
 import { Nodes } from '../pd/core/stores/nodes.js'
@@ -19,19 +21,20 @@ const probeMsMax = 1_500
 export async function quorumObstacles(
   connection: Connection,
   node: NodeView,
-  ofPd: readonly string[],
-): Promise<readonly string[]> {
-  const known = ofPd.filter(text => text.startsWith(pdQuorumText))
+  ofPd: readonly Obstacle[],
+): Promise<readonly Obstacle[]> {
+  const known = ofPd.filter(({ kind }) => kind === 'pd-quorum')
   if (known.length > 0) return known
   const { pd } = connection
   const [members, stores, scheduling] = await Promise.all([pd.getMembers(), pd.getStores(), pd.getScheduling()])
   const voters = await Promise.all(pdVotersOf(members).map(member => probe(connection, member)))
   const nodes = new Nodes(stores, { hostParents: scheduling.hostParents })
-  return pdQuorumObstacles(nodes.of(node.stores[0]!.storeId) ?? node, nodes.all, voters, other =>
+  const texts = pdQuorumObstacles(nodes.of(node.stores[0]!.storeId) ?? node, nodes.all, voters, other =>
     nodeStatuses([other], scheduling, [])[0]!.state === 'maintenance'
       ? `node ${other.name} is in maintenance`
       : undefined,
   )
+  return obstaclesOf('pd-quorum', texts)
 }
 
 async function probe(connection: Connection, { name, peerUrls, clientUrls, isLeader }: Member): Promise<PdVoter> {

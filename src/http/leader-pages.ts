@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import { limits } from '../common/flow/limits.js'
+import { isUnknownPrefix } from '../common/old-messages.js'
 import { ok } from '../common/result.js'
 import type { RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Responses } from '../wire/messages.js'
@@ -97,7 +98,7 @@ export class LeaderPages {
     if (
       path !== requestedPath &&
       value.code === 404 &&
-      Buffer.from(value.body).includes(`has no page ${standardPrefix}`)
+      isUnknownPrefix(Buffer.from(value.body).toString(), standardPrefix)
     ) {
       return unavailable(
         'the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade',

@@ -1,6 +1,6 @@
 import { errorJson } from '../common/error-json.js'
 import { errorText } from '../common/error-text.js'
-import type { ServerError } from '../common/errors.js'
+import type { DialRefusal, ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import type { EventList, EventQuery, EventReport } from '../wire/event-messages.js'
@@ -35,6 +35,13 @@ export const memberRefreshMs = 5_000
 /** PD was unreachable or did not respond in time. The request may or may not have taken effect. */
 export class PdUnavailableError extends Error {
   override readonly name = 'PdUnavailableError'
+  /** Set if the connection failed because of a certificate or the cluster secret. */
+  declare readonly refusal?: DialRefusal
+
+  constructor(message?: string, options?: ErrorOptions & { readonly refusal?: DialRefusal | undefined }) {
+    super(message, options)
+    if (options?.refusal !== undefined) this.refusal = options.refusal
+  }
 
   toJSON(): Record<string, unknown> {
     return errorJson(this)

@@ -382,7 +382,8 @@ export class Leadership {
   storeHeartbeat(stats: StoreStats, incarnation: number): RequestError | undefined {
     const known = this.#port.state().stores.get(stats.storeId)
     if (known === undefined) return invalid(`store ${stats.storeId} is not known; it must register first`)
-    if (known.state === 'tombstone') return invalid(`store ${stats.storeId} is a tombstone`)
+    if (known.state === 'tombstone')
+      return { kind: 'InvalidArgument', reason: `store ${stats.storeId} is a tombstone`, code: 'StoreTombstone' }
     const registered = this.#port.state().incarnations.get(stats.storeId) ?? 0
     if (registered !== incarnation) {
       return invalid(

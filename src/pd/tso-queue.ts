@@ -28,7 +28,7 @@ interface Waiting {
 
 /** The retry interval is below the least lead that the oracle allows, so that waiting loses no timestamps. */
 const retryMs = 5
-const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 50 })
+const throttled = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 50, code: 'Throttled' })
 
 /** The timestamp requests that wait. Clients take turns, and a small request does not wait behind larger ones. */
 export class TsoQueue {
@@ -56,7 +56,7 @@ export class TsoQueue {
       return true
     }
     const share = this.#quota.take(client)
-    if (share === undefined) done(err(busy(overQuota(client, 'requests wait for timestamps', waitingMax))))
+    if (share === undefined) done(err(throttled(overQuota(client, 'requests wait for timestamps', waitingMax))))
     else {
       const line = this.#lines.get(holderOf(client)) ?? []
       if (line.push({ count, deadlineMs: env.clock.monotonicMs() + waitMsMax(), share, done }) === 1) {
@@ -97,7 +97,7 @@ export class TsoQueue {
 
   #lateError(): ServerError {
     return this.#ports.waitsForClock()
-      ? busy('timestamps are requested faster than 262,143 a millisecond: request fewer')
+      ? throttled('timestamps are requested faster than 262,143 a millisecond: request fewer')
       : this.#ports.notLeader()
   }
 

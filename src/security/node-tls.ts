@@ -6,6 +6,7 @@ import { Identity, roles } from '../common/roles.js'
 import type { Denial, Role } from '../common/roles.js'
 import { Tenant } from '../common/tenant.js'
 import { TlsAcceptor } from '../transport/tls/acceptor.js'
+import type { ClientRefusal } from '../transport/tls/acceptor.js'
 import { commonNameOf, expiryMsOf, reloadMs, TlsConfigError, TlsCredentials } from '../transport/tls/credentials.js'
 import type { LoadedTls } from '../transport/tls/credentials.js'
 import type { TlsSettings } from '../config/security-fields.js'
@@ -47,8 +48,10 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       throw startupErrorOf(error)
     }
     this.acceptor = new TlsAcceptor(this.credentials, {
-      identify: (certificate, remote) =>
-        this.#withdrawal('client', certificate) ?? this.identify(commonNameOf(certificate), remote),
+      identify: (certificate, remote) => {
+        const reason = this.#withdrawal('client', certificate)
+        return reason === undefined ? this.identify(commonNameOf(certificate), remote) : { code: 'Tls', reason }
+      },
       onRefused: (remote, reason) => {
         this.#refusals.add({ remote, reason })
       },
@@ -151,7 +154,7 @@ export class NodeTls implements TlsFindings, GrantPolicy {
   }
 
   /** @returns the client with this name, or why it is refused */
-  identify(name: string, remote: string): Identity | string {
+  identify(name: string, remote: string): Identity | ClientRefusal {
     const standing = this.#standingOf(name)
     if (standing !== undefined) {
       const onDenied = (denial: Denial): void => {
@@ -162,10 +165,12 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     const keys = this.#isAllowed(name)
       ? 'security.admin-cn, read-write-cn or read-only-cn, or give it keyspaces with karst ctl grant'
       : 'security.cert-allowed-cn'
-    // Clients retry after this refusal, but not after the one below.
     if (this.#awaitsGrants() && this.#isAllowed(name))
-      return `${startingText(name)}. If it is a node's name, add it to security.admin-cn`
-    return `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`
+      return { code: 'Other', reason: `${startingText(name)}. If it is a node's name, add it to security.admin-cn` }
+    return {
+      code: 'NameRefused',
+      reason: `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`,
+    }
   }
 
   /** Another node may forward a tenant's calls before this one knows its grants. */

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../common/assert.js'
 import { PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
-import { isSecretMismatch, wrongSecretHint } from '../transport/auth/handshake.js'
+import { wrongSecretHint } from '../transport/auth/handshake.js'
 import { protocolVersion } from '../wire/messages.js'
 import type { Hello, StoreMeta } from '../wire/messages.js'
 import type { Connection, ConnectionOptions } from '../client/connect/connection.js'
@@ -88,7 +88,7 @@ export class NodePd {
           if (!(error instanceof PdUnavailableError)) throw error
           if (performance.now() - loggedAtMs < logAgainMs) continue
           loggedAtMs = performance.now()
-          const hint = isSecretMismatch(error.message) ? wrongSecretHint : 'is `karst pd` running there?'
+          const hint = error.refusal === 'WrongSecret' ? wrongSecretHint : 'is `karst pd` running there?'
           this.#options.log(this.#options.name, 'warn', 'node.waits-for-pd', {
             pd: this.addresses,
             reason: error.message,

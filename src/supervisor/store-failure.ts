@@ -2,12 +2,9 @@
 import { StorageError } from '../common/errors.js'
 import { startupErrorOf } from '../runtime/files/folder-errors.js'
 import { reasonOf } from '../server/process/run-node.js'
-import { StartupError } from '../runtime/process/startup-error.js'
+import { DataDirError, StartupError } from '../runtime/process/startup-error.js'
 import { OutdatedCopyError } from '../server/store/store-join.js'
 import type { StoreFailure } from './messages.js'
-
-/** Advice for a plain store. In a node, another `--data-dir` would abandon the other stores. */
-const plainAdvice = /(?<=\.) (?:(?!\. ).)*(?:empty|its own) --data-dir.*$/s
 
 /** @param storeId  0: not known */
 export function storeFailureOf(thrown: unknown, folder: string, storeId: number): StoreFailure {
@@ -17,8 +14,7 @@ export function storeFailureOf(thrown: unknown, folder: string, storeId: number)
   // A folder that the system refuses, such as a read-only one, is a failure of the disk and not a mistake of the operator's.
   const isUnusable = error.code === 'dataDirForeign' && error.cause !== undefined
   const code = isUnusable || error instanceof OutdatedCopyError ? 'dataDirDamaged' : error.code
-  const cause = error.message.replace(plainAdvice, '')
-  if (cause === error.message) return { code, message: cause }
+  if (!(error instanceof DataDirError)) return { code, message: error.message }
   const advice: Partial<Record<string, string>> = {
     dataDirDamaged:
       `If the data cannot be restored, run \`karst ctl store offline ${storeId || 'ID'}\`: the node then continues without this store, ` +
@@ -26,5 +22,5 @@ export function storeFailureOf(thrown: unknown, folder: string, storeId: number)
     dataDirInUse: 'Stop that process.',
     storeRefused: `Move ${folder} away: the node then runs its other stores.`,
   }
-  return { code, message: `${cause} ${advice[code] ?? ''}`.trimEnd() }
+  return { code, message: `${error.fault} ${advice[code] ?? ''}`.trimEnd() }
 }

@@ -1,3 +1,4 @@
+import type { DialRefusal } from '../common/errors.js'
 import type { ReadHints } from '../common/flow/waiting-request.js'
 import type { RaftEnvelope, RequestContext, RpcName, RpcResult, Requests } from '../wire/messages.js'
 import type { QueueReport } from '../wire/queue-report.js'
@@ -9,6 +10,7 @@ export type CallFailure = {
   readonly kind: 'ConnectionLost' | 'Timeout' | 'Aborted' | 'QueueFull' | 'Refused' | 'Closed'
   readonly sent: boolean
   readonly reason: string
+  readonly refusal?: DialRefusal
 }
 export type CallResult<N extends RpcName> =
   | { readonly answered: true; readonly result: RpcResult<N>; readonly queued?: QueueReport }
@@ -27,10 +29,6 @@ export interface CallOptions {
   readonly isBulk?: boolean
   readonly signal?: AbortSignal
 }
-
-/** Whether a connection failed because the server does not admit the name of this side's certificate. No retry helps. */
-export const isNameRefused = (reason: string): boolean =>
-  reason.includes("of the client's TLS certificate is not allowed")
 
 const attemptLimitMs = 600_000
 

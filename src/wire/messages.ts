@@ -102,6 +102,8 @@ export interface StalledReplica {
   /** The cause, and what an operator can do. Both are for people. */
   readonly reason: string
   readonly advice: string
+  /** Whether the cause is the store's disk or engine, and not this replica. Releases up to 0.6.0 do not send it. */
+  readonly isDueToDisk?: boolean | undefined
 }
 
 /** The most stalled replicas that a store heartbeat lists. */

@@ -146,6 +146,8 @@ export interface Explanation {
   readonly facts: readonly string[]
   /** For a store: what would prevent draining it. */
   readonly obstacles: readonly string[]
+  /** For a node: the kind of each obstacle, which is `scheduling-paused`, `pd-quorum` or `other`. Releases up to 0.6.0 send none. */
+  readonly obstacleKinds?: readonly string[] | undefined
   /** The decisions, newest first. */
   readonly decisions: readonly DecisionRecord[]
 }

@@ -1,6 +1,6 @@
 import { unreachable } from '../common/assert.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
-import type { RefusalCode, ServerError } from '../common/errors.js'
+import type { BusyCode, RefusalCode, ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import { BodyDamage } from './body-reader.js'
 import type { FlatOperator, FlatServerError } from './generated/codec.js'
@@ -74,7 +74,9 @@ export function restoreServerError(flat: FlatServerError): ServerError {
       return { kind, currentRegions: flat.currentRegions ?? [] }
     case 'ServerIsBusy': {
       const { backoffMs = 0, estimatedWaitMs } = flat
-      return estimatedWaitMs === undefined ? { kind, reason, backoffMs } : { kind, reason, backoffMs, estimatedWaitMs }
+      const busy =
+        estimatedWaitMs === undefined ? { kind, reason, backoffMs } : { kind, reason, backoffMs, estimatedWaitMs }
+      return flat.code === undefined ? busy : { ...busy, code: flat.code as BusyCode }
     }
     case 'StaleCommand':
     case 'MaxTimestampNotSynced':

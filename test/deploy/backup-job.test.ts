@@ -27,7 +27,7 @@ const status = (leader: string, ...kinds: string[]): unknown => ({
 })
 const usual = {
   'ctl-status': status('pd-db-1'),
-  'ctl-gc': { barriers: [{ reason: 'backup to s3://b/k', leftMs: hourMs / 2 }] },
+  'ctl-gc': { barriers: [{ owner: 'backup-0123456789ab', leftMs: hourMs / 2 }] },
   'backup-status': { task: running },
   'backup-list': { backups: [base(13)] },
   'backup-create': { name: 'new', rows: 1 },
@@ -76,10 +76,12 @@ t.test("the host of PD's leader takes a base that is due, and prunes", async t =
   t.equal(run({ 'backup-list': { backups: unusable } }), `0; create; ${prune}`)
   t.equal(run({ 'ctl-status': status('pd-db-2') }), '0')
   t.equal(
-    run({ 'ctl-gc': { barriers: [{ reason: 'backup to s3://b/k', leftMs: hourMs - 60_000 }] } }),
+    run({ 'ctl-gc': { barriers: [{ owner: 'backup-0123456789ab', leftMs: hourMs - 60_000 }] } }),
     '0',
     'another host is at work',
   )
+  const ofTenant = { owner: 'shop/backup-0123456789ab', reason: 'backup to s3://b/k', leftMs: hourMs }
+  t.equal(run({ 'ctl-gc': { barriers: [ofTenant] } }), `0; create; ${prune}`, "a client's barrier is not a backup")
 })
 
 t.test('it does not prune without the base, or with a command that may be too old', async t => {

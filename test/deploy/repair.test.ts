@@ -92,12 +92,7 @@ t.test('what holds up a stop', async t => {
     [isDead(nodes[2]!, [problem('store-no-answer', 3)]), isDead(nodes[2]!, [problem('store-down', 3)])],
     [false, true],
   )
-  const ofMaintenance = [
-    'all scheduling is paused: resume it',
-    'it still leads 3 regions',
-    'PD would lose its quorum: pd-2 does not respond',
-    'all scheduling is paused: resume it; regions 4 would lose their quorum',
-  ]
+  const ofMaintenance = ['scheduling-paused', 'leaders-left', 'pd-quorum', 'other']
   t.same(
     ofMaintenance.map(one => allowsRestart(one, false)),
     [true, true, true, false],

@@ -18,8 +18,8 @@ import { startCluster } from '../../src/server/cluster.js'
 import { clientTls } from '../../src/client/connect/connection.js'
 import { NodeTls } from '../../src/security/node-tls.js'
 import { openClientEnv } from '../../src/client/connect/client-env.js'
-import { isNameRefused } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
+import type { ClientRefusal } from '../../src/transport/tls/acceptor.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { protocolVersion } from '../../src/wire/messages.js'
 import { karst } from '../cli/kit.js'
@@ -271,7 +271,10 @@ t.test('a restarted store without role lists does not take a tenant for an admin
   const registry = Registry.of(1, [grantChange('app', 1, 'read-only')])
   const source = { registry, isCurrent: false, onRegistryChange: () => () => {} }
   tls.followGrants(source)
-  t.match([tls.identify('app', ''), tls.identify('other', '')], [/has not received the grants/, { standing: 'admin' }])
+  t.match(
+    [tls.identify('app', ''), tls.identify('other', '')],
+    [{ reason: /has not received the grants/ }, { standing: 'admin' }],
+  )
   tls.followGrants({ ...source, isCurrent: true })
   t.match(tls.identify('app', ''), { standing: 'tenant' })
   t.end()
@@ -290,7 +293,8 @@ t.test('a starting node gives no final refusal to a tenant whose grant it has ye
   }
   for (const [what, start] of Object.entries(starts)) {
     const tls = new NodeTls(settings, () => {})
-    const areFinal = (): boolean[] => ['app', 'other'].map(name => isNameRefused(tls.identify(name, '') as string))
+    const areFinal = (): boolean[] =>
+      ['app', 'other'].map(name => (tls.identify(name, '') as ClientRefusal).code === 'NameRefused')
     source.isCurrent = false
     start(tls)
     t.same(areFinal(), [false, true], what)

@@ -240,7 +240,15 @@ const stats = {
   links: [{ storeId: storeId(2), rttMs: 70.5, sentBytes: 2 ** 40, receivedBytes: 9, savedBytes: 5, isConnected: true }],
   unstableStoreIds: [storeId(2)],
   stalledReplicas: [
-    { regionId: regionId(4), appliedIndex: 7, commitIndex: 9, stalledMs: 31_000, reason: 'no file', advice: 'wait' },
+    {
+      regionId: regionId(4),
+      appliedIndex: 7,
+      commitIndex: 9,
+      stalledMs: 31_000,
+      reason: 'no file',
+      advice: 'wait',
+      isDueToDisk: false,
+    },
   ],
   stalledReplicaCount: 1,
   inconsistentReplicas: [{ regionId: regionId(9), storeId: storeId(2) }],

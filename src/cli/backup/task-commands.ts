@@ -64,8 +64,7 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
         : '`br log stop`, `br log start` with a new storage, and `br backup full`'
     printLine(`this log cannot be continued. To start a new one, run ${commands}`)
     // PD may have declared the rewind by itself, but it does not check that every store has learnt of that in time.
-    if (problems.some(problem => problem.includes('has another writer')))
-      printLine('if this cluster was started from a copy of its folders, also run `karst ctl declare-rewind --yes`')
+    printLine('if this cluster was started from a copy of its folders, also run `karst ctl declare-rewind --yes`')
   } else if (state === 'failed' || state === 'paused')
     printLine(`to continue, run ${kind === 'karst' ? '`karst backup create --continuous` again' : '`br log resume`'}`)
 }

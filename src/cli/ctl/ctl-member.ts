@@ -5,6 +5,7 @@ import type { PdClient } from '../../pd/api.js'
 import { priorityMax, priorityMin } from '../../pd/core/records.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError } from '../../runtime/process/command-error.js'
+import type { CallFailure } from '../../transport/api.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { attemptOf } from '../../transport/api.js'
 import type { Member } from '../../wire/messages.js'
@@ -122,12 +123,12 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
 /** Gets the member list from every reachable member. Works without a PD leader. @throws PdUnavailableError if none responds */
 async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
   const polled = new Map<string, readonly Member[] | undefined>()
-  const failures: string[] = []
+  const failures: CallFailure[] = []
   for (let left = addresses.map(addressOf); left.length > 0; ) {
     const responses = await Promise.all(
       left.map(async address => {
         const response = await connection.channel(address).call('GetMembers', {}, attemptOf(requestMsMax))
-        if (!response.answered) failures.push(response.failure.reason)
+        if (!response.answered) failures.push(response.failure)
         return response.answered && response.result.ok ? response.result.value.members : undefined
       }),
     )

@@ -1,5 +1,8 @@
 /** `karst ctl node`: the stores of a host, shown and managed together. */
 import type { Command } from 'commander'
+import { obstacleLists, obstaclesOf } from '../../common/obstacles.js'
+import type { Obstacle } from '../../common/obstacles.js'
+import { obstaclesIn } from '../../common/old-messages.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
 import { nodeStatuses } from '../../pd/core/stores/node-status.js'
@@ -61,10 +64,11 @@ export async function mustNode(pd: PdClient, name: string): Promise<NodeView> {
   return node
 }
 
-const infeasible = ({ name }: NodeView, what: string, obstacles: readonly string[], advice: string): CommandError =>
-  new CommandError('Infeasible', `node ${name} ${what}: ${obstacles.join('; ')}. ${advice}`, exitCodes.failed, {
-    obstacles,
-  })
+function infeasible({ name }: NodeView, what: string, obstacles: readonly Obstacle[], advice: string): CommandError {
+  const lists = obstacleLists(obstacles)
+  const summary = `node ${name} ${what}: ${lists.obstacles.join('; ')}`
+  return new CommandError('Infeasible', `${summary}. ${advice}`, exitCodes.failed, { ...lists, summary })
+}
 
 const spaceText = ({ capacityBytes, availableBytes }: Pick<NodeStatus, 'capacityBytes' | 'availableBytes'>): string =>
   capacityBytes === 0 ? '' : `${bytesText(availableBytes)} of ${bytesText(capacityBytes)}`
@@ -100,10 +104,10 @@ async function list(_given: unknown, command: Command): Promise<void> {
 }
 
 /** PD's reasons against stopping the node, and the stores and PD members that have failed too recently for PD to know. */
-async function stopObstacles(connection: Connection, node: NodeView): Promise<readonly string[]> {
+async function stopObstacles(connection: Connection, node: NodeView): Promise<readonly Obstacle[]> {
   const { pd } = connection
-  const [{ obstacles }, stores, { stores: statuses }] = await Promise.all([
-    pd.explain('node-stop', node.name),
+  const [obstacles, stores, { stores: statuses }] = await Promise.all([
+    pd.explain('node-stop', node.name).then(obstaclesIn),
     pd.getStores(),
     pd.getScheduling(),
   ])
@@ -119,7 +123,10 @@ async function stopObstacles(connection: Connection, node: NodeView): Promise<re
   ])
   return [
     ...new Set([...obstacles, ...ofQuorum]),
-    ...silent.map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`),
+    ...obstaclesOf(
+      'other',
+      silent.map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`),
+    ),
   ]
 }
 
@@ -139,7 +146,8 @@ async function show(name: string, _given: unknown, command: Command): Promise<vo
         .filter(one => one.storeId === storeId)
         .map(one => ({ ...one, address, capacityBytes, availableBytes }))
     })
-    if (options.json) return printJson({ ...status, stores, isSafeToStop: obstacles.length === 0, obstacles })
+    if (options.json)
+      return printJson({ ...status, stores, isSafeToStop: obstacles.length === 0, ...obstacleLists(obstacles) })
     printNodes([status])
     printLine('')
     printTable(
@@ -157,7 +165,7 @@ async function show(name: string, _given: unknown, command: Command): Promise<vo
       ]),
     )
     printLine(obstacles.length === 0 ? '\nit is safe to stop' : '')
-    for (const obstacle of obstacles) printAdvice(`! not safe to stop: ${obstacle}`)
+    for (const { text } of obstacles) printAdvice(`! not safe to stop: ${text}`)
   })
 }
 
@@ -174,9 +182,10 @@ async function maintenance(
     let before = force ? [] : await lastingObstacles(connection, node, checksMax.before)
     if (before.length === 0) {
       const action = force ? 'force-maintenance' : 'begin-maintenance'
-      before = await checkedChange(pd, { action, scheduler: node.name }, () =>
+      const refusals = await checkedChange(pd, { action, scheduler: node.name }, () =>
         Promise.all(evictionsOf(node).map(scheduler => pd.changeScheduling({ action: 'add', scheduler }))),
       )
+      before = obstaclesOf('other', refusals)
     }
     if (before.length > 0) {
       throw force
@@ -186,15 +195,24 @@ async function maintenance(
     const leaders = await leadersLeft(pd, node)
     // Check again, because another node may have failed or entered maintenance meanwhile.
     const after = await lastingObstacles(connection, node, force ? 1 : checksMax.after)
-    const obstacles = [...(leaders === 0 ? [] : [`it still leads ${leaders} regions`]), ...after]
+    const obstacles = [
+      ...obstaclesOf('leaders-left', leaders === 0 ? [] : [`it still leads ${leaders} regions`]),
+      ...after,
+    ]
     if (obstacles.length > 0 && !force)
       throw infeasible(node, 'is not safe to stop', obstacles, 'It stays in maintenance; --end ends that')
     if (options.json)
-      return printJson({ ok: true, name: node.name, leaders, isSafeToStop: obstacles.length === 0, obstacles })
+      return printJson({
+        ok: true,
+        name: node.name,
+        leaders,
+        isSafeToStop: obstacles.length === 0,
+        ...obstacleLists(obstacles),
+      })
     printLine(
       `node ${node.name} is in maintenance${obstacles.length === 0 ? ', leads no region, and is safe to stop' : ''}`,
     )
-    for (const obstacle of obstacles) printAdvice(`! not safe to stop: ${obstacle}`)
+    for (const { text } of obstacles) printAdvice(`! not safe to stop: ${text}`)
   })
 }
 
@@ -206,14 +224,15 @@ async function endMaintenance(pd: PdClient, node: NodeView, isJson: boolean | un
   const obstacles = await checkedChange(pd, { action: 'end-maintenance', scheduler: node.name }, async () =>
     Promise.all((await evictions()).map(scheduler => pd.changeScheduling({ action: 'remove', scheduler }))),
   )
-  if (obstacles.length > 0) throw infeasible(node, 'stays in maintenance', obstacles, 'Nothing was changed')
+  if (obstacles.length > 0)
+    throw infeasible(node, 'stays in maintenance', obstaclesOf('other', obstacles), 'Nothing was changed')
   const left = await evictions()
   if (isJson) return printJson({ ok: true, name: node.name, ...(left.length > 0 && { evictions: left }) })
   printLine(`node ${node.name} can lead regions again`)
   for (const name of left) printAdvice(`! ${name} was added separately and stays: karst ctl scheduler remove ${name}`)
 }
 
-async function lastingObstacles(connection: Connection, node: NodeView, checks: number): Promise<readonly string[]> {
+async function lastingObstacles(connection: Connection, node: NodeView, checks: number): Promise<readonly Obstacle[]> {
   for (let left = checks; ; await pause(pollMs, `node ${node.name} is not safe to stop yet`)) {
     const obstacles = await stopObstacles(connection, node)
     if (obstacles.length === 0 || --left === 0) return obstacles
@@ -235,15 +254,16 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
     const { pd } = connection
     const node = await mustNode(pd, name)
     await untilKnown(pd)
-    let { obstacles } = await pd.explain('node', node.name)
+    let obstacles = obstaclesIn(await pd.explain('node', node.name))
     // PD forgets a node that is removed, so ask now what stopping its host would mean for PD.
-    const ofPd = await quorumObstacles(connection, node, (await pd.explain('node-stop', node.name)).obstacles)
+    const ofPd = await quorumObstacles(connection, node, obstaclesIn(await pd.explain('node-stop', node.name)))
     if (obstacles.length === 0) {
-      obstacles = await checkedChange(pd, { action: 'remove-node', scheduler: node.name }, () =>
+      const refusals = await checkedChange(pd, { action: 'remove-node', scheduler: node.name }, () =>
         Promise.all(
           node.stores.filter(store => store.state === 'up').map(store => pd.putStore({ ...store, state: 'offline' })),
         ),
       )
+      obstacles = obstaclesOf('other', refusals)
     }
     if (obstacles.length > 0) throw infeasible(node, 'cannot be emptied', obstacles, 'Nothing was changed')
     const storeIds = node.stores.map(store => store.storeId)
@@ -258,7 +278,7 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
     if (options.json) return printJson({ ok: true, name: node.name, storeIds, state, isSafeToStop })
     const removed = isSafeToStop ? 'removed, and safe to stop' : 'removed'
     printLine(`node ${node.name} is ${isRemoved ? removed : 'being emptied; keep it running meanwhile'}`)
-    for (const obstacle of ofPd) printAdvice(`! keep its host running: ${obstacle}`)
+    for (const { text } of ofPd) printAdvice(`! keep its host running: ${text}`)
   })
 }
 

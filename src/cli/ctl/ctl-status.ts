@@ -6,13 +6,13 @@ import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
 import { attemptOf } from '../../transport/api.js'
+import type { CallFailure } from '../../transport/api.js'
 import type { ClusterHealth, GcStatus, Member, StoreMeta } from '../../wire/messages.js'
 import type { SchedulingStatus } from '../../wire/schedule-messages.js'
 import { timeLeftMs } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 import { laggingReplicas } from '../../health/lagging-replicas.js'
 import { problemLines } from '../../health/problem-lines.js'
-import { isSecretMismatch } from '../../transport/auth/handshake.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
@@ -40,7 +40,7 @@ export function addStatus(ctl: Command): void {
         const members = await pollMembers(connection, options.pd)
         const known = await fromPd(connection)
         const stores = known === undefined ? [] : known.stores.filter(store => store.state !== 'tombstone')
-        const failures = new Map<number, string>()
+        const failures = new Map<number, CallFailure>()
         const silent = await silentStores(connection, stores, failures)
         const problems = [
           ...memberProblems(members, known !== undefined),
@@ -85,7 +85,7 @@ export function addStatus(ctl: Command): void {
  */
 async function pollMembers(connection: Connection, addresses: readonly string[]): Promise<readonly MemberView[]> {
   const polled = new Map<string, Promise<readonly Member[] | undefined>>()
-  const failures: string[] = []
+  const failures: CallFailure[] = []
   const poll = (address: string): Promise<readonly Member[] | undefined> => {
     const known =
       polled.get(address) ??
@@ -93,7 +93,7 @@ async function pollMembers(connection: Connection, addresses: readonly string[])
         .channel(address)
         .call('GetMembers', {}, attemptOf(requestMsMax))
         .then(response => {
-          if (!response.answered) failures.push(response.failure.reason)
+          if (!response.answered) failures.push(response.failure)
           return response.answered && response.result.ok ? response.result.value.members : undefined
         })
     polled.set(address, known)
@@ -143,7 +143,7 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
     ])
     return { stores, health, gc, scheduling }
   } catch (error) {
-    if (error instanceof PdUnavailableError && !isSecretMismatch(error.message)) return undefined
+    if (error instanceof PdUnavailableError && error.refusal !== 'WrongSecret') return undefined
     throw error
   }
 }
@@ -155,14 +155,14 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
 export async function silentStores(
   connection: Connection,
   stores: readonly StoreMeta[],
-  failures?: Map<number, string>,
+  failures?: Map<number, CallFailure>,
 ): Promise<readonly StoreMeta[]> {
   const polled = stores.filter(store => store.state !== 'tombstone')
   const responses = await Promise.all(
     polled.map(store => connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(requestMsMax))),
   )
   for (const [at, response] of responses.entries())
-    if (!response.answered) failures?.set(polled[at]!.storeId, response.failure.reason)
+    if (!response.answered) failures?.set(polled[at]!.storeId, response.failure)
   return polled.filter((_store, at) => responses[at]?.answered !== true)
 }
 
@@ -185,11 +185,11 @@ export function memberProblems(members: readonly MemberView[], hasLeader: boolea
   return problems
 }
 
-const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<number, string>): readonly Problem[] =>
+const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<number, CallFailure>): readonly Problem[] =>
   silent.map(({ storeId, address }) => ({
     kind: 'store-no-answer',
     subject: storeId,
-    text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId) ?? ''])}`,
+    text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId)])}`,
   }))
 
 /** Replicas fall behind on such a store. The problem is its disk, and rebuilding them would not help. */

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { storeId } from '../../common/ids.js'
+import { isUnknownAction } from '../../common/old-messages.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'
@@ -112,7 +113,7 @@ export async function checkedChange(
   } catch (error) {
     if (!(error instanceof PdRefusedError)) throw error
     const reason = error.error.kind === 'InvalidArgument' ? error.error.reason : undefined
-    if (error.error.kind === 'Unimplemented' || reason?.startsWith('unknown action')) await unchecked()
+    if (isUnknownAction(error.error)) await unchecked()
     else if (reason === undefined) throw error
     else return [reason]
   }

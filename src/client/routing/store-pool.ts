@@ -4,7 +4,7 @@ import type { StoreId } from '../../common/ids.js'
 import { labelOf, sharedLevels } from '../../meta/labels.js'
 import type { Labels } from '../../meta/labels.js'
 import type { PdClient } from '../../pd/api.js'
-import { attemptOf, isNameRefused } from '../../transport/api.js'
+import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { Detour } from './detour.js'
@@ -188,7 +188,7 @@ export class StorePool {
     channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), response => {
       if (response.answered && response.result.ok) link.pdRoundTripMs = response.result.value.pdRoundTripMs ?? Infinity
       link.nameRefusal =
-        !response.answered && isNameRefused(response.failure.reason) ? response.failure.reason : undefined
+        !response.answered && response.failure.refusal === 'NameRefused' ? response.failure.reason : undefined
       done(response.answered)
     })
   }

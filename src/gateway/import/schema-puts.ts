@@ -7,7 +7,6 @@ import { toHex } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
 import type { Env } from '../../common/env.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
-import { notPausedReason } from '../../meta/files/gc-pause.js'
 import { LogFormatError } from '../../logbackup/format/codec.js'
 import { admit } from '../backup/locations.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
@@ -82,7 +81,7 @@ async function obstacleOf(external: ExternalStorages, batch: ReplayBatch): Promi
     if (error instanceof ExternalStorageError)
       return 'that needs an admin certificate, or without TLS a direct call from this machine or from one of security.tidb-hosts'
     const refusal = error instanceof Refused ? error.refusal : undefined
-    if (refusal?.kind === 'InvalidArgument' && refusal.reason === notPausedReason) return notPausedReason
+    if (refusal?.kind === 'InvalidArgument' && refusal.code === 'GcNotPaused') return refusal.reason
     if (refusal?.kind === 'Unimplemented') return 'upgrade every node first'
     throw error
   }

@@ -3,6 +3,7 @@ import type { ServerError } from '../../common/errors.js'
 import { physicalOf, tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { isLimited } from '../../common/flow/quota.js'
+import { codeOf } from '../../common/old-messages.js'
 import type { Identity } from '../../common/roles.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -17,7 +18,7 @@ const retryMs = 250
 
 /** Whether PD throttled the request. It also returns ServerIsBusy while it waits for the stores after a restart. */
 const isThrottled = (error: ServerError): boolean =>
-  error.kind === 'ServerIsBusy' && (error.estimatedWaitMs !== undefined || error.reason.includes('timestamps'))
+  error.kind === 'ServerIsBusy' && (error.estimatedWaitMs !== undefined || codeOf(error) === 'Throttled')
 
 export interface TsoSources {
   readonly env: Env

@@ -377,10 +377,10 @@ export class ClusterState {
   #applyRegister(store: StoreMeta, incarnation: number, previous: readonly number[]): CommandResult {
     const known = this.#incarnations.get(store.storeId)
     if (known !== undefined && known !== incarnation && !previous.includes(known)) {
-      return invalid(
+      const reason =
         `store ${store.storeId} was started from another copy of this folder, at ` +
-          `${this.#stores.get(store.storeId)?.address}; this copy is outdated and cannot be used`,
-      )
+        `${this.#stores.get(store.storeId)?.address}; this copy is outdated and cannot be used`
+      return err({ kind: 'InvalidArgument', reason, code: 'OutdatedCopy' })
     }
     const put = this.#applyPutStore(store)
     if (put.ok) this.#incarnations.set(store.storeId, incarnation)

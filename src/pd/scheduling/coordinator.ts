@@ -31,7 +31,7 @@ import { isTuning } from '../core/schedule/tuning.js'
 import { withdrawalReason } from '../core/schedule/withdrawal.js'
 import type { StoreLiveness } from '../core/stores/store-liveness.js'
 import { NodeKeeper } from './node-keeper.js'
-import { notTakenText, pollIntervalMs } from './operator-dispatch.js'
+import { pollIntervalMs } from './operator-dispatch.js'
 import type { RegionMerger } from './region-merger.js'
 import type { ReplicaScheduler } from './replica-scheduler.js'
 
@@ -336,7 +336,7 @@ export class Coordinator {
     }
   }
 
-  readonly #onEnd: EndListener = (ended, outcome, detail) => {
+  readonly #onEnd: EndListener = (ended, outcome, detail, cause) => {
     const {
       nowMs,
       cluster: { cooldowns, conditions },
@@ -350,7 +350,7 @@ export class Coordinator {
     if (operator.kind !== 'transferLeader') return
     const [from, to] = [this.#port.tree.byId(operator.regionId)?.leaderStore, operator.peer.storeId]
     conditions.doubt(to, 'did not complete a leader transfer')
-    if (from !== undefined && detail === notTakenText(to)) conditions.refusals.failed(from, to, nowMs)
+    if (from !== undefined && cause === 'notTaken') conditions.refusals.failed(from, to, nowMs)
   }
 
   /** Called when the store is a tombstone. */

@@ -14,9 +14,6 @@ export interface DispatchPort {
 /** How often stores poll. The interval grows with the cluster, so that PD gets at most 1,000 polls per second. */
 export const pollIntervalMs = (stores: number): number => Math.max(100, stores)
 
-/** Why a transfer was cancelled that its store did not carry out in time. */
-export const notTakenText = (to: StoreId): string => `store ${to} did not become the leader`
-
 /** Polling continues this long after the last step, because another operator often follows. */
 const lingerMs = 2_000
 /** A step without effect is resent after `resendMs`. Once it is `eagerMs` old, it is sent only in heartbeat responses. */
@@ -65,7 +62,7 @@ export class OperatorDispatch {
       const { sinceMs, firstSentAtMs } = this.#deliveryOf(operator)
       const store = tree.byId(regionId)?.leaderStore
       if (source === 'scheduler' && kind === 'transferLeader' && nowMs - firstSentAtMs >= transferMsMax) {
-        operators.cancel(regionId, notTakenText(operator.peer.storeId))
+        operators.cancel(regionId, `store ${operator.peer.storeId} did not become the leader`, 'notTaken')
       } else if (store !== undefined && nowMs - sinceMs < eagerMs) {
         this.#activeAtMs = nowMs
         if (this.#due.get(store)?.push(regionId) === undefined) this.#due.set(store, [regionId])

@@ -125,6 +125,12 @@ export class RegionMerger {
 
   /** Explains why the region is or is not being merged. */
   explain(source: RegionRecord): string {
+    const target = this.targetOf(source)
+    return typeof target === 'string' ? target : `it will merge into region ${target.regionId}`
+  }
+
+  /** The region that it will merge into, or why there is none. */
+  targetOf(source: RegionRecord): RegionRecord | string {
     const { config, operators } = this.#port
     const nowMs = this.#port.env.clock.monotonicMs()
     if (!config.enableRegionMerge) return offText
@@ -140,9 +146,7 @@ export class RegionMerger {
     if (load !== undefined) return load
     if (operators.of(source.regionId) !== undefined) return 'another operator is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
-    return (
-      this.#silence(source) ?? (typeof target === 'string' ? target : `it will merge into region ${target.regionId}`)
-    )
+    return this.#silence(source) ?? target
   }
 
   /** Starts a merge that PD needs, whatever the merge settings and region labels say. @returns why it cannot start now */

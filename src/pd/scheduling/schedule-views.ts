@@ -2,6 +2,7 @@
 import type { ServerError } from '../../common/errors.js'
 import { regionId, storeId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { obstacleLists, obstaclesOf } from '../../common/obstacles.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { requestsOf } from '../../wire/schedule-messages.js'
@@ -247,18 +248,24 @@ function explainNode(
   const isOnHost = ({ subject: { storeId: id, member } }: Finding): boolean =>
     node.stores.some(store => store.storeId === id) || members.some(voter => voter.name === member?.name)
   const obstacles = [
-    ...(unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]),
-    ...(coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : []),
+    ...obstaclesOf('other', unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]),
+    ...obstaclesOf(
+      'scheduling-paused',
+      coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : [],
+    ),
     ...(subject === 'node'
-      ? removalObstacles(round, stores)
+      ? obstaclesOf('other', removalObstacles(round, stores))
       : [
-          ...stopBars(health.findings().filter(isOnHost)),
-          ...stopObstacles(round, node),
-          ...pdQuorumObstacles(node, nodes.all, voters, other => plannedAbsence(round, other)),
+          ...obstaclesOf('other', stopBars(health.findings().filter(isOnHost))),
+          ...obstaclesOf('other', stopObstacles(round, node)),
+          ...obstaclesOf(
+            'pd-quorum',
+            pdQuorumObstacles(node, nodes.all, voters, other => plannedAbsence(round, other)),
+          ),
         ]),
   ]
   const decisions = decisionsOf(coordinator, one => stores.some(store => one.storeIds.includes(store.storeId)))
-  return ok({ facts, obstacles, decisions })
+  return ok({ facts, ...obstacleLists(obstacles), decisions })
 }
 
 /** The label is `host`, because every series has a `node` label already: the address of the process that serves it. */

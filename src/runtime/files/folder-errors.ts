@@ -1,6 +1,6 @@
 import { NewerFormatError } from '../../common/encoding/byte-codec.js'
 import { StorageError } from '../../common/errors.js'
-import { StartupError } from '../process/startup-error.js'
+import { DataDirError, StartupError } from '../process/startup-error.js'
 import { tooNewError } from './data-version.js'
 import { isNoSpace } from './files.js'
 
@@ -35,10 +35,10 @@ export function startupErrorOf(error: unknown, folder: string): unknown {
   }
   if (error instanceof NewerFormatError) return tooNewError(error)
   if (error.code === 'io' && lockHeld.test(error.message)) {
-    return new StartupError(
+    return new DataDirError(
       'dataDirInUse',
-      `${folder} is in use by another process (${error.message}). Nodes cannot share a ` +
-        'folder: give this node its own --data-dir.',
+      `${folder} is in use by another process (${error.message}).`,
+      'Nodes cannot share a folder: give this node its own --data-dir.',
       options,
     )
   }
@@ -50,10 +50,10 @@ export function startupErrorOf(error: unknown, folder: string): unknown {
     )
   }
   if (error.code === 'corruption') {
-    return new StartupError(
+    return new DataDirError(
       'dataDirDamaged',
-      `${folder} is damaged: ${error.message}. This node may have lost acknowledged writes, so it ` +
-        'must not rejoin. Remove it from the cluster (`karst ctl store offline ID` for a store) and start it on an ' +
+      `${folder} is damaged: ${error.message}. This node may have lost acknowledged writes, so it must not rejoin.`,
+      'Remove it from the cluster (`karst ctl store offline ID` for a store) and start it on an ' +
         'empty --data-dir: its replicas are rebuilt from the others.',
       options,
     )

@@ -4,7 +4,7 @@ import { ignore } from '../../common/assert.js'
 import { StorageError } from '../../common/errors.js'
 import { lockFile } from '../../engine/native.js'
 import { readFileIfThere } from './files.js'
-import { StartupError } from '../process/startup-error.js'
+import { DataDirError, StartupError } from '../process/startup-error.js'
 
 /**
  * The `LOCK` file of a data directory. The kernel holds the lock while its owner lives, and the file has the owner's pid for
@@ -53,8 +53,9 @@ function write(fd: number, owner: string): void {
 function inUse(folder: string, path: string): StartupError {
   const pid = Number(readFileIfThere(path)?.trim().split(' ')[0])
   const owner = pid > 0 ? `process ${pid}` : 'another process'
-  return new StartupError(
+  return new DataDirError(
     'dataDirInUse',
-    `${folder} is in use by ${owner}. Nodes cannot share a folder: give this node its own --data-dir.`,
+    `${folder} is in use by ${owner}.`,
+    'Nodes cannot share a folder: give this node its own --data-dir.',
   )
 }

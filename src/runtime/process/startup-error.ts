@@ -36,3 +36,16 @@ export class StartupError extends Error {
     return errorJson(this)
   }
 }
+
+/** An error whose advice is to use another `--data-dir`. That suits a plain store only: a node would abandon its other stores. */
+export class DataDirError extends StartupError {
+  constructor(
+    code: StartupCode,
+    /** The message without the advice. */
+    readonly fault: string,
+    advice: string,
+    options?: ErrorOptions,
+  ) {
+    super(code, `${fault} ${advice}`, options)
+  }
+}

@@ -107,7 +107,7 @@ function accept(tcp: Socket, protocols: Protocols): void {
   let [socket, head] = [tcp, '']
   const turnAway = (status: string, reason: string): void => {
     refusals?.add({ remote: `${tcp.remoteAddress ?? ''}:${tcp.remotePort ?? 0}`, reason })
-    refuse(socket, Buffer.from(head, 'latin1'), status, reason)
+    refuse(socket, Buffer.from(head, 'latin1'), status, { code: 'Other', reason })
   }
   const onReadable = (): void => {
     head += (socket.read() as Buffer | null)?.toString('latin1') ?? ''

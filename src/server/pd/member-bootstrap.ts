@@ -5,7 +5,7 @@ import type { JoinResponse } from '../../pd/group/membership.js'
 import { withoutScheme } from '../../runtime/network/advertise.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
-import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
+import { wrongSecretHint } from '../../transport/auth/handshake.js'
 import type { PdIdentity, PdIdentityKeeper } from '../../datadir/pd-identity.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
 
@@ -119,7 +119,7 @@ export class MemberBootstrap {
     return await Promise.all(
       channels.map(async channel => {
         const response = await channel.call('JoinMember', request, attemptOf(responseMsMax))
-        if (!response.answered && isSecretMismatch(response.failure.reason)) this.#isSecretWrong = true
+        if (!response.answered && response.failure.refusal === 'WrongSecret') this.#isSecretWrong = true
         return response.answered && response.result.ok ? response.result.value : undefined
       }),
     )

@@ -41,9 +41,9 @@ export class StoreFaults {
       onOpen: () => handler.onOpen?.(),
       onDrain: () => handler.onDrain?.(),
       onMessage: bytes => (this.#fault === 'cut' ? connection().close(cutReason) : handler.onMessage(bytes)),
-      onClose: reason => {
+      onClose: (reason, refusal) => {
         this.#connections.delete(connection())
-        handler.onClose(reason)
+        handler.onClose(reason, refusal)
       },
     }
   }

@@ -23,7 +23,7 @@ import { LogBackup } from '../../logbackup/store/log-backup.js'
 import { tidbCodecOf } from '../../logbackup/store/task-keys.js'
 import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
 import { versionedRows } from '../../mvcc/gc.js'
-import type { PdClient } from '../../pd/api.js'
+import type { PdClient, PdRefusedError } from '../../pd/api.js'
 import { rawExpiring } from '../../rawkv/codec.js'
 import { rawEvaluator } from '../../rawkv/evaluator.js'
 import type { StoreApi, StoreConfig, StoreDependencies } from '../../store/api.js'
@@ -108,7 +108,7 @@ export interface StorePlace
   readonly hasTls?: boolean | undefined
   readonly onFatal: (error: Error) => void
   /** Called when PD rejects this store. */
-  readonly onRefused: (storeId: StoreId, error: Error) => void
+  readonly onRefused: (storeId: StoreId, error: PdRefusedError) => void
   /** Called when another process is using this store's id. */
   readonly onSuperseded: (storeId: StoreId) => void
   /** Called once the store has registered with PD. It throws to abort the start. */

@@ -3,16 +3,17 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
+import { codeOf } from '../../common/old-messages.js'
 import type { RaftLog } from '../../engine/api.js'
 import { apiLabel } from '../../gateway/store-labels.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
-import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
+import { wrongSecretHint } from '../../transport/auth/handshake.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
 import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from '../../datadir/store-identity.js'
 import { howToReplace } from '../../datadir/store-identity.js'
 import { loadPdPosition } from '../../datadir/pd-position.js'
-import { StartupError } from '../../runtime/process/startup-error.js'
+import { DataDirError, StartupError } from '../../runtime/process/startup-error.js'
 
 export interface JoinOptions {
   readonly env: Env
@@ -42,11 +43,9 @@ export interface Joined {
 }
 
 /** The store has run from another copy of this folder since the copy was made. */
-export class OutdatedCopyError extends StartupError {
+export class OutdatedCopyError extends DataDirError {
   constructor(id: StoreId, cause: Error) {
-    super('storeRefused', `PD rejected store ${id}: ${cause.message}. Use the newer copy. ${howToReplace(id)}`, {
-      cause,
-    })
+    super('storeRefused', `PD rejected store ${id}: ${cause.message}. Use the newer copy.`, howToReplace(id), { cause })
   }
 }
 
@@ -118,10 +117,11 @@ class Join {
       found.incarnation === undefined
     )
       return
-    throw new StartupError(
+    throw new DataDirError(
       'storeRefused',
       `store ${id} is running at ${address}, and this folder is a copy of its data. To move the store ` +
-        'here, stop it there and copy the folder again. To add a store, use an empty --data-dir.',
+        'here, stop it there and copy the folder again.',
+      'To add a store, use an empty --data-dir.',
     )
   }
 
@@ -194,7 +194,7 @@ class Join {
       if (!(error instanceof PdRefusedError)) throw error
       const stores = await this.#request(() => pd.getStores())
       const own = stores.find(store => store.storeId === identity.storeId)
-      if (own?.state !== 'tombstone' && error.message.includes('this copy is outdated'))
+      if (own?.state !== 'tombstone' && codeOf(error.error) === 'OutdatedCopy')
         throw new OutdatedCopyError(identity.storeId, error)
       throw own?.state === 'tombstone'
         ? tombstoneError(identity.storeId, error)
@@ -215,7 +215,7 @@ class Join {
         const nowMs = env.clock.monotonicMs()
         if (nowMs - loggedAtMs < logAgainMs) continue
         loggedAtMs = nowMs
-        const hint = isSecretMismatch(error.message) ? wrongSecretHint : 'is `karst pd` running there?'
+        const hint = error.refusal === 'WrongSecret' ? wrongSecretHint : 'is `karst pd` running there?'
         env.log('warn', 'store.waits-for-pd', { pd: pdAddresses.join(','), reason: error.message, hint })
       }
     }
@@ -238,19 +238,18 @@ const apiSettings = (api: string | undefined): string =>
   api === undefined ? 'storage.api-version = 2' : `storage.api-version = 1 and storage.enable-ttl = ${api === '1ttl'}`
 
 export const supersededError = (id: StoreId): StartupError =>
-  new StartupError(
+  new DataDirError(
     'storeRefused',
     `store ${id} was started again since, from ` +
-      'another copy of this folder. That process now owns the id, and other stores reject this outdated copy. ' +
-      'Remove this folder, or start ' +
-      'this node with an empty --data-dir to join under a new id.',
+      'another copy of this folder. That process now owns the id, and other stores reject this outdated copy.',
+    'Remove this folder, or start this node with an empty --data-dir to join under a new id.',
   )
 
 export function tombstoneError(id: StoreId, cause: unknown): StartupError {
-  return new StartupError(
+  return new DataDirError(
     'storeTombstone',
-    `store ${id} was taken out of the cluster permanently and must not come back. Start this node ` +
-      'with an empty --data-dir to join under a new id.',
+    `store ${id} was taken out of the cluster permanently and must not come back.`,
+    'Start this node with an empty --data-dir to join under a new id.',
     { cause },
   )
 }

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { codeOf } from '../../common/old-messages.js'
 import type { Labels } from '../../meta/labels.js'
 import { diskLabel, nodeLabel } from '../../meta/nodes.js'
 import { queryHandler } from '../../coprocessor/query/handler.js'
@@ -355,7 +356,7 @@ export class StoreNode implements StorePageSource {
         onFatal(supersededError(storeId))
       },
       onRefused: (storeId, error) => {
-        if (/tombstone/.test(error.message)) onFatal(tombstoneError(storeId, error))
+        if (codeOf(error.error) === 'StoreTombstone') onFatal(tombstoneError(storeId, error))
         else
           onFatal(
             new StartupError('storeRefused', `PD no longer accepts store ${storeId}: ${error.message}`, {

@@ -289,10 +289,10 @@ function isMergeDue(world: ClusterWorld): boolean {
       const record = leadership.tree.byId(region.regionId)
       if (record === undefined) return false
       if (leadership.operators.pendingOf(region.regionId)?.name === 'mergeRegion') return true
-      const reason = leadership.merger.explain(record)
+      const target = leadership.merger.targetOf(record)
       return (
-        reason.startsWith('it will merge') ||
-        (region.peers.some(({ storeId }) => reason === leadership.coordinator.cluster.conditions.of(storeId).trouble) &&
+        typeof target !== 'string' ||
+        (region.peers.some(({ storeId }) => target === leadership.coordinator.cluster.conditions.of(storeId).trouble) &&
           isRecovering(world))
       )
     })

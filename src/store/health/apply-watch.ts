@@ -88,17 +88,21 @@ export class ApplyWatch {
     }
   }
 
-  #explain(peer: Peer): Pick<StalledReplica, 'reason' | 'advice'> {
-    const [reason, repair] = this.#causeOf(peer)
-    return { reason: reason.slice(0, reasonLengthMax), advice: `${repair}. ${lastResortFor(peer)}` }
+  #explain(peer: Peer): Pick<StalledReplica, 'reason' | 'advice' | 'isDueToDisk'> {
+    const [reason, repair, source] = this.#causeOf(peer)
+    return {
+      reason: reason.slice(0, reasonLengthMax),
+      advice: `${repair}. ${lastResortFor(peer)}`,
+      isDueToDisk: source === 'disk',
+    }
   }
 
-  #causeOf(peer: Peer): readonly [reason: string, repair: string] {
+  #causeOf(peer: Peer): readonly [reason: string, repair: string, source?: 'disk'] {
     const { engine, ingests } = this.#shared
     const checkDisk = "Check the store's log and disk"
     if (peer.isStuck) return ['the entry needs rows that are damaged or missing on this store', checkDisk]
     const { isOutOfSpace, stalled } = engine.stats()
-    if (isOutOfSpace === true) return ['the disk is full', 'Free some space']
+    if (isOutOfSpace === true) return ['the disk is full', 'Free some space', 'disk']
     if (peer.isInstalling) return ['a Raft snapshot is still being installed', checkDisk]
     if (ingests.lacksFile(peer))
       return ['a file to ingest is lost here, and could not be fetched', "Start the region's stores that are down"]
@@ -111,6 +115,7 @@ export class ApplyWatch {
     return [
       stalled ? 'the engine has stopped writes until compaction catches up' : 'the engine is not responding',
       checkDisk,
+      'disk',
     ]
   }
 }

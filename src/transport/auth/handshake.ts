@@ -1,5 +1,6 @@
 import { utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
+import type { DialRefusal } from '../../common/errors.js'
 import { commonVersion, features, versionsOf } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'
 import type { Incarnations } from './incarnations.js'
@@ -68,8 +69,6 @@ function isSame(left: Uint8Array, right: Uint8Array): boolean {
 const hasNonce = (hello: Hello): boolean => hello.nonce?.length === nonceBytes
 const nameOf = ({ role, nodeId }: Hello): string =>
   role === 'client' ? 'a client' : nodeId === 0 ? `a ${role} without an id yet` : `${role} ${nodeId}`
-/** Whether the reason of a failed call indicates that the two sides have different cluster secrets. */
-export const isSecretMismatch = (reason: string): boolean => reason.includes('another cluster secret')
 export const wrongSecretHint =
   'the cluster secret is wrong: pass the file that PD uses to --cluster-secret-file ' +
   '(a playground keeps it in DATA-DIR/cluster-secret)'
@@ -107,6 +106,7 @@ function textOf(hello: Hello): string {
 export interface Refusal {
   readonly reason: string
   readonly isForged: boolean
+  readonly code?: DialRefusal
 }
 const refuse = (reason: string, isForged = false): Refusal => ({ reason, isForged })
 
@@ -212,11 +212,12 @@ export class DiallerHandshake {
       return refuse(`${nameOf(theirs)} is too old to forward`)
     this.#theirs = theirs
     if (ours.nonce === undefined || this.#secret === undefined) return { proof: undefined }
-    if (theirs.role === 'client' || !hasNonce(theirs) || theirs.proof === undefined) return refuse(noProof(theirs))
+    if (theirs.role === 'client' || !hasNonce(theirs) || theirs.proof === undefined)
+      return { ...refuse(noProof(theirs)), code: 'NoSecret' }
     const isGenuine = isSame(theirs.proof, this.#secret.sign(statement('acceptor', ours, theirs)))
     return isGenuine
       ? { proof: this.#secret.sign(statement('dialler', ours, theirs)) }
-      : refuse(otherSecret(theirs), true)
+      : { ...refuse(otherSecret(theirs), true), code: 'WrongSecret' }
   }
 
   /** Compares the cluster ids again if this side's was unknown at the handshake. @returns the reason to close the connection */

@@ -1,5 +1,6 @@
 import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env.js'
 import { copyBytes } from '../../common/encoding/bytes.js'
+import type { DialRefusal } from '../../common/errors.js'
 import { FrameDecoder, encodeHello, encodeProof, encodeProtocolError, encodeRequest } from '../../wire/codec.js'
 import { hasFeature } from '../../wire/features.js'
 import { FrameReader, describeFrameError } from '../../wire/frame.js'
@@ -34,7 +35,7 @@ export interface LinkOwner {
   /** Handles a frame that the link does not handle itself; its bytes are owned. @returns the error if it is damaged */
   onFrame(frame: FrameReader): FrameError | undefined
   /** Called last, and exactly once unless the owner closed the link. `aliveMs` counts from onReady; 0 if it was never ready. */
-  onDown(reason: string, aliveMs: number): void
+  onDown(reason: string, aliveMs: number, refusal?: DialRefusal): void
   /** Whether the owner is waiting for responses. If so, the link sends pings and treats silence as a failure. */
   expectsResponses(): boolean
   /** Called when a ping has had no response for half an interval, and again at each interval. */
@@ -195,10 +196,10 @@ export class Link implements ConnectionHandler {
     }
   }
 
-  onClose(reason: string): void {
+  onClose(reason: string, refusal?: DialRefusal): void {
     // Unlike a node that is down, a bad certificate needs an operator.
-    if (this.#state === 'dialling' && reason.includes('TLS')) this.#log.failed('transport.tls-failed', reason)
-    this.#down(reason)
+    if (this.#state === 'dialling' && refusal !== undefined) this.#log.failed('transport.tls-failed', reason)
+    this.#down(reason, refusal)
   }
 
   #onFrame(frame: FrameReader): FrameError | undefined {
@@ -241,7 +242,7 @@ export class Link implements ConnectionHandler {
     const outcome = this.#handshake.onHello(hello.value)
     const refusal = 'reason' in outcome ? outcome.reason : this.#owner.refuses(hello.value)
     if (refusal !== undefined || 'reason' in outcome) {
-      this.#protocolError(refusal ?? '')
+      this.#protocolError(refusal ?? '', 'reason' in outcome ? outcome.code : undefined)
       return undefined
     }
     if (!hasFeature(hello.value.features ?? 0n, 'pieces')) this.#connection.sendWhole?.()
@@ -280,13 +281,13 @@ export class Link implements ConnectionHandler {
     return undefined
   }
 
-  #protocolError(reason: string): void {
+  #protocolError(reason: string, refusal?: DialRefusal): void {
     if (this.#state === 'down') return
     this.#log.failed('transport.damaged', reason)
     const w = new FrameWriter()
     encodeProtocolError(reason, w)
     this.#connection.send(w.view())
-    this.#fail(reason)
+    this.#fail(reason, refusal)
   }
 
   /** Counts intervals instead of elapsed time, so that a local pause of a minute is one silent interval and not sixty. */
@@ -335,17 +336,17 @@ export class Link implements ConnectionHandler {
     this.send(w.view())
   }
 
-  #fail(reason: string): void {
+  #fail(reason: string, refusal?: DialRefusal): void {
     if (this.#state === 'down') return
     this.#connection.close(reason)
-    this.#down(reason)
+    this.#down(reason, refusal)
   }
 
-  #down(reason: string): void {
+  #down(reason: string, refusal?: DialRefusal): void {
     if (this.#state === 'down') return
     const aliveMs = this.#state === 'ready' ? Math.max(1, this.#env.clock.monotonicMs() - this.#readyAtMs) : 0
     this.#end()
-    this.#owner.onDown(reason, aliveMs)
+    this.#owner.onDown(reason, aliveMs, refusal)
   }
 
   #end(): void {

@@ -1,5 +1,6 @@
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
+import type { DialRefusal } from '../../common/errors.js'
 import { err } from '../../common/result.js'
 import { knobValue } from '../../common/knobs.js'
 import { FrameDecoder, encodeCancel, encodeRequest } from '../../wire/codec.js'
@@ -240,7 +241,7 @@ class Channel implements RpcChannel, LinkOwner {
     return undefined
   }
 
-  onDown(reason: string, aliveMs: number): void {
+  onDown(reason: string, aliveMs: number, refusal?: DialRefusal): void {
     this.#link = undefined
     this.#backoff.onDown(aliveMs)
     this.#writer.reset()
@@ -250,7 +251,7 @@ class Channel implements RpcChannel, LinkOwner {
     this.#waitingBytes = 0
     for (const call of calls.values()) {
       this.#forget(call)
-      call.done(failed(aliveMs > 0 ? 'ConnectionLost' : 'Refused', this.#isSent(call), reason))
+      call.done(failed(aliveMs > 0 ? 'ConnectionLost' : 'Refused', this.#isSent(call), reason, refusal))
     }
   }
 
@@ -461,6 +462,6 @@ class Channel implements RpcChannel, LinkOwner {
   }
 }
 
-function failed(kind: CallFailure['kind'], sent: boolean, reason: string): CallResult<RpcName> {
-  return { answered: false, failure: { kind, sent, reason } }
+function failed(kind: CallFailure['kind'], sent: boolean, reason: string, refusal?: DialRefusal): CallResult<RpcName> {
+  return { answered: false, failure: { kind, sent, reason, ...(refusal && { refusal }) } }
 }

@@ -5,13 +5,15 @@ import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import type { TLSSocket } from 'node:tls'
 import type { Connection, ConnectionHandler, Env } from '../../common/env.js'
+import type { DialRefusal } from '../../common/errors.js'
 import { knobValue } from '../../common/knobs.js'
+import { dialRefusalOf } from '../../common/old-messages.js'
 import { formatAddress } from '../address.js'
 import type { HostAndPort } from '../address.js'
 import { maxMessageHeader } from '../memory/large-messages.js'
 import { senderKnobs, transportLimits } from '../limits.js'
 import type { TlsCredentials } from '../tls/credentials.js'
-import { dialProblem, refusalHeader, serverProblem } from '../tls/tls-errors.js'
+import { refusalCodeHeader, refusalHeader, serverProblem, tlsProblem } from '../tls/tls-errors.js'
 import { controlToServer, messagesToServer } from './ws-message.js'
 import { MessageReader } from './ws-reader.js'
 import type { MessageSink } from './ws-reader.js'
@@ -24,6 +26,7 @@ const handshakeBytesMax = 16 << 10
 /** How much of another protocol's greeting is shown, to tell the user what runs at that port. */
 const shownBytesMax = 48
 const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
+const refusalCodePattern = new RegExp(`^${refusalCodeHeader}: *(\\w+)`, 'im')
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
 function httpProblem(status: string, response: string): string {
@@ -46,6 +49,7 @@ export class DialledSocket implements Connection, MessageSink {
   #isClosing = false
   #pieceBytesMax: number
   #lastError = ''
+  #refusal: DialRefusal | undefined
   #isEnded = false
 
   constructor(
@@ -105,7 +109,8 @@ export class DialledSocket implements Connection, MessageSink {
       if (!this.#isEnded) this.#handler.onDrain?.()
     })
     socket.on('error', error => {
-      this.#lastError ||= dialProblem(error)
+      const problem = tlsProblem(error)
+      this.#noteError(problem ?? error.message, problem === undefined ? undefined : 'Tls')
     })
     socket.on('close', () => {
       this.#onGone()
@@ -115,7 +120,7 @@ export class DialledSocket implements Connection, MessageSink {
 
   /** Closes the connection to a rejected server, after sending it only the reason. */
   #rejectServer(socket: Socket, problem: string): void {
-    this.#lastError ||= problem
+    this.#noteError(problem, 'Tls')
     socket.end(`${refusalHeader}: ${problem}\r\n`, () => socket.destroy())
   }
 
@@ -135,7 +140,7 @@ export class DialledSocket implements Connection, MessageSink {
     const response = unread.toString('latin1', 0, end)
     const status = /^HTTP\/1\.1 (\d{3})/.exec(response)?.[1]
     const refusal = refusalPattern.exec(response)?.[1]
-    if (refusal !== undefined) this.#fail(refusal)
+    if (refusal !== undefined) this.#fail(refusal, dialRefusalOf(refusalCodePattern.exec(response)?.[1], refusal))
     else if (status !== '101')
       this.#fail(status === undefined ? 'not a WebSocket handshake' : httpProblem(status, response))
     else if (/^sec-websocket-accept: *(\S+)/im.exec(response)?.[1] !== accept)
@@ -158,8 +163,15 @@ export class DialledSocket implements Connection, MessageSink {
     if (!this.#isEnded) this.#handler.onProgress?.(this.#reader.pendingBytes)
   }
 
-  #fail(reason: string): void {
-    this.#lastError ||= reason
+  /** Keeps the first error, which is the cause of the others. */
+  #noteError(reason: string, refusal: DialRefusal | undefined): void {
+    if (this.#lastError !== '') return
+    this.#lastError = reason
+    this.#refusal = refusal
+  }
+
+  #fail(reason: string, refusal?: DialRefusal): void {
+    this.#noteError(reason, refusal)
     this.#tcp?.destroy()
   }
 
@@ -236,7 +248,7 @@ export class DialledSocket implements Connection, MessageSink {
   #end(reason: string): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#handler.onClose(reason)
+    this.#handler.onClose(reason, this.#refusal)
   }
 
   #endLater(reason: string): void {

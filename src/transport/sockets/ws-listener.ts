@@ -16,7 +16,7 @@ import type { ListenerLimits } from '../incoming/admission.js'
 import { LargeMessageSlots, maxMessageHeader } from '../memory/large-messages.js'
 import { transportLimits } from '../limits.js'
 import { isLocalUpgrade } from '../auth/loopback.js'
-import { refusalHeader } from '../tls/tls-errors.js'
+import { refusalCodeHeader, refusalHeader } from '../tls/tls-errors.js'
 import type { TlsAcceptor } from '../tls/acceptor.js'
 import { receiveMessages } from './ws-fast-path.js'
 import { messageToClient } from './ws-message.js'
@@ -134,7 +134,7 @@ export class WsListener implements Listener {
     const origin = isLimited(client) ? `${address} ${client.identity!.commonName}` : address
     tcp.on('error', () => tcp.destroy())
     const turnAway = (reason: string): void => {
-      const header = `${refusalHeader}: ${reason.replace(/[^ -~]/g, '?')}`
+      const header = `${refusalHeader}: ${reason.replace(/[^ -~]/g, '?')}\r\n${refusalCodeHeader}: Other`
       tcp.end(
         `HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n${header}\r\n\r\n${reason}`,
         () => tcp.destroy(),

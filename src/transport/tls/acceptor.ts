@@ -7,7 +7,7 @@ import { identityOf } from '../../common/roles.js'
 import type { Identity } from '../../common/roles.js'
 import type { LoadedTls, TlsCredentials } from './credentials.js'
 import { OpenConnections } from './open-connections.js'
-import { certificateProblem, handshakeFailure, refusalHeader } from './tls-errors.js'
+import { certificateProblem, handshakeFailure, refusalCodeHeader, refusalHeader } from './tls-errors.js'
 
 /** The time allowed from a connection's start until it is admitted. A refused one is closed by then too. */
 const handshakeMsMax = 10_000
@@ -24,9 +24,15 @@ const plaintext =
   'plaintext connection to a TLS port: connect with TLS and a client certificate ' +
   '(--ca-path, --cert-path and --key-path, or the tls option)'
 
+/** Why a client is refused. Clients give up after `NameRefused`, and retry after the others. */
+export interface ClientRefusal {
+  readonly code: 'Tls' | 'NameRefused' | 'Other'
+  readonly reason: string
+}
+
 export interface AcceptorHooks {
   /** @returns the client's identity, or why it is refused */
-  identify(certificate: X509Certificate, remote: string): Identity | string
+  identify(certificate: X509Certificate, remote: string): Identity | ClientRefusal
   onRefused(remote: string, reason: string): void
 }
 
@@ -101,7 +107,7 @@ export class TlsAcceptor {
     onFirstBytes(tcp, first => {
       if (first[0] !== tlsHandshakeRecord) {
         this.#hooks.onRefused(remoteOf(tcp), plaintext)
-        return refuse(tcp, first, '400 Bad Request', plaintext)
+        return refuse(tcp, first, '400 Bad Request', { code: 'Tls', reason: plaintext })
       }
       const { current } = this.#credentials
       if (current !== this.#loaded) this.#server.setSecureContext({ ...(this.#loaded = current).pem, secureOptions })
@@ -129,10 +135,10 @@ export class TlsAcceptor {
     if (pending === undefined) return void socket.destroy()
     this.#handshaking.delete(pending.tcp)
     const [identity, remote] = [this.#identify(socket), remoteOf(socket)]
-    if (typeof identity === 'string') this.#hooks.onRefused(remote, identity)
+    if ('reason' in identity) this.#hooks.onRefused(remote, identity.reason)
     else this.#open.add(socket, [identity, socket.getPeerX509Certificate()!, remote])
     onFirstBytes(socket, first => {
-      if (typeof identity === 'string') return refuse(socket, first, '401 Unauthorized', identity)
+      if ('reason' in identity) return refuse(socket, first, '401 Unauthorized', identity)
       const rejection = rejectionPattern.exec(first.toString('latin1', 0, 1_024))?.[1]
       if (rejection !== undefined) {
         this.#hooks.onRefused(remote, `the client "${identity.commonName}" rejected this node: ${rejection}`)
@@ -150,11 +156,12 @@ export class TlsAcceptor {
     tcp.destroy()
   }
 
-  #identify(socket: TLSSocket): Identity | string {
+  #identify(socket: TLSSocket): Identity | ClientRefusal {
     const certificate = socket.getPeerX509Certificate()
-    if (certificate === undefined) return "the client sent no TLS certificate: use one that the cluster's CA has signed"
+    if (certificate === undefined)
+      return { code: 'Tls', reason: "the client sent no TLS certificate: use one that the cluster's CA has signed" }
     if (socket.authorized) return this.#hooks.identify(certificate, remoteOf(socket))
-    return certificateProblem('client', String(socket.authorizationError))
+    return { code: 'Tls', reason: certificateProblem('client', String(socket.authorizationError)) }
   }
 
   /** Closes the open connections, on all ports, of the clients that match. */
@@ -177,14 +184,14 @@ function onFirstBytes(socket: Socket, run: (first: Buffer) => void): void {
 }
 
 /** Responds in the client's protocol without parsing its request: HTTP/1.1, or for gRPC the debug text of a GOAWAY frame. */
-export function refuse(socket: Socket, first: Buffer, status: string, reason: string): void {
+export function refuse(socket: Socket, first: Buffer, status: string, { code, reason }: ClientRefusal): void {
   const text = reason.replace(/[^ -~]/g, '?')
   const body = `${JSON.stringify({ code: 'Unauthenticated', error: text })}\n`
   const response =
     first.toString('latin1', 0, 3) === 'PRI'
       ? goAway(text)
       : `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n` +
-        `${refusalHeader}: ${text}\r\n\r\n${body}`
+        `${refusalHeader}: ${text}\r\n${refusalCodeHeader}: ${code}\r\n\r\n${body}`
   socket.end(response)
   socket.resume()
 }

@@ -1,10 +1,13 @@
-/** Plain words for OpenSSL's codes. Each text contains "TLS", by which callers tell it from a network failure. */
+/** Plain words for OpenSSL's codes. */
+import type { CallFailure } from '../api.js'
 
 /**
  * The header that carries the reason for refusing a connection. A client that rejects the server's certificate sends it too,
  * instead of a request.
  */
 export const refusalHeader = 'Karst-Refusal'
+/** Accompanies a server's reason with a `DialRefusal`, or with `Other`. */
+export const refusalCodeHeader = 'Karst-Refusal-Code'
 
 const untrusted =
   'is not signed by a CA that the other side trusts (wrong CA): compare their CA files, and append any intermediate ' +
@@ -75,7 +78,10 @@ export function serverProblem(socket: SecureSocket, host: string): string | unde
 }
 
 /** Why an outgoing connection failed. */
-export function dialProblem(error: Error): string {
+export const dialProblem = (error: Error): string => tlsProblem(error) ?? error.message
+
+/** Undefined if the error is not one of TLS. */
+export function tlsProblem(error: Error): string | undefined {
   const { code = '', host, cert } = error as { code?: string; host?: string; cert?: { subjectaltname?: string } }
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `the server's TLS certificate ${wrongHost(host, cert?.subjectaltname)}`
@@ -85,11 +91,11 @@ export function dialProblem(error: Error): string {
   if (code.startsWith('ERR_SSL')) return handshakeFailure(code)
   return code in certificateProblems || /CERT|INVALID_PURPOSE/.test(code)
     ? certificateProblem('server', code)
-    : error.message
+    : undefined
 }
 
 /** For a list of addresses that did not respond: ` (REASON)` if TLS failed at one of them, otherwise ''. */
-export function tlsCause(reasons: readonly string[]): string {
-  const reason = reasons.find(one => one.includes('TLS'))
+export function tlsCause(failures: readonly (CallFailure | undefined)[]): string {
+  const reason = failures.find(one => one?.refusal === 'Tls' || one?.refusal === 'NameRefused')?.reason
   return reason === undefined ? '' : ` (${reason})`
 }

@@ -95,7 +95,8 @@ class Replays {
       if (!viewed.ok) return fail(viewed)
       gcPauseTs(pauseTs => {
         if (pauseTs === undefined) fail(busy('PD does not respond'))
-        else if (pauseTs === tsZero) fail(invalid(notPausedReason))
+        else if (pauseTs === tsZero)
+          fail(err({ kind: 'InvalidArgument', reason: notPausedReason, code: 'GcNotPaused' }))
         else then(pauseTs)
       })
     })

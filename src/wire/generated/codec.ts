@@ -2035,6 +2035,8 @@ export function writeStalledReplica(w: FrameWriter, v: NonNullable<StoreStats['s
   w.setU64(t + 28, v.stalledMs)
   w.string(t + 36, v.reason)
   w.string(t + 40, v.advice)
+  if (v.isDueToDisk === undefined) w.absent(t, 16)
+  else w.setU8(t + 44, v.isDueToDisk ? 1 : 0)
   return t
 }
 
@@ -2047,6 +2049,7 @@ export function readStalledReplica(r: BodyReader, t: number): NonNullable<StoreS
     stalledMs: r.fieldU64(t, vt, 10) as never,
     reason: r.string(t, vt, 12),
     advice: r.string(t, vt, 14),
+    isDueToDisk: r.fieldU8(t, vt, 16) !== 0,
   }
 }
 
@@ -3967,6 +3970,8 @@ export function writeExplainResponse(w: FrameWriter, v: Responses['Explain']): n
     const list = w.offsetVector(t + 16, v.decisions.length)
     for (let i = 0; i < v.decisions.length; i++) w.link(list + i * 4, writeDecisionRecord(w, v.decisions[i]!))
   }
+  if (v.obstacleKinds === undefined) w.absent(t, 12)
+  else w.strings(t + 20, v.obstacleKinds)
   return t
 }
 
@@ -3976,6 +3981,7 @@ export function readExplainResponse(r: BodyReader, t: number): Responses['Explai
     facts: r.strings(t, vt, 6),
     obstacles: r.strings(t, vt, 8),
     decisions: r.tables(t, vt, 10, readDecisionRecord),
+    obstacleKinds: r.strings(t, vt, 12),
   }
 }
 

@@ -1208,7 +1208,7 @@ export const peerLinkLayout: Layout = {
 }
 
 export const stalledReplicaLayout: Layout = {
-  name: 'StalledReplica', isResponse: false, tableBytes: 44, vtable: [16, 44, 4, 12, 20, 28, 36, 40],
+  name: 'StalledReplica', isResponse: false, tableBytes: 48, vtable: [18, 48, 4, 12, 20, 28, 36, 40, 44],
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'appliedIndex', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1216,6 +1216,7 @@ export const stalledReplicaLayout: Layout = {
     { path: 'stalledMs', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'reason', slot: 12, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'advice', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isDueToDisk', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2138,12 +2139,13 @@ export const explainRequestLayout: Layout = {
 }
 
 export const explainResponseLayout: Layout = {
-  name: 'ExplainResponse', isResponse: true, tableBytes: 20, vtable: [12, 20, 4, 8, 12, 16],
+  name: 'ExplainResponse', isResponse: true, tableBytes: 24, vtable: [14, 24, 4, 8, 12, 16, 20],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'facts', slot: 6, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'obstacles', slot: 8, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'decisions', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => decisionRecordLayout },
+    { path: 'obstacleKinds', slot: 12, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

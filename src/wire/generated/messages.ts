@@ -1032,6 +1032,7 @@ export interface ExplainResponse {
   readonly facts: readonly string[]
   readonly obstacles: readonly string[]
   readonly decisions: readonly (DecisionRecord)[]
+  readonly obstacleKinds?: readonly string[] | undefined
 }
 export interface ScatterRegionsRequest {
   readonly regionIds: readonly number[]

@@ -1,6 +1,7 @@
 /** `karst ctl node` checks PD's quorum itself, because PD's leader may not know yet that a member is down. */
 import t from 'tap'
 import { memberProblems } from '../../../src/cli/ctl/ctl-status.js'
+import { obstaclesIn } from '../../../src/common/old-messages.js'
 import { quorumObstacles } from '../../../src/health/pd-quorum.js'
 import { Nodes } from '../../../src/pd/core/stores/nodes.js'
 import type { Connection } from '../../../src/client/connect/connection.js'
@@ -36,7 +37,9 @@ async function obstacles({ hosts, silent, evicted, ofPd = [] }: Case): Promise<s
     },
     channel: (address: string) => ({ call: () => Promise.resolve({ answered: address !== silent }) }),
   } as unknown as Connection
-  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, ofPd)).join()
+  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, obstaclesIn({ obstacles: ofPd })))
+    .map(({ text }) => text)
+    .join()
 }
 
 t.test('a leader that reports no obstacle, as release 0.4.0 never does', async t => {

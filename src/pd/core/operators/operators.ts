@@ -33,8 +33,10 @@ export interface PendingOperator extends OperatorPlan {
 /** done: executed. void: the region changed in another way. late: timed out. */
 export type OperatorEnd = 'done' | 'void' | 'late'
 export type OperatorOutcome = OperatorEnd | 'made' | 'replaced' | 'refused'
+/** `notTaken`: the target of a leader transfer did not become the leader in time. */
+type EndCause = 'notTaken'
 /** @param detail  why it was refused, if known */
-export type EndListener = (ended: PendingOperator, outcome: OperatorOutcome, detail: string) => void
+export type EndListener = (ended: PendingOperator, outcome: OperatorOutcome, detail: string, cause?: EndCause) => void
 
 /**
  * The pending operators, at most one per region. The current step is resent with each of the region's heartbeats until one
@@ -114,9 +116,9 @@ export class Operators {
     return end
   }
 
-  cancel(id: RegionId, why = ''): void {
+  cancel(id: RegionId, why = '', cause?: EndCause): void {
     const pending = this.#pending.get(id)
-    if (pending !== undefined) this.#end(pending, 'refused', why)
+    if (pending !== undefined) this.#end(pending, 'refused', why, cause)
   }
 
   /** Completes the merge operators whose source PD no longer knows, because a merged region sends no more heartbeats. */
@@ -136,11 +138,11 @@ export class Operators {
     return late
   }
 
-  #end(pending: PendingOperator, outcome: OperatorOutcome, detail = ''): void {
+  #end(pending: PendingOperator, outcome: OperatorOutcome, detail = '', cause?: EndCause): void {
     this.#bySource[pending.source]--
     this.#pending.delete(pending.operator.regionId)
     this.count(pending.name, outcome)
-    for (const listener of this.#listeners) listener(pending, outcome, detail)
+    for (const listener of this.#listeners) listener(pending, outcome, detail, cause)
   }
 }
 

@@ -3,6 +3,7 @@
  * orders, by the rows of meta/conditions.ts. Schedulers and reports read only this, so they cannot disagree.
  */
 import type { StoreId } from '../../../common/ids.js'
+import { isDiskStall } from '../../../common/old-messages.js'
 import { byRank, conditionTable, DiskState, groupOf, knownConditions } from '../../../meta/conditions.js'
 import type { Bar, Condition, ConditionKind, ConditionRow } from '../../../meta/conditions.js'
 import { stalledReplicasMax } from '../../../wire/messages.js'
@@ -87,14 +88,11 @@ export interface StoreVerdict {
   readonly slowScore: number
 }
 
-/** A store gives these reasons for stalls that are due to its disk. */
-const diskReason = /^the (disk is full|engine )/
-
 /** The replicas that a store lists as unable to apply. If its disk has a condition, those that the disk stalls are left out. */
 export function unexplainedStalls({ stalledReplicas = [], conditions }: StoreStats): readonly StalledReplica[] {
   const listed = stalledReplicas.slice(0, stalledReplicasMax)
   const hasBadDisk = knownConditions(conditions).some(({ kind }) => groupOf(kind).startsWith('disk-'))
-  return hasBadDisk ? listed.filter(({ reason }) => !diskReason.test(reason)) : listed
+  return hasBadDisk ? listed.filter(stall => !isDiskStall(stall)) : listed
 }
 
 /** Scripts may parse the problems about space, which have had this unit in every release. */
