@@ -255,3 +255,28 @@ groups:
         annotations:
           summary: '{{ $labels.node }} cannot use its TLS files, and would not start with them'
           runbook: 'The log names the cause under security.reload-failed. Correct the files before the node restarts, then check with karst ctl status.'
+
+      - alert: KarstKeyRangeUnknown
+        expr: max(karst_pd_problems{kind="hole"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'PD knows no region for {{ $value }} key ranges, so clients cannot find their keys'
+          runbook: 'No leader of those regions has reported to this PD leader. Start the stores that karst ctl status lists.'
+
+      - alert: KarstSchedulingPaused
+        expr: max(max_over_time(karst_pd_problems{kind="scheduling-paused"}[1m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'All scheduling is paused, so lost replicas are not replaced'
+          runbook: 'If the work that needed the pause is done, run karst ctl scheduler resume all.'
+
+      - alert: KarstProblemPersists
+        # The problems that have no alert of their own. Most are normal during an upgrade, a restore or a rebalancing.
+        expr: max by (kind) (karst_pd_problems{kind=~"store-low-space|store-clock|store-offline|region-pending-replicas|region-extra-replicas|region-placement|restore-unfinished|groups-unenforced|versions|gc-paused"}) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: 'The cluster has had the problem {{ $labels.kind }} for six hours'
+          runbook: 'karst ctl status describes it.'

@@ -62,3 +62,26 @@ export const obstaclesIn = (explanation: ObstacleLists): Obstacle[] =>
     kind: explanation.obstacleKinds?.[at] ?? firstMatch(obstacleTexts, text) ?? 'other',
     text,
   }))
+
+interface Subjects {
+  readonly storeIds?: readonly number[] | undefined
+  readonly member?: string | undefined
+}
+
+const storesOfProblems = [
+  /^store (\d+)\b/,
+  /^region \d+ cannot apply entry \d+ of \d+ on store (\d+),/,
+  /^region \d+: the replica on store ([\d, ]+) does not (?:respond|answer)$/,
+  /^region \d+ has no leader: store (\d+) was the last/,
+]
+
+/** A problem from PD, with the stores or the member that it is about. */
+export function withSubjects<Problem extends Subjects & { readonly text: string }>(
+  problem: Problem,
+): Problem & Subjects {
+  if (problem.storeIds !== undefined || problem.member !== undefined) return problem
+  const member = /^PD member (\S+) /.exec(problem.text)?.[1]
+  if (member !== undefined) return { ...problem, member }
+  const [stores] = storesOfProblems.flatMap(pattern => pattern.exec(problem.text)?.[1] ?? [])
+  return stores === undefined ? problem : { ...problem, storeIds: stores.split(', ').map(Number) }
+}

@@ -1,5 +1,5 @@
 /** The cluster's problems, grouped by cause and ordered worst first. */
-import { conditionTable } from '../meta/conditions.js'
+import { problemKinds, problemRowOf } from '../meta/problems.js'
 import type { ClusterHealth } from '../wire/messages.js'
 import type { Cause, MemberRow, StoreRow } from './api.js'
 import type { Availability } from './availability.js'
@@ -7,21 +7,7 @@ import { isSilent, plural } from './format.js'
 
 const namesMax = 8
 
-/** PD's problem kinds about stores, worst first, with the text for several stores. */
-const storeKinds: Readonly<Record<string, string>> = Object.fromEntries(
-  Object.values(conditionTable).flatMap(({ problem, plural: text }) =>
-    problem === undefined || text === undefined ? [] : [[problem, text]],
-  ),
-)
-/** Problem kinds that `Availability` and the stores' conditions already show. */
-const covered = [
-  'store-down',
-  'store-disconnected',
-  'region-without-leader',
-  'region-missing-replicas',
-  'region-down-replicas',
-  'hole',
-]
+/** These causes come first, and then the others in the order of the table of problems. */
 const order = [
   'regions-unavailable',
   'hole',
@@ -72,7 +58,7 @@ export function causesOf({
     cause('regions-under-replicated', underReplicated, `${regionsAre(underReplicated)} under-replicated${because}`),
     ...otherCauses(health, new Set(silent)).map(([kind, count, text]) => cause(kind, count, text)),
   ]
-  const ranks = [...order, ...Object.keys(storeKinds)]
+  const ranks = [...order, ...problemKinds]
   const rankOf = ({ kind }: Cause): number => (ranks.includes(kind) ? ranks.indexOf(kind) : ranks.length)
   return causes.filter(one => one.count > 0).sort((left, right) => rankOf(left) - rankOf(right))
 }
@@ -82,19 +68,18 @@ function otherCauses(
   silent: ReadonlySet<number>,
 ): (readonly [kind: string, count: number, text: string])[] {
   // Drop the disk and clock problems of an unresponsive store, because its last report may be out of date.
-  const problems = health.problems.filter(
-    ({ kind, subject }) => !covered.includes(kind) && !(kind in storeKinds && silent.has(subject)),
-  )
-  // PD lists only its first problems, but counts all regions.
-  const counted: Readonly<Record<string, number>> = {
-    'region-pending-replicas': health.withPendingReplicas,
-    'region-extra-replicas': health.withExtraReplicas,
-  }
+  const problems = health.problems.filter(({ kind, storeIds = [] }) => {
+    const row = problemRowOf(kind)
+    return !row.isSummarized && !(row.plural !== undefined && storeIds.some(id => silent.has(id)))
+  })
   return [...new Set(problems.map(one => one.kind))].map(kind => {
+    const row = problemRowOf(kind)
     const ofKind = problems.filter(one => one.kind === kind)
-    const [count, first] = [counted[kind] ?? ofKind.length, ofKind[0]!.text]
+    const count = row.total === undefined ? ofKind.length : health[row.total]
+    const first = ofKind[0]!.text
     if (count <= 1) return [kind, 1, first]
-    const ofStores = `${count} stores ${storeKinds[kind]}: ${listed(ofKind.map(one => one.subject))}`
-    return [kind, count, kind in storeKinds ? ofStores : `${first} (and ${count - 1} more like it)`]
+    if (row.plural === undefined) return [kind, count, `${first} (and ${count - 1} more like it)`]
+    const noun = ofKind.some(one => one.member !== undefined) ? 'processes' : 'stores'
+    return [kind, count, `${count} ${noun} ${row.plural}: ${listed(ofKind.map(one => one.member ?? one.subject))}`]
   })
 }

@@ -7,6 +7,7 @@ import type { TLSSocket } from 'node:tls'
 import { programPath } from '#package'
 import type { Grant } from '../meta/grants.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
+import type { Problem } from '../meta/problems.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { commandTls, tlsEnvironment } from '../security/command-tls.js'
 import { httpGet } from '../runtime/network/http-get.js'
@@ -14,13 +15,6 @@ import type { ClusterEvent } from '../wire/event-messages.js'
 import { ports, withoutPort, withPort } from './layout.js'
 import type { Service } from './layout.js'
 import { adminFiles } from './state.js'
-
-export interface Problem {
-  readonly kind: string
-  /** The id of a store or a region, or the name or id of a PD member. */
-  readonly subject: number | string
-  readonly text: string
-}
 
 export interface Health {
   /** Empty if `karst ctl status` exits with 0. */

@@ -7,61 +7,31 @@
  * restarted and that has not come back.
  */
 import { isMajority, pdVotersOf } from '../common/quorum.js'
-import { problemKindsWith } from '../meta/conditions.js'
+import { problemRowOf } from '../meta/problems.js'
+import type { Impact, Problem } from '../meta/problems.js'
 import { pdQuorumText } from '../pd/core/member-hosts.js'
 import { instanceOf } from './layout.js'
 import type { Service } from './layout.js'
-import type { Health, LiveNode, Problem } from './live-cluster.js'
+import type { Health, LiveNode } from './live-cluster.js'
 
-/** Waiting does not end these. PD replicates GC's holds and the log backup's progress, and new settings may be what a backup needs. */
-const lastingKinds = [
-  'versions',
-  'gc-paused',
-  'gc-hold-stale',
-  'log-backup-stalled',
-  'log-backup-paused',
-  'log-backup-failed',
-  'log-backup-lost',
-  'restore-unfinished',
-  'scheduling-paused',
-  ...problemKindsWith('allowsRestarts'),
-]
-/** PD repairs these if it can, which may take hours. */
-const repairedKinds = [
-  'region-missing-replicas',
-  'region-extra-replicas',
-  'region-placement',
-  'region-pending-replicas',
-  'region-down-replicas',
-]
-const deadStoreKinds = ['store-down', 'store-disconnected']
-const absentStoreKinds = [...deadStoreKinds, 'store-unheard', 'store-no-answer']
-const absentMemberKinds = ['pd-member-down', 'pd-member-leaderless']
-/** A quorum counts on the store, although it may not be able to commit or to lead. */
-const faultKinds = ['store-disk-hangs', 'store-disk-full', 'store-cannot-apply', 'region-cannot-apply', 'store-behind']
-const leaderlessKinds = ['region-without-leader', 'hole']
+const has = ({ kind }: Problem, ...impacts: Impact[]): boolean => impacts.includes(problemRowOf(kind).impact)
 
-const storeOf = ({ kind, subject, text }: Problem): number =>
-  Number(kind === 'region-cannot-apply' ? / on store (\d+),/.exec(text)?.[1] : subject)
+const isOn = ({ storeIds = [] }: Problem, stores: readonly number[]): boolean =>
+  storeIds.some(id => stores.includes(id))
 
 const storeIdsOn = (nodes: readonly LiveNode[], address: string): number[] =>
   nodes.flatMap(node => node.stores).flatMap(store => (store.host === address ? store.id : []))
 
 /** Whether the process that has this problem could not start again. */
-export const barsStop = ({ kind }: Problem): boolean => problemKindsWith('barsStop').includes(kind)
+export const barsStop = (problem: Problem): boolean => has(problem, 'unrestartable')
 
 /** Whether a store of the host has a problem that holds up other hosts, so that this one must come first. */
 export const isAiling = (problems: readonly Problem[], nodes: readonly LiveNode[], address: string): boolean =>
-  problems.some(
-    one => [...faultKinds, ...absentStoreKinds].includes(one.kind) && storeIdsOn(nodes, address).includes(storeOf(one)),
-  )
+  problems.some(one => has(one, 'fault', 'absent', 'dead') && isOn(one, storeIdsOn(nodes, address)))
 
 /** Whether no store of the node serves. PD must agree, because a firewall may hide the stores from this machine. */
 export const isDead = ({ stores }: LiveNode, problems: readonly Problem[]): boolean =>
-  stores.every(
-    ({ id, responds }) =>
-      !responds && problems.some(({ kind, subject }) => subject === id && deadStoreKinds.includes(kind)),
-  )
+  stores.every(({ id, responds }) => !responds && problems.some(one => one.subject === id && has(one, 'dead')))
 
 export interface StopRequest {
   readonly address: string
@@ -78,33 +48,40 @@ export function stopObstacles(
 ): string[] {
   const [stopsPd, stopsNode] = [services.includes('pd'), services.includes('node')]
   const [member, stores] = [instanceOf(address, 'pd'), storeIdsOn(nodes, address)]
-  const isOwn = (one: Problem): boolean => stores.includes(storeOf(one))
+  const isOwn = (one: Problem): boolean => isOn(one, stores)
   // Then the replicas here are of no more use to a quorum than those there. That must hold for each store of this node, because a
   // healthy one may complete a quorum. A store is behind only in some of its regions.
   const isShared = ({ kind, subject }: Problem): boolean =>
     kind === 'region-cannot-apply'
       ? details.some(one => one.kind === kind && one.subject === subject && isOwn(one))
       : kind !== 'store-behind' &&
-        stores.every(id => details.some(one => one.subject === id && [kind, ...deadStoreKinds].includes(one.kind)))
+        stores.every(id => details.some(one => one.subject === id && (one.kind === kind || has(one, 'dead'))))
   const isObstacle = (one: Problem): boolean => {
-    const { kind, subject, text } = one
-    if (lastingKinds.includes(kind) || repairedKinds.includes(kind)) return false
-    if (barsStop(one))
-      return text.startsWith('PD member ')
-        ? stopsPd && text.startsWith(`PD member ${member} `)
-        : stopsNode && isOwn(one)
-    if (absentStoreKinds.includes(kind) || absentMemberKinds.includes(kind)) return restarted.has(subject)
-    if (faultKinds.includes(kind)) return stopsNode && !isOwn(one) && !isShared(one)
-    // While all stores are there, an election is under way, and a stop would prolong it.
-    if (leaderlessKinds.includes(kind)) return stopsNode && !details.some(other => deadStoreKinds.includes(other.kind))
-    // Maintenance could make the replica that differs the leader.
-    if (kind === 'region-inconsistent') return stopsNode
-    // `karst ctl status` counts learners too.
-    return kind !== 'pd-without-quorum'
+    switch (problemRowOf(one.kind).impact) {
+      case 'lasting':
+      case 'repaired':
+        return false
+      case 'unrestartable':
+        return one.member === undefined
+          ? stopsNode && stores.includes(Number(one.subject))
+          : stopsPd && one.member === member
+      case 'absent':
+      case 'dead':
+        return restarted.has(one.subject)
+      case 'fault':
+        return stopsNode && !isOwn(one) && !isShared(one)
+      case 'leaderless':
+        // While all stores are there, an election is under way, and a stop would prolong it.
+        return stopsNode && !details.some(other => has(other, 'dead'))
+      case 'divergent':
+        return stopsNode
+      case 'blocking':
+        return true
+    }
   }
   const voters = pdVotersOf(members)
   const others = voters.filter(
-    ({ name }) => name !== member && !details.some(one => absentMemberKinds.includes(one.kind) && one.subject === name),
+    ({ name }) => name !== member && !details.some(one => has(one, 'absent') && one.subject === name),
   )
   const losesQuorum = stopsPd && voters.some(({ name }) => name === member) && !isMajority(others.length, voters.length)
   return [...details.filter(isObstacle).map(one => one.text), ...(losesQuorum ? [pdQuorumText] : [])]
@@ -112,10 +89,11 @@ export function stopObstacles(
 
 /** What a command waits for at its end: the problems that make it fail, and those that it only gives some time. */
 export function outstanding(problems: readonly Problem[]): { readonly failures: string[]; readonly repairs: string[] } {
-  const isRepaired = ({ kind, subject }: Problem): boolean =>
-    repairedKinds.includes(kind) ||
-    (absentStoreKinds.includes(kind) && problems.some(one => one.kind === 'store-offline' && one.subject === subject))
-  const awaited = problems.filter(({ kind }) => !lastingKinds.includes(kind))
+  const isRepaired = (problem: Problem): boolean =>
+    has(problem, 'repaired') ||
+    (has(problem, 'absent', 'dead') &&
+      problems.some(one => one.kind === 'store-offline' && one.subject === problem.subject))
+  const awaited = problems.filter(one => !has(one, 'lasting'))
   return {
     failures: awaited.filter(one => !isRepaired(one)).map(one => one.text),
     repairs: awaited.filter(isRepaired).map(one => one.text),

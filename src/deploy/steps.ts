@@ -1,6 +1,7 @@
 /** A plan: the steps that a command will take, and how they are shown. */
+import type { Problem } from '../meta/problems.js'
 import type { Service } from './layout.js'
-import type { Health, LiveNode, Problem } from './live-cluster.js'
+import type { Health, LiveNode } from './live-cluster.js'
 import type { Facts } from './probe.js'
 import type { RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { listText } from '../common/error-text.js'
 import type { RegionId } from '../common/ids.js'
 import type { Connection } from '../client/connect/connection.js'
+import type { KnownProblem } from '../meta/problems.js'
 import { attemptOf } from '../transport/api.js'
 import type { PeerInfo, StoreMeta } from '../wire/messages.js'
 
@@ -63,7 +64,7 @@ export async function laggingReplicas(
   connection: Connection,
   stores: readonly StoreMeta[],
   timeLeftMs: () => number,
-): Promise<{ readonly kind: string; readonly subject: number; readonly text: string }[]> {
+): Promise<KnownProblem[]> {
   let lags = lagsOf(await sampleOf(connection, stores))
   for (let poll = 0; poll < pollsMax && lags.length > 0 && timeLeftMs() > 2 * pollMs; poll++) {
     await sleep(pollMs)
@@ -77,6 +78,6 @@ export async function laggingReplicas(
       `store ${storeId} is behind and not catching up in regions ${listText(own.map(lag => lag.regionId))} (region ${regionId}: ` +
       `entry ${has} of ${needs}). If this lasts, as after a restore from a disk snapshot, rebuild each replica. For the first, ` +
       `run: karst ctl region remove-peer --region ${regionId} --store ${storeId}`
-    return [{ kind: 'store-behind', subject: storeId, text }]
+    return [{ kind: 'store-behind', subject: storeId, storeIds: [storeId], text }]
   })
 }

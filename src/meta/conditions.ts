@@ -13,6 +13,8 @@
  *
  * A new condition needs a detector, a row here, and a row in test/pd/conditions.test.ts.
  */
+import { problemRowOf } from './problems.js'
+import type { ProblemKind } from './problems.js'
 
 /** What a store reports to other stores, from best to worst. The numbers are part of the protocol between stores. */
 export const DiskState = {
@@ -38,14 +40,12 @@ export interface ConditionRow {
   readonly text: string
   /** Joins the text and the detail in another way. */
   readonly sentence?: (detail: string) => string
-  /** Completes "3 stores …". */
-  readonly plural?: string
   /** Completes "store 4 …" in a scheduler's refusal, instead of `text`. */
   readonly refusal?: string
   /** The word for the store on the dashboard and in `karst top`. */
   readonly label?: string
-  /** The kind of the problem in `karst ctl status`. Absent: the condition is no problem. */
-  readonly problem?: string
+  /** The row of the table of problems under which it is reported. Absent: the condition is no problem. */
+  readonly problem?: ProblemKind
   /** Of the conditions of one group, only the worst is reported. Default: the condition is a group of its own. */
   readonly group?: string
   /** The event in the cluster's history when the condition begins. */
@@ -54,7 +54,6 @@ export interface ConditionRow {
   readonly endEvent?: readonly [kind: string, text: string]
   /** The store's log events when the condition begins and ends. */
   readonly log?: readonly [begin: string, end?: string]
-  readonly alert?: string
   /** What karst does by itself. */
   readonly remedy?: string
   /** What an operator should do. Commands go in backticks. `{id}` is the store's id, and `{flag}` is `--store ID` or `--member NAME`. */
@@ -62,10 +61,6 @@ export interface ConditionRow {
 
   readonly barsLeaders?: Bar
   readonly barsReplicas?: Bar
-  /** The process must not be stopped, because it could not start again. */
-  readonly barsStop?: true
-  /** A restart would not make the problem worse, so it does not hold up `karst cluster`. Maintenance checks the quorums anyway. */
-  readonly allowsRestarts?: true
   /** The store sends no heartbeats, or is being removed. */
   readonly isAbsence?: true
   /** Elections need the disk, so balancers send no leader here, even if all stores are alike. */
@@ -91,11 +86,9 @@ const diskSpeed = { group: 'disk-speed', endEvent: ['disk-recovered', 'no longer
 const fullDisk = {
   ...diskSpace,
   text: 'has a full disk',
-  plural: 'have a full disk',
   label: 'disk full',
   problem: 'store-disk-full',
   event: ['error', 'disk-full'],
-  alert: 'KarstDiskFull',
   advice: 'free space or inodes, or add stores; `karst ctl gc` shows whether GC is blocked',
   barsLeaders: 'always',
   barsReplicas: 'always',
@@ -104,18 +97,14 @@ const fullDisk = {
 const slowDisk = {
   ...diskSpeed,
   text: 'has a slow disk',
-  plural: 'have a slow disk',
   refusal: 'is slow',
   label: 'slow',
   problem: 'store-slow',
   event: ['warn', 'disk-slow'],
   log: ['store.disk-slow', 'store.disk-recovered'],
-  alert: 'KarstStoreSlow',
   advice: 'check or replace the disk; `karst ctl slow` lists the slowest requests',
   barsLeaders: 'relative',
   barsReplicas: 'relative',
-  // A quorum with slow disks still commits, unlike one with a hung or full disk.
-  allowsRestarts: true,
 } as const
 
 /** A store without leaders may have little to measure, so slowness outlasts its last sign. */
@@ -128,7 +117,6 @@ const rows = {
     text: 'is down',
     label: 'down',
     problem: 'store-down',
-    alert: 'KarstStoreDown',
     remedy: 'rebuilds its replicas on other stores, after `schedule.max-store-down-time`',
     advice: 'start the store; `karst ctl explain store {id}` shows whether it can be removed instead',
     isAbsence: true,
@@ -138,32 +126,26 @@ const rows = {
     text: 'is disconnected',
     label: 'disconnected',
     problem: 'store-disconnected',
-    alert: 'KarstStoreDown',
     remedy: 'elects other leaders',
     advice: 'start the store, or check its network',
     isAbsence: true,
   },
   'master-key-lost': {
     text: 'would lose its data if it stopped',
-    plural: 'would lose their data if they stopped',
     problem: 'master-key-lost',
     event: ['error', 'master-key-lost'],
     endEvent: ['master-key-available', 'can open its data at its next start again'],
-    alert: 'KarstMasterKeyLost',
     remedy: 'keeps serving with the keys in memory, and refuses maintenance',
     advice:
       'do not stop it. Put the master key back, or put a new one in its place, and run `karst ctl encryption reseal {flag}`',
-    barsStop: true,
   },
   'disk-hung': {
     ...diskSpeed,
     text: 'has a disk that hangs',
-    plural: 'have a disk that hangs',
     label: 'disk hangs',
     problem: 'store-disk-hangs',
     event: ['error', 'disk-hung'],
     log: ['store.disk-hangs'],
-    alert: 'KarstStoreSlow',
     remedy: 'moves its leaders; the store exits when a sync has hung for 45 s',
     advice: 'check or replace the disk',
     barsLeaders: 'relative',
@@ -177,12 +159,10 @@ const rows = {
   'reads-hung': {
     ...diskSpeed,
     text: 'has a data folder whose reads hang',
-    plural: 'have a data folder whose reads hang',
     label: 'disk hangs',
     problem: 'store-disk-hangs',
     event: ['error', 'disk-hung'],
     log: ['store.reads-hang', 'store.reads-recovered'],
-    alert: 'KarstStoreSlow',
     remedy: 'moves its leaders, and gives it no new replicas',
     advice: 'check or replace the disk that holds db/',
     barsLeaders: 'relative',
@@ -223,19 +203,15 @@ const rows = {
   'links-slow': {
     ...measuredSlowness,
     text: 'has slow links',
-    plural: 'have slow links',
     label: 'slow links',
     problem: 'store-links-slow',
     event: ['warn', 'links-slow'],
     endEvent: ['links-recovered', 'no longer has slow links'],
     log: ['store.links-slow', 'store.links-recovered'],
-    alert: 'KarstStoreLinksSlow',
     remedy:
       'moves the leaders of a store that is 700 ms or more from its quorums to stores that are at most half as far',
     advice: "check the host's network and CPU; `karst ctl explain store {id}` shows whether it may lead",
     barsLeaders: 'relative',
-    // A distant site may be intended.
-    allowsRestarts: true,
     comparedBy: 'distance',
     // A distance is the lowest of eight pings, so a store with more connections notices a delay seconds before the others.
     evictAfterMs: 5_000,
@@ -247,36 +223,30 @@ const rows = {
     event: ['error', 'apply-stalled'],
     endEvent: ['apply-resumed', 'no longer has a replica that cannot apply'],
     log: ['apply.stalled', 'apply.resumed'],
-    alert: 'KarstApplyStalled',
     remedy: 'reports each replica that has applied none for 30 s',
     advice: '`karst ctl status` names each region, with the cause and the repair',
   },
   /** Other stores would be overloaded by the same requests, so it moves no leaders. The hot-region scheduler spreads an uneven load. */
   overloaded: {
     text: 'is overloaded',
-    plural: 'are overloaded',
     problem: 'overloaded',
     event: ['warn', 'overloaded'],
     endEvent: ['overload-ended', 'is no longer overloaded'],
     log: ['store.overloaded', 'store.overload-ended'],
-    alert: 'KarstOverloaded',
     remedy: 'refuses background work and new transactions first, and moves no leaders for it',
     advice: 'lower the load, or add stores or CPU; `karst ctl slow` lists the slowest requests',
-    allowsRestarts: true,
     afterMs: 3_000,
     holdMs: 5_000,
   },
   'disk-low': {
     ...diskSpace,
     text: 'is short of space',
-    plural: 'are short of space',
     label: 'low space',
     problem: 'store-low-space',
     event: ['warn', 'disk-low'],
     remedy: 'gives it no new replicas',
     advice: 'free space, or add stores',
     barsReplicas: 'always',
-    allowsRestarts: true,
   },
   'pd-unreachable': {
     text: 'cannot reach PD',
@@ -291,72 +261,54 @@ const rows = {
   clock: {
     text: "has a clock that differs from PD's",
     sentence: detail => `has a clock that is ${detail}`,
-    plural: "have a clock that differs from PD's",
     problem: 'store-clock',
     event: ['warn', 'clock-offset'],
     endEvent: ['clock-recovered', "has a clock that agrees with PD's again"],
     remedy: 'only reports it',
     advice: "synchronize the host's clock",
-    allowsRestarts: true,
   },
   'certificate-unusable': {
     text: 'could not start with its TLS files',
-    plural: 'could not start with their TLS files',
     problem: 'certificate-unusable',
     event: ['warn', 'certificate-unusable'],
     endEvent: ['certificate-usable', 'can use its TLS files again'],
-    alert: 'KarstCertificateReloadFailing',
     remedy: 'keeps using the files that it loaded last, and refuses maintenance',
     advice: 'correct the files before it restarts; it reloads them by itself',
-    barsStop: true,
     // A certificate and its key are not replaced at the same moment.
     afterMs: 10_000,
   },
   'certificate-expiring': {
     text: 'has a TLS certificate with less than 14 days left',
-    plural: 'have a TLS certificate with less than 14 days left',
     problem: 'certificate-expiring',
     event: ['warn', 'certificate-expiring'],
     endEvent: ['certificate-renewed', 'has a renewed TLS certificate'],
-    alert: 'KarstCertificateExpiring',
     remedy: 'reloads the files when they change',
     advice: 'replace the files that security.cert-path, key-path and ca-path name',
-    allowsRestarts: true,
   },
   'rotation-failed': {
     text: 'has failed to rotate an encryption key',
-    plural: 'have failed to rotate an encryption key',
     problem: 'rotation-failed',
     event: ['warn', 'rotation-failed'],
     endEvent: ['rotation-recovered', 'no longer fails to rotate its encryption keys'],
-    alert: 'KarstEncryptionIncomplete',
     remedy: 'keeps the old key, and tries again within ten minutes',
     advice: 'keep the old master key, remove the cause, and run `karst ctl encryption rotate {flag}`',
-    // `karst cluster` tries the master key before it stops a process.
-    allowsRestarts: true,
   },
   /** Every process that does not encrypt reports it. It is a problem only while another reports `encrypted` (pd/core/findings.ts). */
   plaintext: {
     text: 'stores plaintext, although others in the cluster encrypt',
-    plural: 'store plaintext, although others in the cluster encrypt',
     problem: 'plaintext',
     event: ['warn', 'plaintext'],
     endEvent: ['plaintext-ended', 'no longer differs from the others in encryption'],
-    alert: 'KarstEncryptionIncomplete',
     remedy: 'nothing: it receives replicas like the others',
     advice: 'set security.encryption in its file and restart it; `karst ctl encryption` shows who encrypts',
-    allowsRestarts: true,
   },
   'plaintext-left': {
     text: 'still has plaintext from before it encrypted',
-    plural: 'still have plaintext from before they encrypted',
     problem: 'plaintext-left',
     event: ['info', 'plaintext-left'],
     endEvent: ['plaintext-rewritten', 'has no plaintext left'],
-    alert: 'KarstEncryptionIncomplete',
     remedy: 'encrypts new files only',
     advice: 'run `karst ctl encryption rewrite {flag}`',
-    allowsRestarts: true,
   },
   encrypted: { text: 'encrypts its data' },
   /** Of the whole cluster (pd/core/rules/unmatched.ts). */
@@ -365,10 +317,8 @@ const rows = {
     problem: 'rule-unmatched',
     event: ['warn', 'rule-unmatched'],
     endEvent: ['rule-matched', 'has a store for each placement rule again'],
-    alert: 'KarstRuleUnmatched',
     remedy: "leaves the rule's voters where they are, and replaces lost ones where the other rules allow",
     advice: 'label a store, or change the rule; `karst ctl placement show` lists the rules',
-    allowsRestarts: true,
   },
   /** Of the whole cluster (pd/resource-groups.ts). */
   'groups-unenforced': {
@@ -377,25 +327,21 @@ const rows = {
     remedy: 'nothing: an upgrade does not start to throttle queries',
     advice:
       'check the limits, and run `karst ctl config set pd resource-control.enforce=on`; `off` keeps them unenforced',
-    allowsRestarts: true,
   },
   unheard: {
     group: 'liveness',
     text: "has not reported since PD's election",
     sentence: detail => `has not reported since PD's election, ${detail}`,
-    plural: "have not reported since PD's election",
     refusal: 'is unheard',
     problem: 'store-unheard',
     isAbsence: true,
   },
   offline: {
     text: 'is offline: its replicas are being moved away',
-    plural: 'are offline: their replicas are being moved away',
     refusal: 'is offline',
     problem: 'store-offline',
     advice: '`karst ctl explain store {id}` shows what is left',
     isAbsence: true,
-    allowsRestarts: true,
   },
   stopping: { text: 'is stopping', barsLeaders: 'always', barsReplicas: 'always' },
   /** An operator's order: `evict-leader`, or maintenance. */
@@ -409,9 +355,11 @@ export const conditionTable: Readonly<Record<ConditionKind, ConditionRow>> = row
 /** All kinds, worst first. */
 export const conditionKinds = Object.keys(rows) as readonly ConditionKind[]
 
-/** The kinds of problem whose rows have this flag. */
-export const problemKindsWith = (flag: 'barsStop' | 'allowsRestarts'): readonly string[] =>
-  Object.values(conditionTable).flatMap(row => (row[flag] && row.problem) ?? [])
+/** Whether a process with this condition must not be stopped, because it could not start again. */
+export function isUnrestartable({ kind }: Condition): boolean {
+  const { problem } = conditionTable[kind]
+  return problem !== undefined && problemRowOf(problem).impact === 'unrestartable'
+}
 
 export interface Condition {
   readonly kind: ConditionKind

@@ -6,8 +6,9 @@ import type { ServerError } from '../common/errors.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
+import type { KnownProblem } from '../meta/problems.js'
 import { hasFeature } from '../wire/features.js'
-import type { GcBarrier, GcStatus, HealthProblem, Requests } from '../wire/messages.js'
+import type { GcBarrier, GcStatus, Requests } from '../wire/messages.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { foreignCollector } from './core/gc-state.js'
@@ -152,8 +153,8 @@ export class GcKeeper {
     return this.#barriers().map(({ owner }) => owner)
   }
 
-  problems(): readonly HealthProblem[] {
-    return this.#barriers().flatMap((barrier): HealthProblem | [] => {
+  problems(): readonly KnownProblem[] {
+    return this.#barriers().flatMap((barrier): KnownProblem | [] => {
       const { owner, unmovedMs = 0 } = barrier
       if (isGcPause(barrier)) return { kind: 'gc-paused', subject: 0, text: gcPauseText(owner) }
       return unmovedMs < unmovedMsMax

@@ -3,7 +3,9 @@ import { keepsVote } from '../common/cluster/region.js'
 import type { PeerRef } from '../common/cluster/region.js'
 import { parseRestoreRecord, restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { tsZero } from '../common/keys/ts-codec.js'
-import type { ClusterHealth, HealthProblem, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
+import type { KnownProblem, ProblemKind } from '../meta/problems.js'
+import { schedulingPaused } from '../meta/problems.js'
+import type { ClusterHealth, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import { findingsOf, firstProblems, problemOf, withEncryptionCompared } from './core/findings.js'
@@ -36,7 +38,7 @@ export interface HealthPort {
   readonly unenforcedLimits: () => string | undefined
   readonly verdicts: () => ReadonlyMap<StoreId, StoreVerdict>
   readonly memberFindings: (() => readonly Finding[]) | undefined
-  readonly gcProblems: () => readonly HealthProblem[]
+  readonly gcProblems: () => readonly KnownProblem[]
 }
 
 /** Regions counted in one step, which takes a few milliseconds. */
@@ -52,7 +54,7 @@ export class Health {
   readonly #census = new RegionCensus()
   readonly #pace = new PatrolPace(regionsPerStep)
   /** Set by the coordinator of log backup, which builds on PD. */
-  logBackupProblems: () => readonly HealthProblem[] = () => []
+  logBackupProblems: () => readonly KnownProblem[] = () => []
 
   constructor(port: HealthPort) {
     this.#port = port
@@ -121,6 +123,7 @@ export class Health {
       learners: peers.filter(peer => peer.role === 'learner').length,
       isPending: region.pending.length > 0,
       downStores: down.map(peer => peer.storeId),
+      lastLeaderStore: last?.storeId,
       leaderText:
         last === undefined
           ? 'none has reported'
@@ -139,27 +142,28 @@ export class Health {
     return { regions, holes, countedMsAgo: this.countedMsAgo, violations, violationCount: misplaced }
   }
 
+  /** The response to GetHealth. It leaves out paused scheduling, which `karst ctl status` of every release adds by itself. */
   describe(): ClusterHealth {
     // A cluster that fits in one step is counted afresh.
     if (this.#port.tree.size <= regionsPerStep) this.#count()
-    return this.asCounted()
+    return this.#report(problem => problem !== schedulingPaused)
   }
 
   /** Uses the last region census without counting again, for frequent callers. */
   asCounted(): ClusterHealth {
+    return this.#report(() => true)
+  }
+
+  /** How many problems there are of each present kind, including those that a report has no space for. */
+  problemCounts(): ReadonlyMap<ProblemKind, number> {
+    const counts = new Map(this.#census.problemCounts)
+    for (const { kind } of this.#problemsBesideCensus(this.stores())) counts.set(kind, (counts.get(kind) ?? 0) + 1)
+    return counts
+  }
+
+  #report(isWanted: (problem: KnownProblem) => boolean): ClusterHealth {
     const stores = this.stores()
-    const findings = this.findings()
-    const isStall = ({ kind }: Finding): boolean => kind === 'apply-stalled'
-    const stalled = findings.filter(isStall).map(({ subject }) => subject.storeId)
-    const first = [
-      ...this.#restoreProblems(),
-      ...inconsistentRegions(stores),
-      ...findings.flatMap(finding => (isStall(finding) ? [] : (problemOf(finding) ?? []))),
-      ...this.#versionProblems(),
-      ...this.#port.gcProblems(),
-      ...this.logBackupProblems(),
-      ...stores.filter(({ storeId }) => stalled.includes(storeId)).flatMap(stalledReplicaProblems),
-    ]
+    const first = this.#problemsBesideCensus(stores).filter(isWanted)
     const { counts, problems } = this.#census
     return {
       ...counts,
@@ -168,6 +172,22 @@ export class Health {
       problems: firstProblems([...first, ...problems], problemsMax),
       problemCount: first.length + this.#census.problemCount,
     }
+  }
+
+  #problemsBesideCensus(stores: readonly StoreHealth[]): KnownProblem[] {
+    const findings = this.findings()
+    const isStall = ({ kind }: Finding): boolean => kind === 'apply-stalled'
+    const stalled = findings.filter(isStall).map(({ subject }) => subject.storeId)
+    return [
+      ...(this.#port.state().scheduling.isPaused ? [schedulingPaused] : []),
+      ...this.#restoreProblems(),
+      ...inconsistentRegions(stores),
+      ...findings.flatMap(finding => (isStall(finding) ? [] : (problemOf(finding) ?? []))),
+      ...this.#versionProblems(),
+      ...this.#port.gcProblems(),
+      ...this.logBackupProblems(),
+      ...stores.filter(({ storeId }) => stalled.includes(storeId)).flatMap(stalledReplicaProblems),
+    ]
   }
 
   /** All stores except tombstones. */
@@ -204,12 +224,12 @@ export class Health {
     return withEncryptionCompared([...ofStores, ...(memberFindings?.() ?? []), ...ofCluster])
   }
 
-  #restoreProblems(): readonly HealthProblem[] {
+  #restoreProblems(): readonly KnownProblem[] {
     const record = parseRestoreRecord(this.#port.state().etcd.history.get(restoreRecordKey)?.value)
     return record === undefined ? [] : [{ kind: 'restore-unfinished', subject: 0, text: unfinishedRestoreText(record) }]
   }
 
-  #versionProblems(): readonly HealthProblem[] {
+  #versionProblems(): readonly KnownProblem[] {
     const versions = new Map<string, StoreId[]>()
     for (const { storeId, state, version } of this.#port.state().stores.values())
       if (state !== 'tombstone') versions.set(version, [...(versions.get(version) ?? []), storeId])

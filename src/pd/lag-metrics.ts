@@ -1,4 +1,5 @@
 import { groupOf } from '../meta/conditions.js'
+import { problemKinds, problemRowOf } from '../meta/problems.js'
 import { findingMetrics } from './core/findings.js'
 import type { Leadership } from './leadership.js'
 
@@ -11,6 +12,9 @@ export function lagMetrics({ health, coordinator, gc }: Leadership): Record<stri
     ...coordinator.roundTimes.metrics('pd_scheduler_round_seconds'),
     ...coordinator.operatorTimes.metrics('pd_operator_seconds'),
   }
+  const counts = health.problemCounts()
+  for (const kind of problemKinds)
+    if (!problemRowOf(kind).isProbed) metrics[`pd_problems{kind="${kind}"}`] = counts.get(kind) ?? 0
   for (const store of health.stores()) {
     metrics[`pd_store_silent_seconds{store="${store.storeId}"}`] = store.silentMs / 1_000
     const { conditions, isOutranked } = coordinator.cluster.conditions.of(store.storeId)

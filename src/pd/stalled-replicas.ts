@@ -1,13 +1,15 @@
+import type { KnownProblem } from '../meta/problems.js'
 import { stalledReplicasMax } from '../wire/messages.js'
-import type { HealthProblem, StoreHealth } from '../wire/messages.js'
+import type { StoreHealth } from '../wire/messages.js'
 import { unexplainedStalls } from './core/stores/store-verdict.js'
 
 /** The problems of a store with the condition `apply-stalled`: one for each replica that it lists, and one for the rest. */
-export function stalledReplicaProblems({ storeId, stats }: StoreHealth): HealthProblem[] {
+export function stalledReplicaProblems({ storeId, stats }: StoreHealth): KnownProblem[] {
   const problems = unexplainedStalls(stats).map(
-    ({ regionId, appliedIndex, commitIndex, stalledMs, reason, advice }): HealthProblem => ({
+    ({ regionId, appliedIndex, commitIndex, stalledMs, reason, advice }): KnownProblem => ({
       kind: 'region-cannot-apply',
       subject: regionId,
+      storeIds: [storeId],
       text:
         `region ${regionId} cannot apply entry ${appliedIndex + 1} of ${commitIndex} on store ${storeId}, ` +
         `for ${Math.round(stalledMs / 1_000)} s now: ${reason}. ${advice}`,
@@ -16,5 +18,5 @@ export function stalledReplicaProblems({ storeId, stats }: StoreHealth): HealthP
   const more = (stats.stalledReplicaCount ?? 0) - Math.min(stats.stalledReplicas?.length ?? 0, stalledReplicasMax)
   if (more <= 0) return problems
   const text = `store ${storeId} cannot apply in ${more} more of its regions: its log names them under apply.stalled`
-  return [...problems, { kind: 'store-cannot-apply', subject: storeId, text }]
+  return [...problems, { kind: 'store-cannot-apply', subject: storeId, storeIds: [storeId], text }]
 }

@@ -232,6 +232,10 @@ export interface HealthProblem {
   readonly text: string
   /** What an operator should do, if the text does not say it. */
   readonly advice?: string | undefined
+  /** The stores that it is about: the subject itself, or those of a region's affected replicas. Not sent up to release 0.6.0. */
+  readonly storeIds?: readonly number[] | undefined
+  /** The name of the PD member that it is about. Not sent up to release 0.6.0. */
+  readonly member?: string | undefined
 }
 
 /** The cluster's current problems, as the PD leader sees them. */

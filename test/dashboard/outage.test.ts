@@ -5,16 +5,19 @@ import { concatBytes, fromHex, toHex, utf8 } from '../../src/common/encoding/byt
 import { KeyCodec } from '../../src/common/keys/key-codec.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { outcomesSince } from '../../src/dashboard/activity.js'
-import type { KeyKind, NodeView, Overview } from '../../src/dashboard/api.js'
-import { labelText } from '../../src/dashboard/format.js'
+import type { KeyKind, NodeView, Overview, StoreRow } from '../../src/dashboard/api.js'
+import { causesOf } from '../../src/dashboard/causes.js'
+import { labelText, verdictOf } from '../../src/dashboard/format.js'
 import { borderLabel, keyLabel } from '../../src/dashboard/key-label.js'
 import { engineKeyOfQuery } from '../../src/dashboard/key-search.js'
+import { problemOf } from '../../src/pd/core/findings.js'
 import { keyText } from '../../src/pd/core/key-text.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { coprocessorLoad } from '../../src/metrics/node-load.js'
 import { CoprocessorMetrics } from '../../src/coprocessor/metrics.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import type { ClusterHealth } from '../../src/wire/messages.js'
 import { Model } from '../pd/model-kit.js'
 import { ModelBoard } from '../../bench/dashboard/model-board.js'
 
@@ -27,6 +30,33 @@ async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
   await board.run(1)
   return board
 }
+
+t.test('paused scheduling degrades the cluster', async t => {
+  const model = new Model(3)
+  model.fill(3, evenly(model.first))
+  const board = new ModelBoard(model)
+  await board.run(15)
+  t.equal(verdictOf(await board.ask('overview')), 'Healthy')
+  model.steer('pause', 'all')
+  await board.run(3)
+  const overview = await board.ask('overview')
+  t.strictSame([verdictOf(overview), ...overview.causes.map(({ kind }) => kind)], ['Degraded', 'scheduling-paused'])
+})
+
+t.test('a PD member is not mistaken for the store with its id', async t => {
+  const subjects = [{ storeId: 1 }, { storeId: 2 }, { member: { memberId: 1, name: 'pd-a' } }]
+  const problems = subjects.map(subject => problemOf({ kind: 'master-key-lost', detail: '', subject }))
+  const causes = causesOf({
+    health: { problems, holes: 0 } as unknown as ClusterHealth,
+    availability: { unavailable: 0, underReplicated: 0, examples: [] },
+    stores: [{ storeId: 1, condition: 'down' } as StoreRow],
+    members: [],
+  })
+  t.strictSame(
+    causes.map(({ text }) => text),
+    ['store 1 does not respond', '2 processes would lose their data if they stopped: 2, pd-a'],
+  )
+})
 
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {
   const board = await boardOf(3, 150)

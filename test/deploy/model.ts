@@ -10,11 +10,12 @@ import type { World } from '../../src/deploy/executor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../src/deploy/folder.js'
 import { configPathOf, hostPaths, instanceOf, services, unitOf } from '../../src/deploy/layout.js'
 import type { Service } from '../../src/deploy/layout.js'
-import type { LiveCluster, LiveGrant, Problem } from '../../src/deploy/live-cluster.js'
+import type { LiveCluster, LiveGrant } from '../../src/deploy/live-cluster.js'
 import type { DebianPackage } from '../../src/deploy/scripts.js'
 import type { Session } from '../../src/deploy/session.js'
 import type { State } from '../../src/deploy/state.js'
 import { hasAccessList } from '../../src/deploy/trust.js'
+import type { Problem } from '../../src/meta/problems.js'
 import { readText } from '../../src/runtime/files/text-file.js'
 import { readToml } from '../../src/config/toml.js'
 import { CommandError } from '../../src/runtime/process/command-error.js'
@@ -244,7 +245,12 @@ export class Model {
           const text = `${service} of ${host.address} is down`
           if (host.running.has(service)) return []
           if (service === 'pd') return [{ kind: 'pd-member-down', subject: instanceOf(host.address, 'pd'), text }]
-          return this.#storeIdsOf(host).map(subject => ({ kind: 'store-disconnected', subject, text }))
+          return this.#storeIdsOf(host).map(subject => ({
+            kind: 'store-disconnected',
+            subject,
+            storeIds: [subject],
+            text,
+          }))
         }),
       )
       const versions = new Set(this.#having('node').flatMap(host => host.running.get('node')?.version ?? []))

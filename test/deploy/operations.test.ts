@@ -157,7 +157,9 @@ t.test('plaintext and expiring certificates allow restarts, and a lost key stops
   })
   model.starts.length = 0
   const name = instanceOf('10.0.0.2', 'pd')
-  problems = [{ kind: 'master-key-lost', subject: 2, text: `PD member ${name} would lose its data if it stopped` }]
+  problems = [
+    { kind: 'master-key-lost', subject: 2, member: name, text: `PD member ${name} would lose its data if it stopped` },
+  ]
   await t.rejects(redeploy(model), /is not safe to stop.*would lose its data/s)
   t.same(model.starts, [])
   t.ok(model.session.folder.state!.interrupted, 'the command was a resumed one')

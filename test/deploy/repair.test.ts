@@ -5,9 +5,9 @@ import t from 'tap'
 import { configPathOf, services } from '../../src/deploy/layout.js'
 import type { Service } from '../../src/deploy/layout.js'
 import { allowsRestart, healthOf } from '../../src/deploy/live-cluster.js'
-import type { Problem } from '../../src/deploy/live-cluster.js'
 import { deploy, reload, restart, start, stop, upgrade } from '../../src/deploy/operations.js'
 import { isDead, outstanding, stopObstacles } from '../../src/deploy/restart-safety.js'
+import type { Problem } from '../../src/meta/problems.js'
 import { folder } from '../cli/kit.js'
 import { assertSettled, runningCount, set, stopAll, texts } from './model-checks.js'
 import { Model, release } from './model.js'
@@ -25,10 +25,12 @@ async function deployed(count = 3): Promise<Model> {
   return model
 }
 
-const problem = (kind: string, subject: number | string = 0, text = `${kind} ${subject}`): Problem => ({
+const problem = (kind: string, subject: number | string = 0, fields: Partial<Problem> = {}): Problem => ({
   kind,
   subject,
-  text,
+  text: `${kind} ${subject}`,
+  ...(kind.startsWith('store-') && { storeIds: [Number(subject)] }),
+  ...fields,
 })
 const shortStarts = (model: Model): string[] => model.starts.map(one => one.replace(/ .*\.(\d) .*/, '$1'))
 
@@ -74,11 +76,11 @@ t.test('what holds up a stop', async t => {
   t.same([besideHung(1, 2), besideHung(1, 4, 2)], [['store-disk-hangs 2'], []], 'a healthy store completes quorums')
   t.equal(held([problem('store-behind', 1), problem('store-behind', 2)]), 'node')
   const stalled = (region: number, store: number): Problem =>
-    problem('region-cannot-apply', region, `region ${region} cannot apply entry 5 of 9 on store ${store}, for 40 s now`)
+    problem('region-cannot-apply', region, { storeIds: [store] })
   t.same([held([stalled(7, 1), stalled(7, 2)]), held([stalled(7, 1), stalled(8, 2)])], ['', 'node'])
   t.equal(held([problem('master-key-lost', 1)]), 'node')
   t.same(
-    ['pd-h1', 'pd-h2'].map(name => held([problem('master-key-lost', 1, `PD member ${name} would lose its data`)])),
+    ['pd-h1', 'pd-h2'].map(name => held([problem('master-key-lost', 1, { member: name })])),
     ['pd', ''],
   )
   const member = [problem('pd-member-down', 'pd-h2')]

@@ -3,11 +3,11 @@ import { readFileSync, rmSync } from 'node:fs'
 import t from 'tap'
 import type { Test } from 'tap'
 import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
-import { conditionTable } from '../../src/meta/conditions.js'
 import { composeTs, physicalOf } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
+import { problemKinds, problemRowOf } from '../../src/meta/problems.js'
 import { findingMetrics } from '../../src/pd/core/findings.js'
 import type { PdNode } from '../../src/pd/pd-node.js'
 import { NodeTls } from '../../src/security/node-tls.js'
@@ -412,7 +412,7 @@ t.test('a key is lost, encryption is incomplete, a placement rule has no store, 
   const firing = 'ALERTS{alertstate="firing",alertname!="KarstPdWithoutLeader"}'
   const tests = kinds.map(kind => {
     const [name] = Object.keys(findingMetrics([{ kind, detail: '', subject: {} }]))
-    const alarm = conditionTable[kind].alert!
+    const alarm = problemRowOf(kind).alert!
     fired.add(alarm)
     const samples = [{ labels: `{alertname="${alarm}"}`, value: 1 }]
     return {
@@ -421,6 +421,34 @@ t.test('a key is lost, encryption is incomplete, a placement rule has no store, 
       promql_expr_test: [{ expr: `group by (alertname) (${firing})`, eval_time: '65m', exp_samples: samples }],
     }
   })
+  t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests }), '')
+})
+
+t.test('all scheduling is paused', t =>
+  watch(t, oneStore, async (c, expect) => {
+    await c.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+    await c.sleep(16 * minute)
+    expect('SchedulingPaused')
+    await c.pd.changeScheduling({ action: 'resume', scheduler: 'all' })
+    await c.sleep(1.5 * minute)
+  }),
+)
+
+t.test('the alerts on karst_pd_problems fire for the kinds that the table gives them, and for no others', async t => {
+  const alarms = ['KarstKeyRangeUnknown', 'KarstProblemPersists']
+  for (const alarm of alarms) fired.add(alarm)
+  const samples = problemKinds.flatMap(kind => {
+    const { alert = '' } = problemRowOf(kind)
+    const label = alert === 'KarstProblemPersists' ? `,kind="${kind}"` : ''
+    return alarms.includes(alert) ? { labels: `{alertname="${alert}"${label}}`, value: 1 } : []
+  })
+  const expr = `group by (alertname, kind) (ALERTS{alertstate="firing",alertname=~"${alarms.join('|')}"})`
+  const series = problemKinds.map(kind => ({ series: `karst_pd_problems{kind="${kind}"}`, values: '1x365 0x5' }))
+  const checks = [
+    { expr, eval_time: '365m', exp_samples: samples },
+    { expr, eval_time: '370m', exp_samples: [] },
+  ]
+  const tests = [{ interval: '1m', input_series: series, promql_expr_test: checks }]
   t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests }), '')
 })
 

@@ -574,7 +574,10 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
       holes: 0,
       countedMsAgo: 120,
       problemCount: 101,
-      problems: [{ kind: 'region-without-leader', subject: 4, text: 'region 4 …' }],
+      problems: [
+        { kind: 'region-without-leader', subject: 4, text: 'region 4 …', storeIds: [2] },
+        { kind: 'plaintext', subject: 1, text: 'PD member a …', member: 'a' },
+      ],
       stores: [
         { storeId: storeId(1), liveness: 'down', silentMs: 2e6, isLowSpace: true, clockAheadMs: -1_500.25, stats },
       ],

@@ -1,6 +1,9 @@
 import type { Command } from 'commander'
 import { addressOf } from '../../client/pd-leader.js'
+import { withSubjects } from '../../common/old-messages.js'
 import { majorityOf, pdVotersOf } from '../../common/quorum.js'
+import { problemRowOf, schedulingPaused } from '../../meta/problems.js'
+import type { KnownProblem, Problem } from '../../meta/problems.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import { Nodes } from '../../pd/core/stores/nodes.js'
 import type { Connection } from '../../client/connect/connection.js'
@@ -17,13 +20,6 @@ import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
 const requestMsMax = 1_500
-
-/** One problem in the status report. `text` is for people and `kind` is for programs. */
-interface Problem {
-  readonly kind: string
-  readonly subject: number | string
-  readonly text: string
-}
 
 interface MemberView extends Member {
   readonly answers: boolean
@@ -45,13 +41,13 @@ export function addStatus(ctl: Command): void {
         const problems = [
           ...memberProblems(members, known !== undefined),
           ...storeProblems(silent, failures),
-          ...(known?.scheduling?.isPaused ? [pausedProblem] : []),
+          ...(known?.scheduling?.isPaused ? [schedulingPaused] : []),
           ...(await laggingReplicas(
             connection,
             stores.filter(store => !silent.includes(store) && !hasBadDisk(known?.health, store)),
             timeLeftMs,
           )),
-          ...(known?.health.problems ?? []),
+          ...(known?.health.problems.map(withSubjects) ?? []),
         ]
         const nodes = new Nodes(stores, { hostParents: known?.scheduling?.hostParents })
         const view = {
@@ -167,11 +163,17 @@ export async function silentStores(
 }
 
 export function memberProblems(members: readonly MemberView[], hasLeader: boolean): readonly Problem[] {
-  const problems: Problem[] = []
+  const problems: KnownProblem<number | string>[] = []
   for (const { name, answers, knowsLeader } of members) {
-    if (!answers) problems.push({ kind: 'pd-member-down', subject: name, text: `PD member ${name} does not respond` })
+    if (!answers)
+      problems.push({ kind: 'pd-member-down', subject: name, member: name, text: `PD member ${name} does not respond` })
     else if (!knowsLeader)
-      problems.push({ kind: 'pd-member-leaderless', subject: name, text: `PD member ${name} knows no leader` })
+      problems.push({
+        kind: 'pd-member-leaderless',
+        subject: name,
+        member: name,
+        text: `PD member ${name} knows no leader`,
+      })
   }
   const voters = pdVotersOf(members)
   const up = voters.filter(member => member.answers).length
@@ -185,25 +187,22 @@ export function memberProblems(members: readonly MemberView[], hasLeader: boolea
   return problems
 }
 
-const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<number, CallFailure>): readonly Problem[] =>
+const storeProblems = (
+  silent: readonly StoreMeta[],
+  failures: ReadonlyMap<number, CallFailure>,
+): readonly KnownProblem[] =>
   silent.map(({ storeId, address }) => ({
     kind: 'store-no-answer',
     subject: storeId,
+    storeIds: [storeId],
     text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId)])}`,
   }))
 
-/** Replicas fall behind on such a store. The problem is its disk, and rebuilding them would not help. */
 const hasBadDisk = (health: ClusterHealth | undefined, { storeId }: StoreMeta): boolean =>
-  health?.problems.some(({ kind, subject }) => subject === storeId && /^store-(disk-|slow)/.test(kind)) === true
+  health?.problems.some(({ kind, subject }) => subject === storeId && problemRowOf(kind).explainsLag) === true
 
-const nodeWarnings = ({ warning }: Nodes): readonly Problem[] =>
+const nodeWarnings = ({ warning }: Nodes): readonly KnownProblem[] =>
   warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]
-
-const pausedProblem: Problem = {
-  kind: 'scheduling-paused',
-  subject: 0,
-  text: 'all scheduling is paused, so lost replicas are not replaced. To resume it, run: karst ctl scheduler resume all',
-}
 
 interface SchedulingView {
   readonly isPaused: boolean

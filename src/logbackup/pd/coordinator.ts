@@ -1,4 +1,5 @@
 import { ignore } from '../../common/assert.js'
+import type { KnownProblem, ProblemKind } from '../../meta/problems.js'
 import { boundsOfGaps } from '../../meta/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
 import { physicalOf } from '../../common/ids.js'
@@ -14,7 +15,7 @@ import type { MemberNode } from '../../pd/member-node.js'
 import { handlersOf } from '../../transport/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import { hasFeature } from '../../wire/features.js'
-import type { HealthProblem, Requests, Responses } from '../../wire/messages.js'
+import type { Requests, Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { Advancer } from './advancer.js'
 import { holdGc, releaseGc } from './barriers.js'
@@ -42,9 +43,9 @@ const lost =
   "the log backup task was lost with PD's data, so new changes are not backed up. Start a new one with " +
   '`karst backup create --continuous` or `br log start`, or do without by running `karst backup stop`'
 
-function problemsOf(advancer: Advancer): HealthProblem[] {
+function problemsOf(advancer: Advancer): KnownProblem[] {
   const { task, problems } = advancer
-  const report = (kind: string, state: string): HealthProblem[] => [
+  const report = (kind: ProblemKind, state: string): KnownProblem[] => [
     { kind, subject: 0, text: `the log backup task ${task.name.slice(0, 100)} ${state}. See: karst backup status` },
   ]
   const { endReason } = task.progress
@@ -101,7 +102,7 @@ export class LogCoordinator {
     return this.#record({ recoveredMs: nowMs, rewoundMs })
   }
 
-  #problems(leadership: Leadership): HealthProblem[] {
+  #problems(leadership: Leadership): KnownProblem[] {
     const advancer = this.#advancerOf(leadership)
     if (advancer !== undefined) return problemsOf(advancer)
     return this.#breaks.logTaskLostMs === 0 ? [] : [{ kind: 'log-backup-lost', subject: 0, text: lost }]

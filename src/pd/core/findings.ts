@@ -1,7 +1,8 @@
 /** The form in which conditions are reported: as problems, events, metrics, and obstacles to a stop. */
-import { adviceFor, conditionTable, conditionText, groupOf, problemKindsWith } from '../../meta/conditions.js'
+import { adviceFor, conditionTable, conditionText, groupOf, isUnrestartable } from '../../meta/conditions.js'
 import type { Condition, Subject } from '../../meta/conditions.js'
-import type { HealthProblem } from '../../wire/messages.js'
+import type { KnownProblem, Problem } from '../../meta/problems.js'
+import { problemRowOf } from '../../meta/problems.js'
 
 export interface Finding extends Condition {
   readonly subject: Subject
@@ -19,14 +20,17 @@ export function withEncryptionCompared(findings: readonly Finding[]): readonly F
   return findings.filter(({ kind }) => kind !== dropped)
 }
 
-export function problemOf(finding: Finding): HealthProblem | undefined {
-  const [{ problem: kind, advice }, { subject }] = [conditionTable[finding.kind], finding]
+export function problemOf(finding: Finding): KnownProblem | undefined {
+  const { problem: kind, advice } = conditionTable[finding.kind]
+  const { subject } = finding
   if (kind === undefined) return undefined
   return {
     kind,
     subject: subject.storeId ?? subject.member?.memberId ?? 0,
     text: conditionText(finding, subject),
     ...(advice !== undefined && { advice: adviceFor(advice, subject) }),
+    ...(subject.storeId !== undefined && { storeIds: [subject.storeId] }),
+    ...(subject.member !== undefined && { member: subject.member.name }),
   }
 }
 
@@ -34,25 +38,22 @@ export function problemOf(finding: Finding): HealthProblem | undefined {
  * Shortens a list of problems. Every process may have one that allows restarts, and `karst cluster` must still see those that make a
  * restart unsafe. The former keep up to half of the list, because a slow disk may be the cause of hundreds of lagging regions.
  */
-export function firstProblems(problems: readonly HealthProblem[], max: number): readonly HealthProblem[] {
+export function firstProblems<One extends Problem>(problems: readonly One[], max: number): readonly One[] {
   if (problems.length <= max) return problems
-  const minorKinds = problemKindsWith('allowsRestarts')
-  const serious = problems.filter(({ kind }) => !minorKinds.includes(kind))
-  const minor = problems
-    .filter(({ kind }) => minorKinds.includes(kind))
-    .slice(0, Math.max(max - serious.length, max / 2))
+  // The cluster's own problems are few, and programs look for them.
+  const isMinor = ({ kind, subject }: Problem): boolean => problemRowOf(kind).impact === 'lasting' && subject !== 0
+  const serious = problems.filter(one => !isMinor(one))
+  const minor = problems.filter(isMinor).slice(0, Math.max(max - serious.length, max / 2))
   return [...serious.slice(0, max - minor.length), ...minor]
 }
 
 /** Why the subjects of these findings must not be stopped, each with its advice. */
 export const stopBars = (findings: readonly Finding[]): string[] =>
-  findings
-    .filter(({ kind }) => conditionTable[kind].barsStop === true)
-    .map(finding => {
-      const { advice } = conditionTable[finding.kind]
-      const text = conditionText(finding, finding.subject)
-      return advice === undefined ? text : `${text}; ${adviceFor(advice, finding.subject)}`
-    })
+  findings.filter(isUnrestartable).map(finding => {
+    const { advice } = conditionTable[finding.kind]
+    const text = conditionText(finding, finding.subject)
+    return advice === undefined ? text : `${text}; ${adviceFor(advice, finding.subject)}`
+  })
 
 export function findingMetrics(findings: readonly Finding[]): Record<string, number> {
   const labelOf = ({ storeId, member }: Subject): string =>

@@ -84,6 +84,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_scheduler_round_seconds: 'Time that one round of all schedulers blocked the event loop of PD.',
   pd_store_silent_seconds: 'Time since the last heartbeat of a store, or since this member became leader.',
   pd_store_slow: '1 while the disk of a store is slow or hangs, and other stores are better.',
+  pd_problems: 'The problems of each kind that PD knows of. karst ctl status lists them.',
   pd_condition: '1 for each present condition of a store, a PD member or the cluster. karst ctl status explains it.',
   engine_write_seconds: 'Time that the engine took to apply a batch of committed writes.',
   cdc_streams: 'Open gRPC streams of change feed consumers.',

@@ -2829,6 +2829,10 @@ export function writeHealthProblem(w: FrameWriter, v: HealthProblem): number {
   w.string(t + 16, v.text)
   if (v.advice === undefined) w.absent(t, 10)
   else w.string(t + 20, v.advice)
+  if (v.storeIds === undefined) w.absent(t, 12)
+  else w.u64s(t + 24, v.storeIds)
+  if (v.member === undefined) w.absent(t, 14)
+  else w.string(t + 28, v.member)
   return t
 }
 
@@ -2839,6 +2843,8 @@ export function readHealthProblem(r: BodyReader, t: number): HealthProblem {
     subject: r.fieldU64(t, vt, 6) as never,
     text: r.string(t, vt, 8),
     advice: r.stringOrNone(t, vt, 10),
+    storeIds: r.u64sOrNone(t, vt, 12) as never,
+    member: r.stringOrNone(t, vt, 14),
   }
 }
 

@@ -1583,12 +1583,14 @@ export const storeHealthLayout: Layout = {
 }
 
 export const healthProblemLayout: Layout = {
-  name: 'HealthProblem', isResponse: false, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  name: 'HealthProblem', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 4, 16, 20, 24, 28],
   fields: [
     { path: 'kind', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'subject', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'text', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'advice', slot: 10, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storeIds', slot: 12, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'member', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1,5 +1,7 @@
 /** How `karst ctl status` groups the problems that PD's region census finds. */
+import assert from 'node:assert/strict'
 import t from 'tap'
+import { withSubjects } from '../../../src/common/old-messages.js'
 import { problemLines } from '../../../src/health/problem-lines.js'
 import { RegionCensus } from '../../../src/pd/core/regions/region-census.js'
 import type { RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
@@ -17,11 +19,14 @@ function linesOf(count: number, troubleOf: (regionId: number) => Partial<RegionV
   const verdictOf = ({ regionId }: { regionId: number }): RegionVerdict => ({
     ...healthy,
     downStores: [],
+    lastLeaderStore: 3,
     leaderText: `store 3 was the last, ${regionId} s ago`,
     ...troubleOf(regionId),
   })
   census.step({ walkAfter } as unknown as RegionTree, count, false, verdictOf, 0)
   const { problems, problemCount, counts: health } = census
+  for (const { text, storeIds } of problems)
+    assert.deepEqual(withSubjects({ text }).storeIds, storeIds, 'the tools of old releases find the stores in the text')
   return problemLines(
     { problems: [stopped, ...problems], problemCount: problemCount + 1, health },
     new Map([[3, onStore3]]),

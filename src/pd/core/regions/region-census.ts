@@ -1,4 +1,4 @@
-import type { HealthProblem } from '../../../wire/messages.js'
+import type { KnownProblem, ProblemKind } from '../../../meta/problems.js'
 import type { RegionRecord } from './region-record.js'
 import type { RegionTree } from './region-tree.js'
 
@@ -30,6 +30,8 @@ export interface RegionVerdict {
   /** The stores of replicas that are not responding to PD or to their leader. */
   readonly downStores: readonly number[]
   readonly leaderText: string
+  /** The store that last reported as its leader. */
+  readonly lastLeaderStore?: number | undefined
 }
 
 const nothing = (): RegionCounts => ({
@@ -55,27 +57,30 @@ const violationsMax = 1_000
  */
 export class RegionCensus {
   #counts = nothing()
-  #problems: readonly HealthProblem[] = []
-  #problemCount = 0
-  #violations: readonly HealthProblem[] = []
+  #problems: readonly KnownProblem[] = []
+  #problemCounts: ReadonlyMap<ProblemKind, number> = new Map()
+  #violations: readonly KnownProblem[] = []
   #countedAtMs = 0
   #next = nothing()
-  #found: HealthProblem[] = []
-  #foundCount = 0
-  #misplaced: HealthProblem[] = []
+  #found: KnownProblem[] = []
+  #foundCounts = new Map<ProblemKind, number>()
+  #misplaced: KnownProblem[] = []
   #after: string | undefined
   #expected = ''
 
   get counts(): Readonly<RegionCounts> {
     return this.#counts
   }
-  get problems(): readonly HealthProblem[] {
+  get problems(): readonly KnownProblem[] {
     return this.#problems
   }
   get problemCount(): number {
-    return this.#problemCount
+    return [...this.#problemCounts.values()].reduce((sum, count) => sum + count, 0)
   }
-  get violations(): readonly HealthProblem[] {
+  get problemCounts(): ReadonlyMap<ProblemKind, number> {
+    return this.#problemCounts
+  }
+  get violations(): readonly KnownProblem[] {
     return this.#violations
   }
   get countedAtMs(): number {
@@ -118,9 +123,9 @@ export class RegionCensus {
     this.#problem('hole', 0, 'PD knows no region for a range of keys')
   }
 
-  #problem(kind: string, subject: number, text: string): void {
-    this.#foundCount++
-    if (this.#found.length < problemsMax) this.#found.push({ kind, subject, text })
+  #problem(kind: ProblemKind, subject: number, text: string, storeIds?: readonly number[]): void {
+    this.#foundCounts.set(kind, (this.#foundCounts.get(kind) ?? 0) + 1)
+    if (this.#found.length < problemsMax) this.#found.push({ kind, subject, text, ...(storeIds && { storeIds }) })
   }
 
   #add(region: RegionRecord, verdict: RegionVerdict): void {
@@ -131,7 +136,13 @@ export class RegionCensus {
     counts.learners += verdict.learners
     if (!verdict.hasLeader) {
       counts.withoutLeader++
-      this.#problem('region-without-leader', regionId, `region ${regionId} has no leader: ${verdict.leaderText}`)
+      const stores = verdict.lastLeaderStore === undefined ? [] : [verdict.lastLeaderStore]
+      this.#problem(
+        'region-without-leader',
+        regionId,
+        `region ${regionId} has no leader: ${verdict.leaderText}`,
+        stores,
+      )
     }
     if (voters < votersWanted) {
       counts.withMissingReplicas++
@@ -169,6 +180,7 @@ export class RegionCensus {
         'region-down-replicas',
         regionId,
         `region ${regionId}: the replica on store ${verdict.downStores.join(', ')} does not respond`,
+        verdict.downStores,
       )
     }
     if (verdict.isPending) {
@@ -180,13 +192,13 @@ export class RegionCensus {
   #publish(nowMs: number): void {
     this.#counts = this.#next
     this.#problems = this.#found
-    this.#problemCount = this.#foundCount
+    this.#problemCounts = this.#foundCounts
     this.#violations = this.#misplaced
     this.#misplaced = []
     this.#countedAtMs = nowMs
     this.#next = nothing()
     this.#found = []
-    this.#foundCount = 0
+    this.#foundCounts = new Map()
     this.#after = undefined
     this.#expected = ''
   }

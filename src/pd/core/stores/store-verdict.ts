@@ -4,7 +4,14 @@
  */
 import type { StoreId } from '../../../common/ids.js'
 import { isDiskStall } from '../../../common/old-messages.js'
-import { byRank, conditionTable, DiskState, groupOf, knownConditions } from '../../../meta/conditions.js'
+import {
+  byRank,
+  conditionTable,
+  DiskState,
+  groupOf,
+  isUnrestartable,
+  knownConditions,
+} from '../../../meta/conditions.js'
 import type { Bar, Condition, ConditionKind, ConditionRow } from '../../../meta/conditions.js'
 import { stalledReplicasMax } from '../../../wire/messages.js'
 import type { StalledReplica, StoreMeta, StoreStats } from '../../../wire/messages.js'
@@ -102,9 +109,7 @@ function conditionsOf(facts: StoreFacts): Condition[] {
   const { meta, liveness, silentMs, stats, clockAheadMs, slowStore } = facts
   const { isResponsive, isShortOfSpace } = standingOf(facts)
   // A silent store's report is out of date. What would keep it from starting again still holds.
-  const all = knownConditions(stats?.conditions).filter(
-    ({ kind }) => isResponsive || conditionTable[kind].barsStop === true,
-  )
+  const all = knownConditions(stats?.conditions).filter(one => isResponsive || isUnrestartable(one))
   const add = (kind: ConditionKind, detail = ''): void => {
     const at = all.findIndex(one => one.kind === kind)
     all[at < 0 ? all.length : at] = { kind, detail }
