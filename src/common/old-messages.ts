@@ -48,8 +48,8 @@ export const dialRefusalOf = (code: string | undefined, reason: string): DialRef
   code === undefined ? firstMatch(dialRefusals, reason) : dialRefusals.find(([known]) => known === code)?.[0]
 
 /** Whether a replica cannot apply its log because of its store's disk. */
-export const isDiskStall = (stall: { readonly reason: string; readonly isDueToDisk?: boolean | undefined }): boolean =>
-  stall.isDueToDisk ?? /^the (disk is full|engine )/.test(stall.reason)
+export const isDiskStall = (stall: { readonly reason: string; readonly source?: string | undefined }): boolean =>
+  stall.source === undefined ? /^the (disk is full|engine )/.test(stall.reason) : stall.source === 'disk'
 
 const obstacleTexts: Patterns<ObstacleKind> = [
   ['scheduling-paused', /^all scheduling is paused: resume it$/],

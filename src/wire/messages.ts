@@ -102,8 +102,8 @@ export interface StalledReplica {
   /** The cause, and what an operator can do. Both are for people. */
   readonly reason: string
   readonly advice: string
-  /** Whether the cause is the store's disk or engine, and not this replica. Releases up to 0.6.0 do not send it. */
-  readonly isDueToDisk?: boolean | undefined
+  /** Where the cause lies: `disk` (the store's disk or engine), or `replica`. Releases up to 0.6.0 do not send it. */
+  readonly source?: string | undefined
 }
 
 /** The most stalled replicas that a store heartbeat lists. */

@@ -61,7 +61,7 @@ t.test('a code or a field overrules the sentence', async t => {
   t.equal(codeOf({ kind: 'InvalidArgument', reason: 'store 4 is a tombstone', code: 'OutdatedCopy' }), 'OutdatedCopy')
   t.equal(dialRefusalOf('Other', 'TLS'), undefined)
   t.equal(dialRefusalOf('NameRefused', ''), 'NameRefused')
-  t.notOk(isDiskStall({ reason: 'the disk is full', isDueToDisk: false }))
+  t.notOk(isDiskStall({ reason: 'the disk is full', source: 'replica' }))
   t.strictSame(withSubjects({ text: 'store 1 is down', storeIds: [2] }).storeIds, [2])
   t.equal(
     obstaclesIn({ obstacles: ['all scheduling is paused: resume it'], obstacleKinds: ['other'] })[0]!.kind,

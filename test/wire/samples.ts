@@ -247,7 +247,7 @@ const stats = {
       stalledMs: 31_000,
       reason: 'no file',
       advice: 'wait',
-      isDueToDisk: false,
+      source: 'replica',
     },
   ],
   stalledReplicaCount: 1,

@@ -75,6 +75,7 @@ export const scheduleResponses: { readonly [N in keyof ScheduleResponses]: reado
     {
       facts: ['a', 'b'],
       obstacles: ['c'],
+      obstacleKinds: ['other'],
       decisions: [{ scheduler: 'balance-leader', msAgo: 5, text: 'd', rejected: [rejection] }],
     },
   ],

@@ -88,12 +88,12 @@ export class ApplyWatch {
     }
   }
 
-  #explain(peer: Peer): Pick<StalledReplica, 'reason' | 'advice' | 'isDueToDisk'> {
-    const [reason, repair, source] = this.#causeOf(peer)
+  #explain(peer: Peer): Pick<StalledReplica, 'reason' | 'advice' | 'source'> {
+    const [reason, repair, source = 'replica'] = this.#causeOf(peer)
     return {
       reason: reason.slice(0, reasonLengthMax),
       advice: `${repair}. ${lastResortFor(peer)}`,
-      isDueToDisk: source === 'disk',
+      source,
     }
   }
 

@@ -2035,8 +2035,8 @@ export function writeStalledReplica(w: FrameWriter, v: NonNullable<StoreStats['s
   w.setU64(t + 28, v.stalledMs)
   w.string(t + 36, v.reason)
   w.string(t + 40, v.advice)
-  if (v.isDueToDisk === undefined) w.absent(t, 16)
-  else w.setU8(t + 44, v.isDueToDisk ? 1 : 0)
+  if (v.source === undefined) w.absent(t, 16)
+  else w.string(t + 44, v.source)
   return t
 }
 
@@ -2049,7 +2049,7 @@ export function readStalledReplica(r: BodyReader, t: number): NonNullable<StoreS
     stalledMs: r.fieldU64(t, vt, 10) as never,
     reason: r.string(t, vt, 12),
     advice: r.string(t, vt, 14),
-    isDueToDisk: r.fieldU8(t, vt, 16) !== 0,
+    source: r.stringOrNone(t, vt, 16),
   }
 }
 
