@@ -48,6 +48,27 @@ t.test('modules that import each other fail, although the table allows it and no
   })
 })
 
+t.test('folders of server that import each other fail', async t => {
+  const files = {
+    'server/a/x.ts': "import '../b/y.js'",
+    'server/a/y.ts': '',
+    'server/b/x.ts': "import '../a/y.js'",
+    'server/b/y.ts': '',
+  }
+  t.same(tidy({ server: 'nothing' }, files).findings, [
+    "src/server/a/x.ts:1  a cycle of server's folders: a → b → a, through the imports of a/x.ts, b/x.ts",
+  ])
+})
+
+t.test('simulated code may not import runtime, although its module may', async t => {
+  const files = {
+    'client/x.ts': "import '../runtime/x.js'",
+    'client/connect/x.ts': "import '../../runtime/x.js'",
+    'runtime/x.ts': '',
+  }
+  t.same(tidy({ client: 'runtime' }, files).findings, ['src/client/x.ts:1  runtime/x.js outside Env'])
+})
+
 t.test('a table that allows a cycle fails before any import uses it', async t => {
   const rows = { a: 'b/api', b: 'anything but a', c: 'a', d: 'nothing', common: 'd' }
   t.same(tidy(rows, { 'a/x.ts': '' }).findings, [
