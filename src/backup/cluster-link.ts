@@ -16,11 +16,12 @@ import type { Env } from '../common/env.js'
 import { isRegionError } from '../common/errors.js'
 import type { RefusalCode } from '../common/errors.js'
 import type { StoreId, Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import type { Region } from '../common/cluster/region.js'
 import { PackedRows } from '../common/encoding/rows.js'
 import type { Row } from '../common/encoding/rows.js'
+import type { KeyRange } from '../common/keys/key-range.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { viewOf } from '../gateway/keys/key-view.js'
 import { PdRefusedError } from '../pd/api.js'
@@ -231,7 +232,7 @@ export class ClusterLink {
 
   /** The transactional rows of a range, with wire keys. A page may be empty. */
   async *txnPages(
-    { start, end }: EngineRange,
+    { start, end }: KeyRange,
     ts: ReadTs,
     { keysOnly = false, needCommitTs = false } = {},
   ): AsyncGenerator<Page, void> {
@@ -252,8 +253,7 @@ export class ClusterLink {
     const read = this.#reader(ts, true)
     for (let from = 0; from < keys.length; ) {
       const wanted = keys.slice(from, from + pageRows)
-      const below = (end: Uint8Array): Uint8Array[] =>
-        wanted.filter(key => end.length === 0 || compareBytes(encodeBytes(key), end) < 0)
+      const below = (end: Uint8Array): Uint8Array[] => wanted.filter(key => isBeforeEnd(encodeBytes(key), end))
       const {
         value: { rows, commitTs, keysRead },
       } = await read(at =>
@@ -304,7 +304,7 @@ export class ClusterLink {
   }
 
   /** The live raw rows in their stored form, with wire keys. A page may be empty. */
-  async *rawPages({ start, end }: EngineRange): AsyncGenerator<Page, void> {
+  async *rawPages({ start, end }: KeyRange): AsyncGenerator<Page, void> {
     for (let from = start; compareBytes(from, end) < 0; ) {
       const page = { start: from, end }
       const {

@@ -10,10 +10,10 @@
 import { KarstError } from '../client/errors.js'
 import { compareBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { endWithin } from '../common/cluster/region.js'
 import type { Row } from '../common/encoding/rows.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { isExpired } from '../rawkv/codec.js'
 import { leaderAt } from './cluster-link.js'
@@ -53,7 +53,7 @@ export interface CompareOptions extends WorkOptions {
 /** A range of the target, and the one file of the full backup or of the raw rows that has keys in it. */
 interface Segment {
   readonly kind: RowKind
-  readonly range: EngineRange
+  readonly range: KeyRange
   readonly folder: BackupFolder
   readonly file: DataFile | undefined
 }

@@ -1,6 +1,6 @@
 /** What the restore of a chain of backups puts into a cluster. */
 import { startsWith } from '../common/encoding/bytes.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { spaceOfFile } from './format.js'
@@ -57,11 +57,7 @@ export function contentsOf(chain: readonly Backup[]): Contents {
 }
 
 /** The first key that the cluster has in a range. */
-export async function firstKeyIn(
-  link: ClusterLink,
-  kind: RowKind,
-  range: EngineRange,
-): Promise<Uint8Array | undefined> {
+export async function firstKeyIn(link: ClusterLink, kind: RowKind, range: KeyRange): Promise<Uint8Array | undefined> {
   for await (const {
     rows: [row],
   } of kind === 'raw' ? link.rawPages(range) : link.txnPages(range, 'latest', { keysOnly: true })) {

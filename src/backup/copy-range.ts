@@ -1,7 +1,7 @@
 /** Copies a range into files through the command, for stores that cannot write to the location. */
 import { compareBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import type { ClusterLink, Page } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import { FileWriter } from './format.js'
@@ -16,7 +16,7 @@ export interface Copy {
   readonly ts: Ts
 }
 
-export async function copyRaw({ link, folder, tasks }: Copy, range: EngineRange): Promise<Part> {
+export async function copyRaw({ link, folder, tasks }: Copy, range: KeyRange): Promise<Part> {
   const writer = new FileWriter(folder, 'raw')
   for await (const { rows, bytes } of link.rawPages(range)) {
     await writer.add(rows)
@@ -25,7 +25,7 @@ export async function copyRaw({ link, folder, tasks }: Copy, range: EngineRange)
   return { files: await writer.finish(), digest: emptyDigest(), baseDigest: emptyDigest() }
 }
 
-export async function copyAll({ link, folder, tasks, ts }: Copy, range: EngineRange): Promise<Part> {
+export async function copyAll({ link, folder, tasks, ts }: Copy, range: KeyRange): Promise<Part> {
   const [writer, digest] = [new FileWriter(folder, 'put'), emptyDigest()]
   for await (const { rows, commitTs, bytes } of link.txnPages(range, ts, { needCommitTs: true })) {
     for (const [at, { key }] of rows.entries()) addKey(digest, key, commitTs[at])
@@ -36,7 +36,7 @@ export async function copyAll({ link, folder, tasks, ts }: Copy, range: EngineRa
 }
 
 /** Compares the keys at both timestamps, and reads the values of those that were committed in between. */
-export async function copyChanges({ link, folder, tasks, ts }: Copy, range: EngineRange, baseTs: Ts): Promise<Part> {
+export async function copyChanges({ link, folder, tasks, ts }: Copy, range: KeyRange, baseTs: Ts): Promise<Part> {
   const [puts, deletes] = [new FileWriter(folder, 'put'), new FileWriter(folder, 'delete')]
   const [digest, baseDigest] = [emptyDigest(), emptyDigest()]
   const basePages = link.txnPages(range, baseTs, { keysOnly: true, needCommitTs: true })

@@ -1,7 +1,7 @@
 import { assert } from '../common/assert.js'
 import { textKey, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
@@ -220,7 +220,7 @@ async function copyRanges({ link, folder, access }: Route, plan: Plan, options: 
         : undefined
       if (earlier !== undefined && (await tasks.inCommand(() => areIntact(folder, earlier.files)))) return earlier
       const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
-      const stream = (rest: EngineRange): Promise<Part> =>
+      const stream = (rest: KeyRange): Promise<Part> =>
         tasks.inCommand(() =>
           kind === 'raw'
             ? copyRaw(copy, rest)

@@ -1,9 +1,9 @@
 /** Has the stores write the files of a backup themselves, if they share its location with the command. */
 import { compareBytes, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
 import { endWithin } from '../common/cluster/region.js'
 import { rowHeaderBytes } from '../common/encoding/rows.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import type { Responses } from '../wire/messages.js'
 import type { Copy } from './copy-range.js'
@@ -58,8 +58,8 @@ export interface DirectExport extends Copy {
 export async function exportDirectly(
   { link, folder, access, tasks, ts, sinceTs = tsZero }: DirectExport,
   kind: RowKind,
-  range: EngineRange,
-  stream: (rest: EngineRange) => Promise<Part>,
+  range: KeyRange,
+  stream: (rest: KeyRange) => Promise<Part>,
 ): Promise<Part> {
   // Only the command knows which keys of the last raw keyspace belong into a backup.
   const hasInternal =

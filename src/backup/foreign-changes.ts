@@ -2,7 +2,7 @@
 import { compareBytes } from '../common/encoding/bytes.js'
 import { endWithin } from '../common/cluster/region.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { leaderAt } from './cluster-link.js'
 import type { ClusterLink, ReadTs } from './cluster-link.js'
@@ -31,7 +31,7 @@ export async function findChange(
   const cuts = regions.map(({ endKey }) => endKey)
   const ranges = dataRanges.txn.flatMap(range => cutRange(range, cuts))
   const tasks = new Tasks(options, ranges.length, new Set(regions.map(({ storeId }) => storeId)).size)
-  const check = async (range: EngineRange): Promise<Found> => {
+  const check = async (range: KeyRange): Promise<Found> => {
     const keys = pauseTs === undefined ? undefined : await unchangedKeys(link, range, pauseTs)
     if (keys !== undefined) return { change: undefined, keys }
     const now = await scan(link, range, 'latest', toTs)
@@ -50,7 +50,7 @@ export async function findChange(
  * Has the leaders compare the keys and commit timestamps of a range with those at `sinceTs`.
  * @returns the number of keys; undefined if they differ, or if a store cannot compute digests
  */
-async function unchangedKeys(link: ClusterLink, { start, end }: EngineRange, sinceTs: Ts): Promise<number | undefined> {
+async function unchangedKeys(link: ClusterLink, { start, end }: KeyRange, sinceTs: Ts): Promise<number | undefined> {
   const send = link.exporter('latest')
   const spec = { isRaw: false, end, sinceTs, fileBytes: 2 * sstFileBytes, commitTs: tsZero }
   let keys = 0
@@ -64,7 +64,7 @@ async function unchangedKeys(link: ClusterLink, { start, end }: EngineRange, sin
   return keys
 }
 
-async function scan(link: ClusterLink, range: EngineRange, at: ReadTs, toTs: Ts): Promise<Found> {
+async function scan(link: ClusterLink, range: KeyRange, at: ReadTs, toTs: Ts): Promise<Found> {
   let keys = 0
   for await (const { rows, commitTs } of link.txnPages(range, at, { keysOnly: true, needCommitTs: true })) {
     const row = rows[commitTs.findIndex(ts => ts > toTs)]

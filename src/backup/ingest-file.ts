@@ -1,11 +1,12 @@
 /** Sends the rows of one file to the regions that hold them, where the stores cannot download it. */
 import { randomBytes } from 'node:crypto'
 import { KarstError } from '../client/errors.js'
-import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
 import type { Route } from '../client/routing/region-cache.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
 import { refusalCodeOf } from './cluster-link.js'
@@ -47,8 +48,7 @@ class SortedRows {
   batch(first: number, { region: { endKey } }: Route): PackedRows {
     const offsets = this.#offsets
     const fits = (row: number): boolean =>
-      offsets[row + 1]! - offsets[first]! <= batchBytesMax &&
-      (endKey.length === 0 || compareBytes(this.engineKey(row), endKey) < 0)
+      offsets[row + 1]! - offsets[first]! <= batchBytesMax && isBeforeEnd(this.engineKey(row), endKey)
     let [end, limit] = [first + 1, Math.min(first + batchRowsMax, offsets.length - 1)]
     while (end < limit) {
       const middle = (end + limit) >>> 1
@@ -113,7 +113,7 @@ async function ingestRegion(
         const { endKey } = target!.region
         rows = sorted.batch(end, target!)
         const next = end + rows.length
-        isLast = next === sorted.length || (endKey.length > 0 && compareBytes(sorted.engineKey(next), endKey) >= 0)
+        isLast = next === sorted.length || !isBeforeEnd(sorted.engineKey(next), endKey)
         const isDelete = kind === 'delete' ? new Uint8Array(rows.length).fill(1) : emptyBytes
         return { context, fileId, sequence, commitTs: kind === 'raw' ? tsZero : commitTs, rows, isDelete, isLast }
       })

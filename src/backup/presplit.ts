@@ -4,6 +4,7 @@ import { KarstError } from '../client/errors.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import type { RegionId } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { isInSharedSpace } from '../common/keys/row-kinds.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -55,9 +56,7 @@ export async function presplit(
         'SplitRegion',
         { key: keys[0]!, isBefore: false },
         (context, { region }) => {
-          const inside = keys
-            .slice(0, splitKeysMax)
-            .filter(key => region.endKey.length === 0 || compareBytes(key, region.endKey) < 0)
+          const inside = keys.slice(0, splitKeysMax).filter(key => isBeforeEnd(key, region.endKey))
           const wanted = inside.filter(key => compareBytes(key, region.startKey) > 0)
           covered = inside.length
           return wanted.length === 0 ? undefined : { context, keys: wanted }

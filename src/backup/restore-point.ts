@@ -9,10 +9,10 @@
 import { destroyRange } from '../client/destroy-range.js'
 import { InvalidArgumentError, KarstError } from '../client/errors.js'
 import { PackedRows } from '../common/encoding/rows.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
 import { chainOf, listBackups } from './catalog.js'
 import type { Summary } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -267,7 +267,7 @@ class PointRestore {
       await pd.dropGcBarrier(externalCollector)
   }
 
-  #destroy(ranges: readonly EngineRange[]): Promise<void> {
+  #destroy(ranges: readonly KeyRange[]): Promise<void> {
     const { router, pd, timeoutMs } = this.link
     return inLanes(ranges.values(), this.options.concurrency, async range => {
       await this.restore.state.confirm()

@@ -1,26 +1,26 @@
 /** Which keys a backup holds. A *space* is one keyspace of one kind, or TiDB's unprefixed `m` or `t` keys. */
 import { compareBytes, prefixEnd, startsWith, toHex, utf8 } from '../common/encoding/bytes.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { sharedSpace } from '../common/keys/row-kinds.js'
 import { metadataPrefixes } from '../gateway/pd/metadata-store.js'
 import { keyspaceMax, wireKey } from '../rawkv/codec.js'
 
 export type RowKind = 'txn' | 'raw'
 
-export const prefixRange = (prefix: Uint8Array): EngineRange => ({
+export const prefixRange = (prefix: Uint8Array): KeyRange => ({
   start: encodeBytes(prefix),
   end: encodeBytes(prefixEnd(prefix)),
 })
 
 /** API V1 keeps both kinds in one space. */
-export const dataRanges: Readonly<Record<RowKind, readonly EngineRange[]>> = {
+export const dataRanges: Readonly<Record<RowKind, readonly KeyRange[]>> = {
   txn: [utf8('m'), utf8('t'), utf8('x')].map(prefixRange),
   raw: [utf8('r'), sharedSpace].map(prefixRange),
 }
 
 /** The ranges of `dataRanges.txn`, cut so that destroying one leaves the raw rows of API V1 alone. */
-export const destroyableRanges: readonly EngineRange[] = dataRanges.txn.flatMap(range =>
+export const destroyableRanges: readonly KeyRange[] = dataRanges.txn.flatMap(range =>
   cutRange(range, [prefixRange(sharedSpace).start, prefixRange(sharedSpace).end]),
 )
 
@@ -51,7 +51,7 @@ export const describeKey = (kind: RowKind, key: Uint8Array): string =>
   `${kind === 'raw' ? kind : 'transactional'} key ${toHex(key.subarray(0, 48))}`
 
 /** @param cuts  ascending */
-export function cutRange({ start, end }: EngineRange, cuts: readonly Uint8Array[]): EngineRange[] {
+export function cutRange({ start, end }: KeyRange, cuts: readonly Uint8Array[]): KeyRange[] {
   const inside = cuts.filter(cut => compareBytes(start, cut) < 0 && compareBytes(cut, end) < 0)
   return [start, ...inside].map((from, at) => ({ start: from, end: inside[at] ?? end }))
 }

@@ -1,4 +1,5 @@
 import type { Env } from '../common/env.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import type { Labels } from '../meta/labels.js'
 import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
@@ -9,7 +10,7 @@ import type { KeyRangeInput, ReadFrom, TxnKey, TxnKeyInput } from './arguments.j
 import { inCaller } from './caller-stack.js'
 import type { OpenTunnel } from './routing/detour.js'
 import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.js'
-import type { DestroyOptions, EngineRange } from './destroy-range.js'
+import type { DestroyOptions } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './flow/gate.js'
 import { Election } from './lock/election.js'
@@ -55,7 +56,7 @@ export const clientFields: FieldsOf<ClientOptions> = {
   readFrom: true,
   labels: true,
 }
-const rangeNames = optionNames<EngineRange>('the range of destroyRange', { start: true, end: true })
+const rangeNames = optionNames<KeyRange>('the range of destroyRange', { start: true, end: true })
 const destroyNames = optionNames<DestroyOptions>('destroyKeys', { only: true, timeoutMs: true })
 
 /** The dependencies of a client. The simulator and tests supply their own. */
@@ -136,7 +137,7 @@ export class KarstClient {
   }
 
   /** @internal `destroyRange` with any bounds, for those that TiKV's clients send. */
-  static destroyUnchecked(client: KarstClient, range: EngineRange, timeoutMs: number): Promise<void> {
+  static destroyUnchecked(client: KarstClient, range: KeyRange, timeoutMs: number): Promise<void> {
     return destroyRange(client.#router, client.pd, range, timeoutMs)
   }
 
@@ -257,7 +258,7 @@ export class KarstClient {
    * A bound is empty, a region boundary, or begins with a key mode (`r`, `x`, `m` or `t`). Any other, and any text, is refused with
    * InvalidArgumentError: `destroyKeys` takes a program's own keys. Rejects with PartialWriteError if only some regions were emptied.
    */
-  destroyRange(range: EngineRange, timeoutMs = this.#timeoutMs): Promise<void> {
+  destroyRange(range: KeyRange, timeoutMs = this.#timeoutMs): Promise<void> {
     this.#warnings.checkOptions(rangeNames, range)
     return inCaller(destroyCheckedRange(this.#router, this.pd, range, toTimeoutMs(timeoutMs)))
   }

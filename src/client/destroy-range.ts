@@ -1,6 +1,8 @@
 import { ignore } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import { limits } from '../common/flow/limits.js'
+import type { KeyRange } from '../common/keys/key-range.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import type { PdClient } from '../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
 import { checkOptions, toBytes, toWireRange } from './arguments.js'
@@ -11,12 +13,6 @@ import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './routing/router.js'
 import { toTxnRange } from './txn/keys.js'
-
-/** A range of engine keys, the encoding that region boundaries use. An empty `end` means no upper bound. */
-export interface EngineRange {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
 
 export interface DestroyOptions {
   /** Delete only this kind of keys. Default: both. */
@@ -44,7 +40,7 @@ function toBound(bound: Uint8Array, what: string): Uint8Array {
   return bytes
 }
 
-function toRange(given: EngineRange): EngineRange {
+function toRange(given: KeyRange): KeyRange {
   checkOptions(given)
   return { start: toBound(given.start, 'a start'), end: toBound(given.end, 'an end') }
 }
@@ -54,7 +50,7 @@ function toRange(given: EngineRange): EngineRange {
  * after it has rejected.
  * @param timeoutMs  for the whole call
  */
-export async function destroyRange(router: Router, pd: PdClient, given: EngineRange, timeoutMs: number): Promise<void> {
+export async function destroyRange(router: Router, pd: PdClient, given: KeyRange, timeoutMs: number): Promise<void> {
   await destroy(router, pd, [toRange(given)], { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
 }
 
@@ -62,7 +58,7 @@ export async function destroyRange(router: Router, pd: PdClient, given: EngineRa
 export async function destroyCheckedRange(
   router: Router,
   pd: PdClient,
-  given: EngineRange,
+  given: KeyRange,
   timeoutMs: number,
 ): Promise<void> {
   if ((given as { readonly prefix?: unknown } | null | undefined)?.prefix !== undefined)
@@ -93,13 +89,8 @@ export async function destroyKeys(
   await destroy(router, pd, ranges, { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 })
 }
 
-async function destroy(
-  router: Router,
-  pd: PdClient,
-  ranges: readonly EngineRange[],
-  progress: Progress,
-): Promise<void> {
-  const partsOf = async (range: EngineRange): Promise<EngineRange[]> => {
+async function destroy(router: Router, pd: PdClient, ranges: readonly KeyRange[], progress: Progress): Promise<void> {
+  const partsOf = async (range: KeyRange): Promise<KeyRange[]> => {
     const cuts =
       (await router.orTimeout(boundariesIn(pd, range), progress.timeoutMs / 2).catch((error: unknown) => {
         ignore(error, 'without boundaries the regions are emptied one after the other')
@@ -123,13 +114,13 @@ async function destroy(
 }
 
 /** The region boundaries inside the range, according to PD. */
-async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<readonly Uint8Array[]> {
+async function boundariesIn(pd: PdClient, { start, end }: KeyRange): Promise<readonly Uint8Array[]> {
   const cuts: Uint8Array[] = []
   for (let from = start; ; ) {
     const page = await pd.scanRegions(from, end, 0)
     cuts.push(...page.map(({ region }) => region.startKey).filter(key => compareBytes(key, start) > 0))
     const last = page.at(-1)?.region.endKey
-    if (last === undefined || last.length === 0 || (end.length > 0 && compareBytes(last, end) >= 0)) return cuts
+    if (last === undefined || last.length === 0 || !isBeforeEnd(last, end)) return cuts
     from = last
   }
 }
@@ -137,10 +128,10 @@ async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<
 /** Deletes one part of the range: a single region, unless that has split in the meantime. @returns the failure, if any */
 async function destroyPart(
   router: Router,
-  { start, end }: EngineRange,
+  { start, end }: KeyRange,
   progress: Progress,
 ): Promise<KarstError | undefined> {
-  for (let from = start; end.length === 0 || compareBytes(from, end) < 0; ) {
+  for (let from = start; isBeforeEnd(from, end); ) {
     const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)
     if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'regions remain to be deleted')
     const at = from

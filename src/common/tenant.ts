@@ -5,7 +5,8 @@
 import { compareBytes, emptyBytes } from './encoding/bytes.js'
 import { encodeBytes } from './encoding/memcomparable.js'
 import { prefixEnd } from './keys/key-codec.js'
-import type { EngineRange } from './keys/key-codec.js'
+import type { KeyRange } from './keys/key-range.js'
+import { isBeforeEnd } from './keys/key-range.js'
 
 export type GrantAccess = 'read-only' | 'read-write'
 
@@ -26,12 +27,12 @@ export const keyspaceIn = (mode: KeyMode, key: Uint8Array): number | undefined =
   key.length >= 4 && key[0] === keyModes[mode] ? (key[1]! << 16) | (key[2]! << 8) | key[3]! : undefined
 
 /** The engine keys of one part of a keyspace. */
-export function spaceOf(mode: KeyMode, keyspace: number): EngineRange {
+export function spaceOf(mode: KeyMode, keyspace: number): KeyRange {
   const prefix = Uint8Array.of(keyModes[mode], keyspace >>> 16, keyspace >>> 8, keyspace)
   return { start: encodeBytes(prefix), end: encodeBytes(prefixEnd(prefix)) }
 }
 
-export interface GrantedSpace extends EngineRange {
+export interface GrantedSpace extends KeyRange {
   readonly mode: KeyMode
   readonly keyspace: number
 }
@@ -115,7 +116,7 @@ export class Tenant {
    * @param mode  absent: either
    * @returns the range to use, or why it is refused
    */
-  range(start: Uint8Array, end: Uint8Array, mode?: KeyMode): EngineRange | string {
+  range(start: Uint8Array, end: Uint8Array, mode?: KeyMode): KeyRange | string {
     const space = this.spaceAt(start)
     if (space === undefined || (mode !== undefined && space.mode !== mode))
       return 'the range starts outside its keyspaces'
@@ -132,7 +133,7 @@ export class Tenant {
     region: Region,
   ): (Region & Bounds) | undefined {
     const { startKey = emptyBytes, endKey = emptyBytes } = region
-    const isBehind = ({ start }: GrantedSpace): boolean => endKey.length > 0 && compareBytes(start, endKey) >= 0
+    const isBehind = ({ start }: GrantedSpace): boolean => !isBeforeEnd(start, endKey)
     const first = this.spaceFrom(startKey)
     if (first === undefined || isBehind(first)) return undefined
     const last = this.#spaces[this.#first(isBehind) - 1]!

@@ -1,7 +1,8 @@
 import type { ServerError } from '../common/errors.js'
-import type { EngineRange, KeyCodec } from '../common/keys/key-codec.js'
+import type { KeyCodec } from '../common/keys/key-codec.js'
 import type { KeyError } from '../common/keys/key-error.js'
 import type { Client } from '../common/flow/quota.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import type { Result } from '../common/result.js'
 import type { PackedRows } from '../common/encoding/rows.js'
 import type { Claim } from '../common/flow/claim.js'
@@ -29,7 +30,7 @@ export interface CoprocessorRequest {
    * The key ranges to read, which must lie in the region. Ranges that are out of order or overlap are read as their union, without
    * paging.
    */
-  readonly ranges: readonly EngineRange[]
+  readonly ranges: readonly KeyRange[]
   readonly program: Program
   /** Rows with stored keys, which the plan reads instead of the ranges: a transaction's uncommitted writes. */
   readonly givenRows?: PackedRows | undefined

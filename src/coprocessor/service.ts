@@ -5,7 +5,7 @@ import type { Env, Timer } from '../common/env.js'
 import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { Claim } from '../common/flow/claim.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { Pin, RegionView } from '../store/api.js'
@@ -46,7 +46,7 @@ const numbered = ({ share, weight, urgency }: Claim): TaskSpec['claim'] => ({
 interface Running {
   readonly request: CoprocessorRequest
   readonly done: (result: CoprocessorResult) => void
-  readonly ranges: readonly EngineRange[]
+  readonly ranges: readonly KeyRange[]
   readonly pagingSize: number
   readonly startMs: number
   pin: Pin | undefined

@@ -1,4 +1,5 @@
 import { compareBytes } from '../common/encoding/bytes.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 
 /**
  * A copy-on-write B+tree of bytes. A node belongs to the version that created it, and later versions copy it before a change,
@@ -130,7 +131,7 @@ function walkUp(node: Node, start: Uint8Array, end: Uint8Array, visit: Visit): b
     return true
   }
   for (let i = lowerBound(node.keys, start); i < node.keys.length; i++) {
-    if (end.length > 0 && compareBytes(node.keys[i]!, end) >= 0) return false
+    if (!isBeforeEnd(node.keys[i]!, end)) return false
     if (!visit(node.keys[i]!, node.values[i]!)) return false
   }
   return true
@@ -193,7 +194,7 @@ export class CowTree extends TreeView {
 
   /** Deletes [start, end), dropping whole subtrees at once. An empty end is unbounded. */
   deleteRange(start: Uint8Array, end: Uint8Array): void {
-    if (end.length > 0 && compareBytes(start, end) >= 0) return
+    if (!isBeforeEnd(start, end)) return
     this.root = this.#shrink(this.#deleteRange(this.root, start, end, undefined, undefined))
   }
 

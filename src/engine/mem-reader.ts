@@ -1,6 +1,7 @@
 import { assert } from '../common/assert.js'
-import { compareBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
+import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { wholeValue } from './api.js'
 import { Page } from './pages.js'
 import type { Cf, EngineSnapshot, Hot, PendingRead, ReadDone, Row, ScanOptions, ScanPage, ValuesPage } from './api.js'
@@ -132,7 +133,7 @@ function scanTree(tree: TreeView, options: ScanOptions): ScanPage {
   const rows: Row[] = []
   let bytes = 0
   let more = false
-  if (end.length > 0 && compareBytes(start, end) >= 0) return new Page(rows, more)
+  if (!isBeforeEnd(start, end)) return new Page(rows, more)
   tree.walk(start, end, options.reverse === true, (key, value) => {
     const rowBytes = key.length + Math.min(value.length, tailBytes)
     if (rows.length > 0 && (rows.length >= rowsMax || bytes + rowBytes > bytesMax)) {

@@ -1,5 +1,6 @@
 import { compareBytes, copyBytes } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { BatchOp, Cf } from './api.js'
 import type { StagedRows, StageDone } from './api.js'
 import { isBatch, readBatch } from './batch-writer.js'
@@ -80,7 +81,7 @@ export class MemStagedRows implements StagedRows {
       const { op, cf, key } = row
       const last = this.#rows.at(-1)
       if (op !== BatchOp.Put || cf === Cf.Raft) return 'an operation that is not a row'
-      const isBehind = this.#end.length > 0 && compareBytes(key, this.#end) >= 0
+      const isBehind = !isBeforeEnd(key, this.#end)
       if (isBehind || compareBytes(key, this.#start) < 0) return 'a row outside the range'
       if (last !== undefined && (cf - last.cf || compareBytes(key, last.key)) <= 0) return 'rows out of order'
       this.#rows.push(row)

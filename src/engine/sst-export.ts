@@ -1,6 +1,6 @@
 /** Builds and reads backup files in the addon (native/export). docs/design/export.md describes them. */
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { tsBytes, tsZero, writeTs } from '../common/keys/ts-codec.js'
 import type { SharedSnapshot } from './api.js'
 import { addon, storageError } from './native.js'
@@ -93,7 +93,7 @@ export class FileSetBuilder {
   /** Reads about `stepBytes` on another thread. One step may run at a time. @throws StorageError */
   async step(
     { path, id }: SharedSnapshot,
-    { start, end }: EngineRange,
+    { start, end }: KeyRange,
     stepBytes: number,
     isLast: boolean,
   ): Promise<Step> {

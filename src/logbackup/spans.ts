@@ -1,42 +1,28 @@
 /** Ranges of engine keys with a checkpoint each. An empty end is unbounded. All functions are pure. */
 import { compareBytes, emptyBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
+import type { KeyRange } from '../common/keys/key-range.js'
+import { containsKey, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
 import { tsMax, tsZero } from '../common/keys/ts-codec.js'
-import type { CheckpointSpan, KeySpan } from '../wire/log-backup-messages.js'
+import type { CheckpointSpan } from '../wire/log-backup-messages.js'
 
-export const allKeys: KeySpan = { start: emptyBytes, end: emptyBytes }
-
-const isBelowEnd = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
-const byStart = (left: KeySpan, right: KeySpan): number => compareBytes(left.start, right.start)
-
-export const overlaps = (one: KeySpan, other: KeySpan): boolean =>
-  isBelowEnd(one.start, other.end) && isBelowEnd(other.start, one.end)
-
-export const containsKey = ({ start, end }: KeySpan, key: Uint8Array): boolean =>
-  compareBytes(start, key) <= 0 && isBelowEnd(key, end)
-
-/** @returns undefined if they have no key in common */
-export function intersection(one: KeySpan, other: KeySpan): KeySpan | undefined {
-  const start = compareBytes(one.start, other.start) > 0 ? one.start : other.start
-  const end = one.end.length > 0 && isBelowEnd(one.end, other.end) ? one.end : other.end
-  return isBelowEnd(start, end) ? { start, end } : undefined
-}
+const byStart = (left: KeyRange, right: KeyRange): number => compareBytes(left.start, right.start)
 
 /** Whether the spans with a checkpoint of at least `ts` cover the range. @param sorted  by start key */
-function covers(sorted: readonly CheckpointSpan[], range: KeySpan, ts: Ts): boolean {
+function covers(sorted: readonly CheckpointSpan[], range: KeyRange, ts: Ts): boolean {
   let reached = range.start
   for (const span of sorted) {
     if (span.ts < ts) continue
     if (compareBytes(span.start, reached) > 0) return false
     if (span.end.length === 0) return true
     if (compareBytes(span.end, reached) > 0) reached = span.end
-    if (!isBelowEnd(reached, range.end)) return true
+    if (!isBeforeEnd(reached, range.end)) return true
   }
   return false
 }
 
 /** The highest timestamp that some span has reached for every key of the range; 0 if a key is in no span. */
-export function coveredTs(spans: readonly CheckpointSpan[], range: KeySpan): Ts {
+export function coveredTs(spans: readonly CheckpointSpan[], range: KeyRange): Ts {
   const sorted = spans.filter(span => overlaps(span, range)).sort(byStart)
   const candidates = [...new Set(sorted.map(({ ts }) => ts))].sort((left, right) => (left < right ? -1 : 1))
   let [low, high] = [0, candidates.length]
@@ -61,7 +47,7 @@ export function coalesced(spans: readonly CheckpointSpan[]): CheckpointSpan[] {
 }
 
 /** The keys outside a task's range, which never hold back its checkpoint. */
-export const spansOutside = ({ start, end }: KeySpan): CheckpointSpan[] => [
+export const spansOutside = ({ start, end }: KeyRange): CheckpointSpan[] => [
   ...(start.length === 0 ? [] : [{ start: emptyBytes, end: start, ts: tsMax }]),
   ...(end.length === 0 ? [] : [{ start: end, end: emptyBytes, ts: tsMax }]),
 ]

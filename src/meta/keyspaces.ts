@@ -2,7 +2,8 @@
 import { compareBytes, prefixEnd } from '../common/encoding/bytes.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyRange } from '../common/keys/key-range.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 /** PD's four states, in the order of their numbers in its protocol, and `removed`: the data is gone, and the name is free again. */
@@ -38,14 +39,14 @@ export const noKeyspaceText = (name: string): string =>
 
 const [rawMode, txnMode] = [0x72, 0x78]
 
-function rangeOf(mode: number, id: number): EngineRange {
+function rangeOf(mode: number, id: number): KeyRange {
   const prefix = Uint8Array.of(mode, id >>> 16, id >>> 8, id)
   const next = id < 0xff_ffff ? Uint8Array.of(mode, (id + 1) >>> 16, (id + 1) >>> 8, id + 1) : prefixEnd(prefix)
   return { start: encodeBytes(prefix), end: encodeBytes(next) }
 }
 
 /** The engine keys of a keyspace. */
-export const keyspaceRanges = (id: number): readonly [raw: EngineRange, txn: EngineRange] => [
+export const keyspaceRanges = (id: number): readonly [raw: KeyRange, txn: KeyRange] => [
   rangeOf(rawMode, id),
   rangeOf(txnMode, id),
 ]
@@ -65,8 +66,7 @@ export function keyspacesOverlapping(
     if (only !== undefined && isSameMode && keyspaceIdOf(end) === only) return { only }
     if (only !== undefined && compareBytes(end, rangeOf(start[0]!, only).end) <= 0) return { only }
   }
-  const touches = (range: EngineRange): boolean =>
-    compareBytes(start, range.end) < 0 && (end.length === 0 || compareBytes(range.start, end) < 0)
+  const touches = (range: KeyRange): boolean => compareBytes(start, range.end) < 0 && isBeforeEnd(range.start, end)
   return { includes: id => keyspaceRanges(id).some(touches) }
 }
 

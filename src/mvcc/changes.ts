@@ -1,6 +1,7 @@
 import { compareBytes, copyBytes, emptyBytes, textKey } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { PackedRows } from '../common/encoding/rows.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { readTs, tsBytes, tsPrevious, tsZero, writeU64 } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
 import { BatchOp, batchRecordHeaderBytes, Cf } from '../engine/api.js'
@@ -200,7 +201,7 @@ export class ChangeLog {
     const floor = this.#floor
     if (floor === undefined) return false
     if (ts !== floor.ts) return ts > floor.ts
-    return key.length === 0 || (floor.key.length > 0 && compareBytes(key, floor.key) >= 0)
+    return key.length === 0 || !isBeforeEnd(key, floor.key)
   }
 
   /**
@@ -213,7 +214,7 @@ export class ChangeLog {
     for (let at = this.#firstAfter(cursor); at < this.#final.length; at++) {
       const change = this.#final[at]!
       const { engineKey, commitTs } = change
-      if (compareBytes(engineKey, start) < 0 || (end.length > 0 && compareBytes(engineKey, end) >= 0)) continue
+      if (compareBytes(engineKey, start) < 0 || !isBeforeEnd(engineKey, end)) continue
       changes.push(change)
       bytes += changeBytes(change)
       if (bytes >= bytesMax) return { changes, next: { ts: commitTs, key: engineKey } }

@@ -2,6 +2,7 @@ import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import type { KeyError } from '../common/keys/key-error.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { tsMax, tsNext, tsZero } from '../common/keys/ts-codec.js'
 import { lockInfo } from './lock.js'
 import type { Lock } from './lock.js'
@@ -87,7 +88,7 @@ export class ConcurrencyManager {
     let earliest: Ts | undefined
     for (let at = this.#locks.length === 0 ? 0 : this.#indexOf(start); at < this.#locks.length; at++) {
       const { engineKey, lock } = this.#locks[at]!
-      if (end.length > 0 && compareBytes(engineKey, end) >= 0) break
+      if (!isBeforeEnd(engineKey, end)) break
       const commitTs = lock.floorTs === undefined ? lock.minCommitTs : tsNext(lock.floorTs)
       if (earliest === undefined || commitTs < earliest) earliest = commitTs
     }
@@ -107,7 +108,7 @@ export class ConcurrencyManager {
   blockingIn(reader: Reader, start: Uint8Array, end: Uint8Array): KeyError | undefined {
     for (let at = this.#indexOf(start); at < this.#locks.length; at++) {
       const held = this.#locks[at]!
-      if (end.length > 0 && compareBytes(held.engineKey, end) >= 0) break
+      if (!isBeforeEnd(held.engineKey, end)) break
       const error = verdict(reader, held)
       if (error !== undefined) return error
     }

@@ -1,4 +1,5 @@
 import { compareBytes } from '../common/encoding/bytes.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { Cf, wholeValue } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { afterVersions, engineKeyOfVersion } from './keys.js'
@@ -38,7 +39,7 @@ class Cursor {
     for (;;) {
       for (; this.#at < this.#rows.length; this.#at++) {
         const row = this.#rows[this.#at]!
-        if (this.range.isReverse ? isBelow(row.key, position) : compareBytes(row.key, position) >= 0) return row
+        if (this.range.isReverse ? isBeforeEnd(row.key, position) : compareBytes(row.key, position) >= 0) return row
       }
       if (!this.#more) return undefined
       const { start, end, isReverse } = this.range
@@ -57,9 +58,6 @@ class Cursor {
     }
   }
 }
-
-/** Whether `key` is below `end`. An empty `end` is unbounded. */
-const isBelow = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
 
 /** Iterates over the keys of a range, once each however many versions they have, by merging CF lock and CF write. */
 export class KeyWalk {
@@ -84,7 +82,7 @@ export class KeyWalk {
 
   next(): WalkedKey | undefined {
     const { start, end, isReverse } = this.range
-    if (isReverse ? !isBelow(start, this.#position) : !isBelow(this.#position, end)) return undefined
+    if (isReverse ? !isBeforeEnd(start, this.#position) : !isBeforeEnd(this.#position, end)) return undefined
     const lock = this.#locks?.seek(this.#position)
     const version = this.#versions.seek(this.#position)
     if (lock === undefined && version === undefined) return undefined

@@ -1,28 +1,24 @@
-import { compareBytes, textKey } from '../common/encoding/bytes.js'
-
-/** [start, end) of engine keys; an empty end is no bound. */
-interface Range {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
+import { textKey } from '../common/encoding/bytes.js'
+import type { KeyRange } from '../common/keys/key-range.js'
+import { containsKey } from '../common/keys/key-range.js'
 
 /** The items that have the same range. */
-export interface RangeGroup<Item> extends Range {
+export interface RangeGroup<Item> extends KeyRange {
   readonly items: Set<Item>
 }
 
 /** All keys of a range start with the common prefix of its bounds. */
-function prefixOf({ start, end }: Range): string {
+function prefixOf({ start, end }: KeyRange): string {
   let length = 0
   while (length < start.length && start[length] === end[length]) length++
   return textKey(start.subarray(0, length))
 }
 
-const nameOf = ({ start, end }: Range): string => `${start.length} ${textKey(start)}${textKey(end)}`
+const nameOf = ({ start, end }: KeyRange): string => `${start.length} ${textKey(start)}${textKey(end)}`
 
 /** Finds the ranges that contain a key, and compares only those that share a prefix with it. */
-export class RangeIndex<Item extends Range> {
-  /** Range groups, indexed by the length of the prefix, the prefix, and the range. */
+export class RangeIndex<Item extends KeyRange> {
+  /** KeyRange groups, indexed by the length of the prefix, the prefix, and the range. */
   readonly #groups = new Map<number, Map<string, Map<string, RangeGroup<Item>>>>()
 
   add(item: Item): void {
@@ -48,8 +44,7 @@ export class RangeIndex<Item extends Range> {
     const text = textKey(key)
     for (const [length, byPrefix] of this.#groups) {
       for (const group of byPrefix.get(text.slice(0, length))?.values() ?? []) {
-        if (compareBytes(key, group.start) >= 0 && (group.end.length === 0 || compareBytes(key, group.end) < 0))
-          yield group
+        if (containsKey(group, key)) yield group
       }
     }
   }

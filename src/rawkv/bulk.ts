@@ -1,11 +1,12 @@
 /** RawExport and RawIngest: raw rows in their stored form, so that a backup keeps their expiry times. */
-import { compareBytes, copyBytes, toHex } from '../common/encoding/bytes.js'
+import { copyBytes, toHex } from '../common/encoding/bytes.js'
 import { BadRecordError } from '../common/errors.js'
 import type { RequestError } from '../common/errors.js'
-import { afterKey, rangeOfKeys, singleKey } from '../common/keys/key-range.js'
+import { afterKey, isBeforeEnd } from '../common/keys/key-range.js'
 import { limits } from '../common/flow/limits.js'
 import { ceilDecoded, decodeBytes } from '../common/encoding/memcomparable.js'
 import { endWithin } from '../common/cluster/region.js'
+import { rangeOfKeys, singleKey } from '../common/keys/request-range.js'
 import { err, ok } from '../common/result.js'
 import { isTxnValueKey } from '../common/keys/row-kinds.js'
 import { PackedRows } from '../common/encoding/rows.js'
@@ -33,8 +34,7 @@ export const bulkRawHandlers = (store: RegionStore) =>
         if (!viewed.ok) return respond(viewed)
         const view = viewed.value
         const end = endWithin(wantedEnd, view.region)
-        if (end.length > 0 && compareBytes(start, end) >= 0)
-          return respond(ok({ rows: PackedRows.of([]), resume: undefined }))
+        if (!isBeforeEnd(start, end)) return respond(ok({ rows: PackedRows.of([]), resume: undefined }))
         readLater<ScanPage>(
           view,
           done => view.reader.scanLater({ cf: Cf.Default, start, end, ...page, isOnce: true }, done),

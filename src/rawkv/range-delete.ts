@@ -1,7 +1,8 @@
+import { endWithin } from '../common/cluster/region.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import type { ServerError } from '../common/errors.js'
-import { singleKey } from '../common/keys/key-range.js'
-import type { KeyRange } from '../common/keys/key-range.js'
+import { singleKey } from '../common/keys/request-range.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import { ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { isInSharedSpace } from '../common/keys/row-kinds.js'
@@ -11,7 +12,7 @@ import { readLater } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { Requests } from '../wire/messages.js'
 import { engineKeyOf } from './codec.js'
-import { clipEnd, rangeEnd } from './ranges.js'
+import { rangeEnd } from './ranges.js'
 import { deleteRangeRecord } from './records.js'
 
 type Done = (result: Result<unknown, ServerError>) => void
@@ -31,7 +32,11 @@ export function deleteRawRange(
   store.read(context, singleKey(start), viewed => {
     if (!viewed.ok) return done(viewed)
     const view = viewed.value
-    const range: KeyRange = { start, end: clipEnd(rangeEnd(request.start, request.end), view.region), single: false }
+    const range: RequestRange = {
+      start,
+      end: endWithin(rangeEnd(request.start, request.end), view.region),
+      single: false,
+    }
     if (compareBytes(start, range.end) >= 0) return done(ok(undefined))
     const tombstone = deleteRangeRecord(start, range.end)
     if (!isInSharedSpace(start)) return store.write(context, range, tombstone, done)
@@ -69,7 +74,7 @@ export function deleteRawRange(
 function mayHaveRows(
   view: RegionView,
   cf: Cf,
-  { start, end }: KeyRange,
+  { start, end }: RequestRange,
   fail: Done,
   then: (mayHave: boolean) => void,
 ): void {

@@ -1,4 +1,5 @@
 import { assert } from '../common/assert.js'
+import { endWithin } from '../common/cluster/region.js'
 import { compareBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Env } from '../common/env.js'
 import { afterKey } from '../common/keys/key-range.js'
@@ -12,7 +13,7 @@ import type { RegionStore, RegionView } from '../store/api.js'
 import type { RawScanRequest, RpcResult } from '../wire/messages.js'
 import { engineKeyOf, isExpired, liveLength, storedTailBytes, wireKeyLength, writeWireKey } from './codec.js'
 import type { TurnLimits } from './limits.js'
-import { clipEnd, rangeEnd } from './ranges.js'
+import { rangeEnd } from './ranges.js'
 
 const noRows = new PackedRows(emptyBytes, 0)
 /** Pages that skip rows grow from `min` rows by `factor` up to `max`, so the cost follows the number of rows skipped. */
@@ -73,7 +74,7 @@ export class RawScanJob {
 
   #page(view: RegionView): void {
     const { rowsMax, reverse, keysOnly } = this.#request
-    const end = clipEnd(this.#end, view.region)
+    const end = endWithin(this.#end, view.region)
     if (compareBytes(this.#start, end) >= 0) return this.#respond(ok({ rows: noRows, more: false }))
     const { turn } = this.#caller
     const isSkipping = this.#skipping > 0

@@ -1,10 +1,10 @@
 import { StorageError } from '../common/errors.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import type { Condition } from '../meta/conditions.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import type { LedSummary } from '../meta/led-regions.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import type { RequestTrace } from '../common/metrics/request-trace.js'
@@ -122,7 +122,7 @@ export interface RegionStore {
    */
   write(
     context: RequestContext,
-    range: KeyRange,
+    range: RequestRange,
     records: Uint8Array,
     done: (result: Result<readonly Uint8Array[], ServerError>) => void,
     options?: WriteOptions,
@@ -136,19 +136,19 @@ export interface RegionStore {
    * Gets a linearizable view of one region. With a valid lease, `done` runs before `read` returns; otherwise after a ReadIndex round. The
    * view's reader is valid only during `done`. An asynchronous read that starts there sees the state at that moment.
    */
-  read(context: RequestContext, range: KeyRange, done: (result: Result<RegionView, ServerError>) => void): void
+  read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void
   /**
    * Gets a view of the local replica once it has applied `index`. The view is linearizable if the leader supplied `index` after the read
    * began. A replica that is far behind returns an error.
    */
   readReplica(
     context: RequestContext,
-    range: KeyRange,
+    range: RequestRange,
     index: LogIndex,
     done: (result: Result<RegionView, ServerError>) => void,
   ): void
   /** The leader of the request's region, as far as the local replica knows. Undefined if this store is the leader. */
-  leaderOf(context: RequestContext, range: KeyRange): Result<PeerRef | undefined, ServerError>
+  leaderOf(context: RequestContext, range: RequestRange): Result<PeerRef | undefined, ServerError>
   /** The latest term that the local replica has seen. Undefined if there is no local replica. */
   termOf(regionId: RegionId): Term | undefined
   /** Where versions were ingested into the local replica, as of its applied index. Undefined if there is no initialized replica. */
@@ -172,7 +172,7 @@ export interface RegionStore {
 export interface RowDeletes {
   readonly context: RequestContext
   /** The pinned range, which lies inside the region of the context. */
-  readonly range: KeyRange
+  readonly range: RequestRange
   readonly kind: 'raw' | 'txn'
   readonly options?: WriteOptions
   readonly isLate?: () => boolean
@@ -256,8 +256,6 @@ export interface WriteOptions {
   /** The write frees space or unblocks other requests, so it may use the disk reserve. */
   readonly mayUseReserve?: boolean
 }
-
-export type { KeyRange }
 
 export interface RegionView {
   readonly reader: EngineReader

@@ -2,6 +2,7 @@ import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import type { RegionId } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
 import { knob, knobValue } from '../common/knobs.js'
 import type { Knobs } from '../common/knobs.js'
 
@@ -90,10 +91,7 @@ export class RegionTable {
     if (before !== undefined && (before.endKey.length === 0 || compareBytes(before.endKey, start) > 0))
       found.push(before)
     for (let region = this.#at(place); region !== undefined; region = this.#forward(place)) {
-      const beyond =
-        end === undefined
-          ? compareBytes(region.startKey, start) > 0
-          : end.length > 0 && compareBytes(region.startKey, end) >= 0
+      const beyond = end === undefined ? compareBytes(region.startKey, start) > 0 : !isBeforeEnd(region.startKey, end)
       if (beyond) break
       found.push(region)
     }

@@ -3,11 +3,11 @@ import type { RegionError, ServerError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'
 import { regionContains, regionCovers } from '../common/cluster/region.js'
 import type { Region } from '../common/cluster/region.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import type { RequestContext, RequestExtras } from '../wire/messages.js'
-import type { KeyRange } from './api.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
@@ -21,17 +21,23 @@ const apiVersion = 2
 export type PeerLookup = Pick<StoreShared, 'deps' | 'elections' | 'peers' | 'table'>
 
 /** Finds the leader peer for a request. It runs the checks of TiKV's `check_region_epoch` and related functions, in the same order. */
-export const leaderFor = (shared: PeerLookup, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
-  peerFor(shared, context, range, true)
+export const leaderFor = (
+  shared: PeerLookup,
+  context: RequestContext,
+  range: RequestRange,
+): Result<Peer, ServerError> => peerFor(shared, context, range, true)
 
 /** Like leaderFor, for a read that any replica may serve. */
-export const replicaFor = (shared: PeerLookup, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
-  peerFor(shared, context, range, false)
+export const replicaFor = (
+  shared: PeerLookup,
+  context: RequestContext,
+  range: RequestRange,
+): Result<Peer, ServerError> => peerFor(shared, context, range, false)
 
 function peerFor(
   shared: PeerLookup,
   context: RequestContext,
-  range: KeyRange,
+  range: RequestRange,
   mustLead: boolean,
 ): Result<Peer, ServerError> {
   const { extras } = context
@@ -79,7 +85,7 @@ export function epochNotMatch(shared: Pick<StoreShared, 'table'>, region: Region
   return { kind: 'EpochNotMatch', currentRegions: [region, ...shared.table.leftNeighbours(region, splits)] }
 }
 
-function keyOutside(region: Region, range: KeyRange): RegionError | undefined {
+function keyOutside(region: Region, range: RequestRange): RegionError | undefined {
   const { regionId, startKey, endKey } = region
   if (range.isWhole === true) return undefined
   const isInside = range.single ? regionContains(region, range.start) : regionCovers(region, range.start, range.end)

@@ -1,6 +1,7 @@
 import { contain, failed } from '../common/containment.js'
 import type { ServerError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
@@ -8,7 +9,7 @@ import type { Result } from '../common/result.js'
 import { knobValue } from '../common/knobs.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
+import type { RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { validateStoreConfig } from './config.js'
 import { leave } from './leave.js'
 import { peerInfo, storeMetrics, storeStats } from './metrics.js'
@@ -137,7 +138,7 @@ class Store implements StoreApi {
     return this.#shared.peers.get(id)?.isLeader === true
   }
 
-  write(context: RequestContext, range: KeyRange, records: Uint8Array, done: WriteDone, options = noOptions): void {
+  write(context: RequestContext, range: RequestRange, records: Uint8Array, done: WriteDone, options = noOptions): void {
     this.#parts.writes.write(context, range, records, done, options)
   }
 
@@ -145,20 +146,20 @@ class Store implements StoreApi {
     deleteRows(this, job, this.#deletedRowsMax, done)
   }
 
-  read(context: RequestContext, range: KeyRange, done: (result: Result<RegionView, ServerError>) => void): void {
+  read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void {
     this.#parts.leaderReads.read(context, range, done)
   }
 
   readReplica(
     context: RequestContext,
-    range: KeyRange,
+    range: RequestRange,
     index: LogIndex,
     done: (result: Result<RegionView, ServerError>) => void,
   ): void {
     this.#parts.replicaReads.read(context, range, index, contain(this.#shared.env, done, failed))
   }
 
-  leaderOf(context: RequestContext, range: KeyRange): Result<PeerRef | undefined, ServerError> {
+  leaderOf(context: RequestContext, range: RequestRange): Result<PeerRef | undefined, ServerError> {
     const found = replicaFor(this.#shared, context, range)
     if (!found.ok) return found
     const { isLeader, leaderRef } = found.value

@@ -1,6 +1,6 @@
 import type { ServerError } from '../common/errors.js'
-import type { EngineRange } from '../common/keys/key-codec.js'
 import type { KeyError } from '../common/keys/key-error.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import type { Result } from '../common/result.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RegionView } from '../store/api.js'
@@ -10,7 +10,7 @@ export interface RangeRead {
   readonly context: RequestContext
   readonly at: ReadAt
   /** The ranges to read, sorted and disjoint. The caller checks them against the view's region. */
-  readonly ranges: readonly EngineRange[]
+  readonly ranges: readonly KeyRange[]
 }
 
 /** The outcomes of a range read. Exactly one callback is called, now or in a later turn. */

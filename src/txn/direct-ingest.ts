@@ -2,9 +2,9 @@
 import { emptyBytes } from '../common/encoding/bytes.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import type { Term, Ts } from '../common/ids.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import { limits } from '../common/flow/limits.js'
 import { encodeBytes, encodedLength } from '../common/encoding/memcomparable.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { rowHeaderBytes } from '../common/encoding/rows.js'
@@ -116,7 +116,7 @@ export function recordsOf(
 export function ingestDirectly(
   store: RegionStore,
   { context, commitTs, rows }: Requests['KvIngest'],
-  range: KeyRange,
+  range: RequestRange,
   term: Term,
   done: (result: Result<unknown, ServerError>) => void,
 ): void {

@@ -1,9 +1,10 @@
 import { compareBytes, copyBytes, textKey } from '../common/encoding/bytes.js'
 import type { Clock } from '../common/env.js'
 import type { RegionId, Term } from '../common/ids.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import { regionContains } from '../common/cluster/region.js'
 import type { Region } from '../common/cluster/region.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import { Cf } from '../engine/api.js'
 import { userKey } from '../mvcc/keys.js'
 import { lockFilter } from '../mvcc/lock-scan.js'
@@ -219,7 +220,7 @@ export class LeaderLocks implements RegionObserver {
   }
 
   /** Drops the locks in a range that is being deleted. */
-  forgetWithin(regionId: RegionId, { start, end }: KeyRange): void {
+  forgetWithin(regionId: RegionId, { start, end }: RequestRange): void {
     const led = this.#led.get(regionId)
     if (led === undefined) return
     for (const [name, { engineKey }] of led.locks) if (isWithin(engineKey, start, end)) this.#drop(led, name)
@@ -246,7 +247,7 @@ export class LeaderLocks implements RegionObserver {
 }
 
 const isWithin = (key: Uint8Array, start: Uint8Array, end: Uint8Array): boolean =>
-  compareBytes(key, start) >= 0 && (end.length === 0 || compareBytes(key, end) < 0)
+  compareBytes(key, start) >= 0 && isBeforeEnd(key, end)
 
 const unsaved = ({ region, term }: Leadership, locks: readonly Held[]): Unsaved | undefined =>
   locks.length === 0 ? undefined : { region, term, engineKeys: locks.map(({ engineKey }) => engineKey) }

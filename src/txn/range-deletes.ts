@@ -1,7 +1,6 @@
-import { overlaps } from '../meta/files/ingest-history.js'
-import type { Span } from '../meta/files/ingest-history.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import type { RegionId, Ts } from '../common/ids.js'
-import { afterKey } from '../common/keys/key-range.js'
+import { afterKey, overlaps } from '../common/keys/key-range.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import type { RegionObserver } from '../store/api.js'
 
@@ -26,10 +25,10 @@ export interface RegionBar {
 export class RangeDeletes implements RegionObserver {
   readonly #regions = new Map<RegionId, Deletes>()
   /** The ranges that wait to be destroyed. The waiting requests bound them. */
-  readonly #fences = new Set<{ readonly span: Span; readonly ts: Ts }>()
+  readonly #fences = new Set<{ readonly span: KeyRange; readonly ts: Ts }>()
 
   /** Keeps transactions that start after `ts` from locking keys of the range. Older ones can finish. @returns a function that ends it */
-  fence(span: Span, ts: Ts): () => void {
+  fence(span: KeyRange, ts: Ts): () => void {
     const fence = { span, ts }
     this.#fences.add(fence)
     return () => void this.#fences.delete(fence)

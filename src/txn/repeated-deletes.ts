@@ -1,5 +1,5 @@
 import { toHex } from '../common/encoding/bytes.js'
-import type { KeyRange } from '../common/keys/key-range.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import { ok } from '../common/result.js'
 import { knob, knobValue } from '../common/knobs.js'
 import type { Knobs } from '../common/knobs.js'
@@ -35,7 +35,7 @@ export class RepeatedDeletes {
    * one in the log. No new delete is needed either if the identical one is the only entry applied since its proposal.
    * @returns the callback for the result of a new delete; undefined if none is needed
    */
-  share({ region, term, visibleIndex }: RegionView, { start, end }: KeyRange, done: Done): Done | undefined {
+  share({ region, term, visibleIndex }: RegionView, { start, end }: RequestRange, done: Done): Done | undefined {
     const name = [region.regionId, term, toHex(start), toHex(end)].join()
     const known = this.#deletes.get(name)
     if (known?.waiters !== undefined) return void known.waiters.push(done)

@@ -1,17 +1,18 @@
 import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/encoding/byte-slab.js'
-import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { contain, failed, logging, reportException, undetermined } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
-import type { Span } from '../meta/files/ingest-history.js'
 import { AdmissionQueue } from '../common/flow/admission-queue.js'
+import type { KeyRange } from '../common/keys/key-range.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
+import { rangeOfKeys, singleKey } from '../common/keys/request-range.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import type { Priority } from '../common/flow/priority.js'
 import { keyspaceShareOf } from '../common/keys/keyspace-share.js'
 import { peerId } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
-import { rangeOfKeys, singleKey } from '../common/keys/key-range.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import { endWithin } from '../common/cluster/region.js'
 import { usualWeight, waitingShareOf } from '../common/flow/claim.js'
 import type { Claim } from '../common/flow/claim.js'
@@ -76,7 +77,7 @@ export interface SchedulerPorts {
 interface Held {
   readonly latch: Latch
   /** The range of the latched keys. */
-  readonly range: KeyRange
+  readonly range: RequestRange
   memoryLocks: Decision<unknown>['memoryLocks']
   /** The command has ended, or its write will end it. */
   isDecided: boolean
@@ -336,14 +337,14 @@ export class Scheduler {
   }
 
   /** Rejects the region's commands, voids those under way, and drops the in-memory locks in the range of an ingest. */
-  bar(regionId: RegionId, range?: KeyRange): RegionBar | undefined {
+  bar(regionId: RegionId, range?: RequestRange): RegionBar | undefined {
     const bar = this.#deletes.bar(regionId)
     if (bar !== undefined && range !== undefined) this.#ports.locks.forgetWithin(regionId, range)
     return bar
   }
 
   /** See `RangeDeletes.fence`. */
-  fence(span: Span, ts: Ts): () => void {
+  fence(span: KeyRange, ts: Ts): () => void {
     return this.#deletes.fence(span, ts)
   }
 
@@ -359,7 +360,7 @@ export class Scheduler {
       const { region, term } = viewed.value
       if (inTerm !== undefined && term !== inTerm) return done(err({ kind: 'StaleCommand' }))
       const range = { start, end: endWithin(end, region), single: false }
-      if (range.end.length > 0 && compareBytes(start, range.end) >= 0) return done(ok({}))
+      if (!isBeforeEnd(start, range.end)) return done(ok({}))
       const isShared = isInSharedSpace(start)
       const free = this.#deletes.begin(region.regionId)
       locks.forgetWithin(region.regionId, range)

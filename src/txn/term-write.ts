@@ -1,7 +1,7 @@
 import type { ServerError } from '../common/errors.js'
 import type { Term } from '../common/ids.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import { limits } from '../common/flow/limits.js'
+import type { RequestRange } from '../common/keys/request-range.js'
 import { Stage } from '../common/metrics/request-trace.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
@@ -20,7 +20,7 @@ export interface Decided {
   readonly term: Term
   readonly modifies: readonly Modify[]
   readonly records: Uint8Array
-  readonly range: KeyRange
+  readonly range: RequestRange
   /** A write that finishes a transaction may use the disk reserve. So may any that stores no value, such as the prewrite of deletes. */
   readonly mayUseReserve: boolean
   /** Whether a range delete has invalidated the rows that the command read. */

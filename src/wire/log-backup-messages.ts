@@ -1,13 +1,8 @@
 import type { Ts } from '../common/ids.js'
-
-/** [start, end). An empty end is unbounded. */
-export interface KeySpan {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
+import type { KeyRange } from '../common/keys/key-range.js'
 
 /** The log holds every change of these engine keys up to `ts`. */
-export interface CheckpointSpan extends KeySpan {
+export interface CheckpointSpan extends KeyRange {
   readonly ts: Ts
 }
 
@@ -19,7 +14,7 @@ export interface LogTask {
   /** `brpb.StreamBackupTaskInfo`. Like `ranges`, it is empty for a store that has this revision. */
   readonly info: Uint8Array
   /** In the keys of TiDB. */
-  readonly ranges: readonly KeySpan[]
+  readonly ranges: readonly KeyRange[]
   readonly isPaused: boolean
   /** The log holds every change up to here; 0 before the first checkpoint. */
   readonly checkpointTs: Ts

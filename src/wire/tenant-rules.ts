@@ -7,6 +7,7 @@
 import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
 import { limits } from '../common/flow/limits.js'
 import type { KeyError } from '../common/keys/key-error.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Identity } from '../common/roles.js'
 import { keyspaceIn, spaceOf, tenantLimits } from '../common/tenant.js'
@@ -58,12 +59,7 @@ const keysOf =
   }
 const [rawKeys, txnKeys] = [keysOf('raw'), keysOf('txn')]
 
-interface Range {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
-
-function rawRange<Request extends Range>(request: Request, tenant: Tenant, name: RpcName): Request | string {
+function rawRange<Request extends KeyRange>(request: Request, tenant: Tenant, name: RpcName): Request | string {
   const keyspace = keyspaceIn('raw', request.start)
   const refusal = tenant.lacks(keyspace, needsOf(name))
   if (refusal !== undefined) return refusal
@@ -73,7 +69,7 @@ function rawRange<Request extends Range>(request: Request, tenant: Tenant, name:
 
 const rangeOf =
   (mode?: KeyMode) =>
-  <Request extends Range>(request: Request, tenant: Tenant): Request | string => {
+  <Request extends KeyRange>(request: Request, tenant: Tenant): Request | string => {
     const range = tenant.range(request.start, request.end, mode)
     return typeof range === 'string' ? range : { ...request, ...range }
   }

@@ -3,7 +3,7 @@ import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Random } from '../../src/common/env.js'
 import { ts } from '../../src/common/ids.js'
-import type { EngineRange } from '../../src/common/keys/key-codec.js'
+import type { KeyRange } from '../../src/common/keys/key-range.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { normalizeRanges } from '../../src/coprocessor/scan/ranges.js'
 import { Cf } from '../../src/engine/api.js'
@@ -82,7 +82,7 @@ export class ChangingKeys {
     return this.#oneIn(3) ? afterVersions(this.#key(at)) : this.#key(at)
   }
 
-  #range(mayDivide = false): EngineRange {
+  #range(mayDivide = false): KeyRange {
     const from = this.#random.below(2) * this.#random.below(keyCount)
     const to = keyCount - this.#random.below(2) * this.#random.below(keyCount - from)
     return { start: this.#position(from, mayDivide), end: this.#position(to, mayDivide) }
@@ -141,7 +141,7 @@ export class ChangingKeys {
       needCommitTs: false,
     }
     const isReverse = this.#oneIn(2)
-    const scanOf = (range: EngineRange): ScanRead => ({ ...at, ...range, ...noLimits, kind: 'scan', isReverse })
+    const scanOf = (range: KeyRange): ScanRead => ({ ...at, ...range, ...noLimits, kind: 'scan', isReverse })
     const rowsMax = 1 + this.#random.below(4)
     let found: string[]
     let expected: string[]

@@ -1,7 +1,7 @@
 /** The coprocessor's native scan, for tests that compare it with other readers. */
+import type { KeyRange } from '../../src/common/keys/key-range.js'
 import type { Row } from '../../src/engine/api.js'
 import { KeyCodec } from '../../src/common/keys/key-codec.js'
-import type { EngineRange } from '../../src/common/keys/key-codec.js'
 import type { KeyError } from '../../src/common/keys/key-error.js'
 import { firstRows, valueAt } from '../../src/coprocessor/expr/vector.js'
 import { BatchMemoryPool } from '../../src/coprocessor/scan/batch-memory.js'
@@ -16,7 +16,7 @@ export type RocksSnapshot = ReturnType<RocksEngine['snapshot']>
 
 export interface ColumnScan {
   readonly at: ReadAt
-  readonly ranges: readonly EngineRange[]
+  readonly ranges: readonly KeyRange[]
   readonly isReverse: boolean
   /** The rows of one batch. */
   readonly rowsMax: number

@@ -4,7 +4,7 @@ import type { Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
-import type { EngineRange } from '../../src/common/keys/key-codec.js'
+import type { KeyRange } from '../../src/common/keys/key-range.js'
 import { ColumnCache } from '../../src/coprocessor/scan/column-cache.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Row } from '../../src/engine/api.js'
@@ -56,7 +56,7 @@ function engineFor(t: Test): RocksEngine {
 class Queue {
   static #count = 0
   readonly #prefix = `q${String(Queue.#count++).padStart(4, '0')}`
-  readonly #range: EngineRange = { start: encodeBytes(utf8(this.#prefix)), end: encodeBytes(utf8(`${this.#prefix}~`)) }
+  readonly #range: KeyRange = { start: encodeBytes(utf8(this.#prefix)), end: encodeBytes(utf8(`${this.#prefix}~`)) }
   now = 1
   #nextId = 0
 

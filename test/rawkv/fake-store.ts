@@ -4,6 +4,7 @@ import type { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { regionContains, regionCovers, sameEpoch } from '../../src/common/cluster/region.js'
 import { logIndex, term } from '../../src/common/ids.js'
 import type { LogIndex, RegionId } from '../../src/common/ids.js'
+import type { RequestRange } from '../../src/common/keys/request-range.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Region } from '../../src/common/cluster/region.js'
 import { err, ok } from '../../src/common/result.js'
@@ -24,7 +25,7 @@ import type {
 } from '../../src/engine/api.js'
 import { rawEvaluator } from '../../src/rawkv/evaluator.js'
 import { toHex } from '../../src/common/encoding/bytes.js'
-import type { KeyRange, RegionStore, RegionView } from '../../src/store/api.js'
+import type { RegionStore, RegionView } from '../../src/store/api.js'
 import type { RequestContext } from '../../src/wire/messages.js'
 
 /** A sorted map that scans as engine/api promises; enough to stand under the raw service. */
@@ -160,7 +161,7 @@ export class FakeStore implements RegionStore {
     readonly reader = new MapReader(),
   ) {}
 
-  #region(context: RequestContext, range: KeyRange): Result<Region, ServerError> {
+  #region(context: RequestContext, range: RequestRange): Result<Region, ServerError> {
     const failure = this.failures.shift() ?? this.gate(context)
     if (failure) return err(failure)
     const region = this.regions.find(one => one.regionId === context.regionId)
@@ -185,7 +186,7 @@ export class FakeStore implements RegionStore {
     return { kind: 'ServerIsBusy', reason: error.message, backoffMs: 1 }
   }
 
-  read(context: RequestContext, range: KeyRange, done: (result: Result<RegionView, ServerError>) => void): void {
+  read(context: RequestContext, range: RequestRange, done: (result: Result<RegionView, ServerError>) => void): void {
     this.reads++
     const region = this.#region(context, range)
     const { reader, nowMs } = this
@@ -211,20 +212,20 @@ export class FakeStore implements RegionStore {
 
   readReplica(
     context: RequestContext,
-    range: KeyRange,
+    range: RequestRange,
     _index: LogIndex,
     done: (result: Result<RegionView, ServerError>) => void,
   ): void {
     this.read(context, range, done)
   }
-  leaderOf(context: RequestContext, range: KeyRange): Result<undefined, ServerError> {
+  leaderOf(context: RequestContext, range: RequestRange): Result<undefined, ServerError> {
     const region = this.#region(context, range)
     return region.ok ? ok(undefined) : region
   }
 
   write(
     context: RequestContext,
-    range: KeyRange,
+    range: RequestRange,
     records: Uint8Array,
     done: (result: Result<readonly Uint8Array[], ServerError>) => void,
   ): void {

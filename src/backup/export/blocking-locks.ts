@@ -1,7 +1,7 @@
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { ceilDecoded } from '../../common/encoding/memcomparable.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineReader, ScanPage } from '../../engine/api.js'
 import { decodeLock } from '../../mvcc/lock.js'
@@ -12,11 +12,7 @@ import { RefusedReadError } from '../../store/api.js'
 const page = { rowsMax: 256, bytesMax: 256 << 10, isOnce: true } as const
 
 /** The first locks in a range that block a read, at most one page of them. @throws StorageError */
-export async function blockingLocks(
-  engine: EngineReader,
-  at: ReadAt,
-  { start, end }: EngineRange,
-): Promise<KeyError[]> {
+export async function blockingLocks(engine: EngineReader, at: ReadAt, { start, end }: KeyRange): Promise<KeyError[]> {
   const reader = new Reader(at)
   for (let from = start; ; ) {
     const { rows, more, resume } = await new Promise<ScanPage>((resolve, reject) => {

@@ -1,11 +1,11 @@
 import { randomBytes, subtle } from 'node:crypto'
-import { compareBytes } from '../../common/encoding/bytes.js'
 import { StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { singleKey } from '../../common/keys/request-range.js'
 import { noIngests } from '../../meta/files/ingest-history.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
-import { singleKey } from '../../common/keys/key-range.js'
 import { endWithin, regionContains } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -54,7 +54,7 @@ type Built = Result<ExportedSet | Blocked, ServerError>
 interface Snapshot {
   readonly view: RegionView
   readonly pin: Pin
-  readonly range: EngineRange
+  readonly range: KeyRange
   readonly at: ReadAt | undefined
 }
 
@@ -248,7 +248,7 @@ const oldestTs = ({ ts, sinceTs }: ExportRequest): ExportRequest['ts'] => (since
 function pinned(store: StoreApi, request: ExportRequest, view: RegionView, at?: ReadAt): Result<Snapshot, ServerError> {
   const { region } = view
   const range = { start: request.range.start, end: endWithin(request.range.end, region) }
-  if (!regionContains(region, range.start) || (range.end.length > 0 && compareBytes(range.start, range.end) >= 0)) {
+  if (!regionContains(region, range.start) || !isBeforeEnd(range.start, range.end)) {
     return err({
       kind: 'InvalidArgument',
       reason: `the range is empty or starts outside region ${region.regionId}: split it by region`,

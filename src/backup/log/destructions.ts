@@ -1,6 +1,6 @@
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 
 export interface Destruction {
@@ -39,7 +39,7 @@ export class Destructions {
   }
 
   /** The destroyed parts of a range, with neighbours joined. */
-  within(range: EngineRange): EngineRange[] {
+  within(range: KeyRange): KeyRange[] {
     const [from, to] = [textKey(range.start), textKey(range.end)]
     const parts: [string, string][] = []
     for (let at = this.#indexOf(from); at + 1 < this.#bounds.length && this.#bounds[at]! < to; at++) {

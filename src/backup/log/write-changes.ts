@@ -3,6 +3,7 @@ import { assert } from '../../common/assert.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { PackedRows, rowHeaderBytes } from '../../common/encoding/rows.js'
 import { writeU32 } from '../../common/encoding/u32.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { replayBytesAim, replayHeadBytes, ReplayKind, replayRowsMax } from '../../meta/files/replayed-rows.js'
 import { tsBytes, writeTs } from '../../common/keys/ts-codec.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
@@ -18,7 +19,7 @@ function batchOf(changes: readonly LoggedChange[], first: number, regionEnd: Uin
   for (const limit = Math.min(changes.length, first + replayRowsMax); end < limit; end++) {
     const change = changes[end]!
     if (size + rowBytesOf(change) > replayBytesAim) break
-    if (regionEnd.length > 0 && compareBytes(change.key, regionEnd) >= 0) break
+    if (!isBeforeEnd(change.key, regionEnd)) break
     size += rowBytesOf(change)
   }
   const bytes = new Uint8Array(size)

@@ -1,7 +1,9 @@
 /** `karst ctl compact`: compacts a key range on one store at a time, to reclaim space. */
 import type { Command } from 'commander'
-import { compareBytes, emptyBytes, prefixEnd } from '../../common/encoding/bytes.js'
+import { emptyBytes, prefixEnd } from '../../common/encoding/bytes.js'
 import { errorText } from '../../common/error-text.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
@@ -24,10 +26,6 @@ interface CompactOptions extends KeyOptions {
   readonly wait: boolean
 }
 
-interface Range {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
 interface Sizes {
   readonly bytesBefore: number
   readonly bytesAfter: number | null
@@ -59,7 +57,7 @@ export function addCompact(ctl: Command): void {
     .action(run)
 }
 
-async function rangeOf(given: CompactOptions, pd: PdClient): Promise<Range> {
+async function rangeOf(given: CompactOptions, pd: PdClient): Promise<KeyRange> {
   const [prefix, start = prefix, givenEnd] = [given.prefix, given.start, given.end].map(text =>
     text === undefined ? undefined : keyArgument(text, given.hex === true),
   )
@@ -67,8 +65,7 @@ async function rangeOf(given: CompactOptions, pd: PdClient): Promise<Range> {
   const end = prefix?.some(byte => byte !== 0xff) ? prefixEnd(prefix) : givenEnd
   const [engineKey, space] = [await engineKeysOf(given, pd), await engineSpaceOf(given, pd)]
   const range = { start: start?.length ? engineKey(start) : space.start, end: end?.length ? engineKey(end) : space.end }
-  if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0)
-    throw usageError('the range is empty: --end must be above --start')
+  if (!isBeforeEnd(range.start, range.end)) throw usageError('the range is empty: --end must be above --start')
   return range
 }
 
@@ -110,7 +107,7 @@ const sizesText = ({ bytesBefore, bytesAfter }: Sizes): string =>
     ? 'queued'
     : `compacted; its files had ${bytesText(bytesBefore)} and now have ${bytesText(bytesAfter)}`
 
-async function compact(channel: RpcChannel, range: Range, shouldWait: boolean): Promise<Sizes> {
+async function compact(channel: RpcChannel, range: KeyRange, shouldWait: boolean): Promise<Sizes> {
   const send = async (isPoll: boolean): Promise<Responses['CompactRange']> => {
     const response = await channel.call('CompactRange', { ...range, isPoll }, { timeoutMs: requestMsMax })
     if (!response.answered)

@@ -2,9 +2,10 @@ import type { Command } from 'commander'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { lockOf } from '../../client/txn/errors.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { Connection } from '../../client/connect/connection.js'
 import type { RegionRoute } from '../../wire/messages.js'
@@ -140,7 +141,7 @@ async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wa
 }
 
 /** Scans the locks of a range, one region at a time. */
-async function locksOf(connection: Connection, { limit }: RecordOptions, range: EngineRange): Promise<LockInfo[]> {
+async function locksOf(connection: Connection, { limit }: RecordOptions, range: KeyRange): Promise<LockInfo[]> {
   const { end } = range
   const maxTs = await connection.pd.tso(1)
   const locks: LockInfo[] = []

@@ -1,9 +1,9 @@
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { isAddress, withoutScheme } from '../../runtime/network/advertise.js'
 import { checkOptions, checkSignal } from '../arguments.js'
 import type { ReadFrom } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { clientFields, KarstClient } from '../client.js'
-import type { EngineRange } from '../destroy-range.js'
 import { AbortedError, InvalidArgumentError, PdUnreachableError } from '../errors.js'
 import type { OpenTunnel } from '../routing/detour.js'
 import { findKeyspace } from '../keyspace-names.js'
@@ -62,7 +62,7 @@ export interface Connection {
   /** Returns the channel to an address. There is one per address, and it is closed with the connection. */
   channel(address: string): RpcChannel
   /** Like `client.destroyRange`, but accepts any bounds. */
-  destroyUnchecked(range: EngineRange, timeoutMs: number): Promise<void>
+  destroyUnchecked(range: KeyRange, timeoutMs: number): Promise<void>
   /** Closes the connection. Idempotent. */
   close(): void
 }

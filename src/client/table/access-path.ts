@@ -2,7 +2,7 @@
 import { limits } from '../../common/flow/limits.js'
 import { InvalidArgumentError } from '../errors.js'
 import { prefixEnd } from './keys.js'
-import type { KeyOrder, KeyRange, Layout } from './keys.js'
+import type { KeyOrder, TextRange, Layout } from './keys.js'
 import type { Column } from './schema.js'
 import type { Statement } from './statement.js'
 import { columnsIn } from './term.js'
@@ -13,7 +13,7 @@ import type { Cell } from './values.js'
 export interface AccessPath {
   readonly order: KeyOrder
   /** The key ranges, sorted and disjoint. */
-  readonly ranges: readonly KeyRange[]
+  readonly ranges: readonly TextRange[]
   readonly isFullScan: boolean
   readonly looksUpRows: boolean
   /** Set if a scan in this direction delivers the statement's order. */
@@ -52,7 +52,7 @@ function constraintOn(column: Column, conditions: readonly Term[]): Constraint {
 /** Whether a value is short enough to be part of a key. */
 const isShort = (cell: Cell): boolean => typeof cell !== 'string' || cell.length <= limits.keyBytesMax
 
-function rangeOf(order: KeyOrder, prefix: string, column: Column | undefined, bounds: Constraint['bounds']): KeyRange {
+function rangeOf(order: KeyOrder, prefix: string, column: Column | undefined, bounds: Constraint['bounds']): TextRange {
   let [start, end] = [prefix, prefixEnd(prefix)]
   for (const { operator, cell } of bounds) {
     const key = prefix + order.part(column!, cell)

@@ -95,7 +95,7 @@ export function prefixEnd(prefix: string): string {
 }
 
 /** A half-open key range: [start, end). */
-export interface KeyRange {
+export interface TextRange {
   readonly start: string
   readonly end: string
 }

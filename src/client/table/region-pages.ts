@@ -1,8 +1,8 @@
 /** Runs a plan over key ranges, one request at a time. Each response covers a part of the ranges, and only that part is then dropped. */
 import { compareBytes } from '../../common/encoding/bytes.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { Region } from '../../common/cluster/region.js'
 import { PackedRows } from '../../common/encoding/rows.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { decodeResult, encodePlan } from '../../wire/query-codec.js'
 import { resultBytesMax } from '../../wire/query-messages.js'
 import type { QueryPlan, QueryResult, ResultChunk } from '../../wire/query-messages.js'
@@ -30,11 +30,11 @@ const noRows = PackedRows.of([])
 /** Sorted, disjoint ranges, which are used up from one end. */
 export class RangeQueue {
   /** The ranges to read, in scan order. */
-  readonly #ranges: EngineRange[]
+  readonly #ranges: KeyRange[]
   #next = 0
 
   constructor(
-    ranges: readonly EngineRange[],
+    ranges: readonly KeyRange[],
     readonly descending: boolean,
   ) {
     this.#ranges = descending ? [...ranges].reverse() : [...ranges]
@@ -50,8 +50,8 @@ export class RangeQueue {
   }
 
   /** The next ranges, cut to the region that holds `place`, and as many as fit into a request. They are in key order. */
-  within({ startKey, endKey }: Region): EngineRange[] {
-    const part: EngineRange[] = []
+  within({ startKey, endKey }: Region): KeyRange[] {
+    const part: KeyRange[] = []
     for (
       let at = this.#next, bytes = 0;
       at < this.#ranges.length && part.length < requestRangesMax && bytes < requestBoundBytesMax;
@@ -68,7 +68,7 @@ export class RangeQueue {
   }
 
   /** Removes the ranges that have been read: all of `part` (a result of `within`), or only what precedes `resume` in scan order. */
-  drop(part: readonly EngineRange[], resume?: Uint8Array): void {
+  drop(part: readonly KeyRange[], resume?: Uint8Array): void {
     const position = resume ?? (this.descending ? part[0]!.start : part.at(-1)!.end)
     for (; !this.isEmpty; this.#next++) {
       const { start, end } = this.#ranges[this.#next]!
@@ -84,9 +84,9 @@ export class RangeQueue {
 /** Splits the ranges by the regions that hold them now, in scan order. It looks up a region only when asked for the next part. */
 export async function* regionParts(
   run: Run,
-  ranges: readonly EngineRange[],
+  ranges: readonly KeyRange[],
   descending: boolean,
-): AsyncGenerator<EngineRange[], void> {
+): AsyncGenerator<KeyRange[], void> {
   const { calls } = run.reads
   for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty; ) {
     const part = queue.within((await calls.router.locate(queue.place, run.reads.reading(run.deadline()))).region)
@@ -102,12 +102,12 @@ export async function* regionParts(
 export async function* pagesOf(
   run: Run,
   given: QueryPlan,
-  ranges: readonly EngineRange[],
+  ranges: readonly KeyRange[],
   growsTo = 0,
 ): AsyncGenerator<readonly ResultChunk[], void> {
   let plan = given
   for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty; ) {
-    let part: EngineRange[] = []
+    let part: KeyRange[] = []
     const { result, resume } = await request(run, plan, queue.place, region => (part = queue.within(region)), noRows)
     const { chunks, tooLargeAt, splitKeys } = result
     if (splitKeys !== undefined) {
@@ -128,7 +128,7 @@ export async function* pagesOf(
 function pagesOfParts(
   run: Run,
   { partsMax = 1, ...plan }: QueryPlan,
-  [range, ...others]: readonly EngineRange[],
+  [range, ...others]: readonly KeyRange[],
   splitKeys: readonly Uint8Array[],
 ): AsyncGenerator<readonly ResultChunk[], void> {
   const parts = [range!.start, ...splitKeys].map((start, at) => ({ start, end: splitKeys[at] ?? range!.end }))
@@ -140,7 +140,7 @@ function pagesOfParts(
   ) {
     throw new RefusedError('its split keys do not divide the range of the request')
   }
-  const open = (part: EngineRange) => pagesOf(run, { ...plan, isPart: true }, [part])
+  const open = (part: KeyRange) => pagesOf(run, { ...plan, isPart: true }, [part])
   return fanOut(parts.values(), open, { concurrency: parts.length, keepsOrder: false, startsSmall: false })
 }
 
@@ -164,7 +164,7 @@ async function request(
   run: Run,
   plan: QueryPlan,
   place: Place,
-  rangesIn: (region: Region) => readonly EngineRange[],
+  rangesIn: (region: Region) => readonly KeyRange[],
   rows: PackedRows,
 ): Promise<{ readonly result: QueryResult; readonly resume: Uint8Array | undefined }> {
   const { reads, keyspace, skipsCache } = run

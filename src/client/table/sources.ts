@@ -1,8 +1,8 @@
 /** Where the partial results of a query come from: key ranges, rows found through an index, and a transaction's own rows. */
 import { compareBytes } from '../../common/encoding/bytes.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import type { Row } from '../../common/encoding/rows.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf, wireKey } from '../../rawkv/codec.js'
 import type { QueryPlan, ResultChunk } from '../../wire/query-messages.js'
 import { nextKey } from '../arguments.js'
@@ -11,7 +11,7 @@ import { inTxnMode } from '../txn/keys.js'
 import type { OwnWrite } from '../txn/own-writes.js'
 import type { AccessPath } from './access-path.js'
 import { fanOut } from './fan-out.js'
-import type { KeyRange } from './keys.js'
+import type { TextRange } from './keys.js'
 import { pagesOf, regionParts, resultOfRows } from './region-pages.js'
 import type { Run } from './region-pages.js'
 import { isWhole, readChunk } from './result-chunks.js'
@@ -40,8 +40,8 @@ export function checkedChunk(chunk: ResultChunk, types: readonly ColumnType[]): 
 }
 
 /** Cuts the ranges of single keys out of the ranges. Both are sorted. */
-function without(ranges: readonly EngineRange[], keys: readonly EngineRange[]): readonly EngineRange[] {
-  const kept: EngineRange[] = []
+function without(ranges: readonly KeyRange[], keys: readonly KeyRange[]): readonly KeyRange[] {
+  const kept: KeyRange[] = []
   let at = 0
   for (const { start: first, end } of ranges) {
     let start = first
@@ -56,7 +56,7 @@ function without(ranges: readonly EngineRange[], keys: readonly EngineRange[]): 
 }
 
 export class Sources {
-  readonly #ownKeys: readonly EngineRange[]
+  readonly #ownKeys: readonly KeyRange[]
 
   /** @param own  the transaction's versions of the table's rows, in key order */
   constructor(
@@ -94,14 +94,14 @@ export class Sources {
     return isSmall && this.path.direction === undefined ? { ...plan, partsMax: this.run.concurrency } : plan
   }
 
-  #engineRange({ start, end }: KeyRange): EngineRange {
+  #engineRange({ start, end }: TextRange): KeyRange {
     return {
       start: engineKeyOf(wireKeyOf(this.run.keyspace, start)),
       end: engineKeyOf(wireKeyOf(this.run.keyspace, end)),
     }
   }
 
-  #scanned(plan: QueryPlan, ranges: readonly EngineRange[], startsSmall: boolean): Pages {
+  #scanned(plan: QueryPlan, ranges: readonly KeyRange[], startsSmall: boolean): Pages {
     const { run, path } = this
     return fanOut(regionParts(run, ranges, plan.descending), part => pagesOf(run, plan, part), {
       concurrency: run.concurrency,
@@ -111,7 +111,7 @@ export class Sources {
   }
 
   /** Reads the index one page ahead, and the rows of that page from their regions concurrently. */
-  async *#lookedUp(plan: QueryPlan, ranges: readonly EngineRange[], stopsEarly: boolean): Pages {
+  async *#lookedUp(plan: QueryPlan, ranges: readonly KeyRange[], stopsEarly: boolean): Pages {
     const { run, statement, path } = this
     const { primaryKey, rows } = statement.layout
     const scanRowsMax = stopsEarly ? Math.min(lookUpRowsMax, Math.max(lookUpRowsMin, statement.limit)) : lookUpRowsMax

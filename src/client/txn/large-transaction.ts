@@ -2,6 +2,7 @@ import { compareBytes, emptyBytes, equalBytes } from '../../common/encoding/byte
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import type { Row } from '../../common/encoding/rows.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Responses } from '../../wire/messages.js'
@@ -291,7 +292,7 @@ export class LargeTransaction {
     const startTs = await this.#start(deadline)
     this.#checkFlushing()
     for (const { key } of entries) {
-      if (this.#first.length === 0 || compareBytes(key, this.#first) < 0) this.#first = key
+      if (isBeforeEnd(key, this.#first)) this.#first = key
       if (compareBytes(key, this.#last) > 0) this.#last = key
     }
     this.#generation++

@@ -1,6 +1,8 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
@@ -14,12 +16,6 @@ import { TxnCalls } from './calls.js'
 import type { Deadline } from './calls.js'
 import { lockOf, txnErrorOf } from './errors.js'
 import { LockResolver } from './lock-resolver.js'
-
-/** [start, end) of engine keys. An empty end means unbounded. */
-interface Stretch {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
 
 const surveyMsMax = 10_000
 const locksPerPage = 256
@@ -84,7 +80,7 @@ export class LockCleaner {
   }
 
   /** The ranges that stores report as free of old locks. The regions of a store that does not respond are scanned instead. */
-  async #survey(maxTs: Ts): Promise<Stretch[]> {
+  async #survey(maxTs: Ts): Promise<KeyRange[]> {
     const stores = (await this.#parts.pd.getStores()).filter(store => store.state !== 'tombstone')
     const responses = await Promise.all(
       stores.map(async ({ storeId }) => {
@@ -141,10 +137,10 @@ export class LockCleaner {
  * region and this runs on PD's event loop.
  * @param stretches  sorted by descending start; they may overlap
  */
-export function takeStretchAt(stretches: Stretch[], key: Uint8Array): Stretch | undefined {
+export function takeStretchAt(stretches: KeyRange[], key: Uint8Array): KeyRange | undefined {
   for (let next = stretches.at(-1); next !== undefined && compareBytes(next.start, key) <= 0; next = stretches.at(-1)) {
     stretches.pop()
-    if (next.end.length === 0 || compareBytes(key, next.end) < 0) return next
+    if (isBeforeEnd(key, next.end)) return next
   }
   return undefined
 }

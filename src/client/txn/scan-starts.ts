@@ -1,16 +1,11 @@
 import { compareBytes, concatBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import { nextKey } from '../arguments.js'
 import type { OwnScan } from './own-writes.js'
 
 const gapsMax = 16
-
-/** Wire keys [start, end) in which the transaction sees no row. */
-interface Gap {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
 
 const nameOf = ({ start, end, isReverse }: OwnScan): string => (isReverse ? `<${textKey(end)}` : `>${textKey(start)}`)
 
@@ -19,7 +14,8 @@ const nameOf = ({ start, end, isReverse }: OwnScan): string => (isReverse ? `<${
  * otherwise read all the rows that it has deleted again in each iteration. Valid only while all reads use one snapshot.
  */
 export class ScanStarts {
-  readonly #gaps = new Map<string, Gap>()
+  /** Ranges of wire keys in which the transaction sees no row. */
+  readonly #gaps = new Map<string, KeyRange>()
   #rowsAdded = 0
 
   /** The transaction now sees a row at this wire key. */

@@ -1,6 +1,7 @@
 import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import { physicalOf, ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { checkOptions, checkSignal } from '../arguments.js'
@@ -95,12 +96,12 @@ export class WatchFeeds {
     return this.#isClosed
   }
 
-  open(range: Range, cursor: Cursor, withOldValues: boolean): WatchFeed {
+  open(range: KeyRange, cursor: Cursor, withOldValues: boolean): WatchFeed {
     return new WatchFeed(this.context.calls, this.#blockers, range, cursor, withOldValues)
   }
 
   /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
-  join(range: Range, from: Ts, withOldValues: boolean): Listener | undefined {
+  join(range: KeyRange, from: Ts, withOldValues: boolean): Listener | undefined {
     const name = `${withOldValues} ${range.start.length} ${textKey(range.start)}${textKey(range.end)}`
     let shared = this.#shared.get(name)
     if (shared === undefined) {
@@ -125,11 +126,6 @@ export class WatchFeeds {
 /** Rejects if a watch cannot start at this timestamp. */
 type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>
 
-interface Range {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
-
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
@@ -138,7 +134,7 @@ interface Range {
  */
 export class Watch<C = Change> implements AsyncIterable<C> {
   readonly #feeds: WatchFeeds
-  readonly #range: Range
+  readonly #range: KeyRange
   readonly #withState: boolean
   readonly #withOldValues: boolean
   readonly #signal: AbortSignal | undefined

@@ -1,6 +1,8 @@
 import { compareBytes, equalBytes } from '../encoding/bytes.js'
 import type { PeerId, RegionId, StoreId } from '../ids.js'
 import { isMajority } from '../quorum.js'
+import type { KeyRange } from '../keys/key-range.js'
+import { earlierEnd, isBeforeEnd } from '../keys/key-range.js'
 
 /** The role of a replica. `incomingVoter` and `demotingVoter` exist only in a joint configuration. */
 export type PeerRole = 'voter' | 'learner' | 'incomingVoter' | 'demotingVoter'
@@ -42,8 +44,10 @@ export interface Region {
   readonly peers: readonly PeerRef[]
 }
 
+export const rangeOfRegion = ({ startKey, endKey }: Region): KeyRange => ({ start: startKey, end: endKey })
+
 export function regionContains(region: Region, key: Uint8Array): boolean {
-  return compareBytes(key, region.startKey) >= 0 && (region.endKey.length === 0 || compareBytes(key, region.endKey) < 0)
+  return compareBytes(key, region.startKey) >= 0 && isBeforeEnd(key, region.endKey)
 }
 
 /** Is [start, end) inside the region? Empty `end` means no bound. */
@@ -55,17 +59,14 @@ export function regionCovers(region: Region, start: Uint8Array, end: Uint8Array)
 
 /** Clips the end of a range to the region. An empty end is unbounded. */
 export function endWithin(end: Uint8Array, { endKey }: Region): Uint8Array {
-  if (end.length === 0) return endKey
-  return endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end
+  return earlierEnd(end, endKey)
 }
 
 export function regionsOverlap(
   left: Pick<Region, 'startKey' | 'endKey'>,
   right: Pick<Region, 'startKey' | 'endKey'>,
 ): boolean {
-  const leftBeforeEnd = right.endKey.length === 0 || compareBytes(left.startKey, right.endKey) < 0
-  const rightBeforeEnd = left.endKey.length === 0 || compareBytes(right.startKey, left.endKey) < 0
-  return leftBeforeEnd && rightBeforeEnd
+  return isBeforeEnd(left.startKey, right.endKey) && isBeforeEnd(right.startKey, left.endKey)
 }
 
 export function sameEpoch(left: Epoch, right: Epoch): boolean {

@@ -1,6 +1,7 @@
 import { compareBytes, emptyBytes, startsWith } from '../encoding/bytes.js'
 import type { LockInfo } from './key-error.js'
 import { ceilDecoded, decodeBytes, encodeBehind, encodeBytes } from '../encoding/memcomparable.js'
+import type { KeyRange } from './key-range.js'
 import { sharedSpace } from './row-kinds.js'
 
 /**
@@ -17,12 +18,6 @@ export interface KeyLayout {
   readonly kind: 'unprefixed' | 'keyspace' | 'v1'
   readonly prefix: Uint8Array
   readonly isEncoded: boolean
-}
-
-/** [start, end) in engine keys. Neither bound is empty. The range holds nothing if `start` is not below `end`. */
-export interface EngineRange {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
 }
 
 const txnMode = 0x78
@@ -46,7 +41,7 @@ export class KeyCodec {
   }
 
   /** All keys of the layout. */
-  readonly space: EngineRange
+  readonly space: KeyRange
 
   constructor(readonly layout: KeyLayout) {
     const [start, end] = layout.kind === 'unprefixed' ? unprefixedSpace : [layout.prefix, prefixEnd(layout.prefix)]
@@ -77,8 +72,11 @@ export class KeyCodec {
     return kind === 'unprefixed' ? storedKey[0] === 0x6d || storedKey[0] === 0x74 : startsWith(storedKey, prefix)
   }
 
-  /** A client's range, in which an empty bound is open. The result never leaves `space`, so a scan cannot reach other data. */
-  engineRange(clientStart: Uint8Array, clientEnd: Uint8Array): EngineRange {
+  /**
+   * A client's range, in which an empty bound is open. The result never leaves `space`, so a scan cannot reach other data. Neither of
+   * its bounds is empty, and it holds nothing if `start` is not below `end`.
+   */
+  engineRange(clientStart: Uint8Array, clientEnd: Uint8Array): KeyRange {
     return {
       start: clientStart.length === 0 ? this.space.start : this.#clamped(this.toEngine(clientStart)),
       end: clientEnd.length === 0 ? this.space.end : this.#clamped(this.toEngine(clientEnd)),

@@ -1,22 +1,12 @@
 import { compareBytes, emptyBytes } from '../encoding/bytes.js'
-import type { PackedKeys } from '../encoding/packed-keys.js'
 
-/** A range of engine keys, [start, end). An empty `end` is unbounded. With `single`, it is only the key `start`. */
+/** The keys in [start, end), in byte order. An empty `end` is unbounded. They are engine keys unless stated otherwise. */
 export interface KeyRange {
   readonly start: Uint8Array
   readonly end: Uint8Array
-  readonly single: boolean
-  /** For the range of a list of keys: the largest, for error messages. `end` is just after it and is not a valid key. */
-  readonly last?: Uint8Array
-  /** For the range of a list of keys: returns those keys, which load statistics sample. They may be borrowed. */
-  readonly keys?: () => readonly Uint8Array[]
-  /** The range is the whole region, whatever its bounds are. */
-  readonly isWhole?: true
 }
 
-export const wholeRegion: KeyRange = { start: emptyBytes, end: emptyBytes, single: false, isWhole: true }
-
-export const singleKey = (start: Uint8Array): KeyRange => ({ start, end: emptyBytes, single: true })
+export const allKeys: KeyRange = { start: emptyBytes, end: emptyBytes }
 
 /** The smallest byte string after this key. It is not a valid encoded key, so use it only as a bound. */
 export function afterKey(key: Uint8Array): Uint8Array {
@@ -25,25 +15,22 @@ export function afterKey(key: Uint8Array): Uint8Array {
   return next
 }
 
-export const rangeBetween = (
-  smallest: Uint8Array,
-  largest: Uint8Array,
-  keys: () => readonly Uint8Array[],
-): KeyRange => ({ start: smallest, end: afterKey(largest), single: false, last: largest, keys })
+/** Whether the key lies before the end of a range. */
+export const isBeforeEnd = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
 
-/** The range from the smallest key to just after the largest. */
-export function rangeOfKeys(keys: readonly Uint8Array[]): KeyRange {
-  let smallest = keys[0] ?? emptyBytes
-  let largest = smallest
-  for (const key of keys) {
-    if (compareBytes(key, smallest) < 0) smallest = key
-    else if (compareBytes(key, largest) > 0) largest = key
-  }
-  return smallest === largest ? singleKey(smallest) : rangeBetween(smallest, largest, () => keys)
-}
+export const earlierEnd = (left: Uint8Array, right: Uint8Array): Uint8Array =>
+  right.length > 0 && isBeforeEnd(right, left) ? right : left
 
-/** Like rangeOfKeys, for packed keys. */
-export function rangeOfPackedKeys(keys: PackedKeys): KeyRange {
-  const { smallest, largest } = keys.ends()
-  return smallest === largest ? singleKey(smallest) : rangeBetween(smallest, largest, () => keys.unpack())
+export const containsKey = ({ start, end }: KeyRange, key: Uint8Array): boolean =>
+  compareBytes(start, key) <= 0 && isBeforeEnd(key, end)
+
+/** Whether each range starts before the other ends. For ranges that hold keys, that means that they share one. */
+export const overlaps = (left: KeyRange, right: KeyRange): boolean =>
+  isBeforeEnd(left.start, right.end) && isBeforeEnd(right.start, left.end)
+
+/** @returns undefined if the ranges share no key */
+export function intersection(left: KeyRange, right: KeyRange): KeyRange | undefined {
+  const start = compareBytes(left.start, right.start) > 0 ? left.start : right.start
+  const end = earlierEnd(left.end, right.end)
+  return isBeforeEnd(start, end) ? { start, end } : undefined
 }

@@ -1,6 +1,6 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { Coprocessor } from '../api.js'
@@ -25,7 +25,7 @@ export function queryHandler(service: Coprocessor): RpcHandler<'Query'> {
     }
     const ranges = Array.from(
       { length: bounds.length / 2 },
-      (_, at): EngineRange => ({ start: bounds[2 * at]!, end: bounds[2 * at + 1]! }),
+      (_, at): KeyRange => ({ start: bounds[2 * at]!, end: bounds[2 * at + 1]! }),
     )
     const givenRows = rows.length > 0 ? rows : undefined
     let cancel = (): void => undefined

@@ -1,7 +1,7 @@
 /** Divides a key range into parts of similar size, so that several workers can scan it. It reads no rows. */
 import { compareBytes, fromHex, toHex } from '../../common/encoding/bytes.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { usualScanLimits } from './scan-knobs.js'
 
 /** Keys are told apart by this many bytes after the common prefix of the range's bounds. */
@@ -15,9 +15,9 @@ const tolerance = 1 / 16
  * @returns ascending engine keys strictly inside the range; none if it is too small to divide
  */
 export function splitKeysOf(
-  range: EngineRange,
+  range: KeyRange,
   partsMax: number,
-  bytesOf: (range: EngineRange) => number,
+  bytesOf: (range: KeyRange) => number,
   partBytesMin = usualScanLimits.partBytesMin,
 ): Uint8Array[] {
   const total = bytesOf(range)

@@ -1,20 +1,21 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
-import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
 import type { Region } from '../../common/cluster/region.js'
 import { readU32, writeU32 } from '../../common/encoding/u32.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { recordBytes } from '../../mvcc/record-bytes.js'
 
-const isEmpty = ({ start, end }: EngineRange): boolean => compareBytes(start, end) >= 0
+const isEmpty = ({ start, end }: KeyRange): boolean => compareBytes(start, end) >= 0
 
 /** Drops empty ranges, sorts the others, and merges those that overlap. `wasOrdered`: no sorting or merging was needed. */
-export function normalizeRanges(given: readonly EngineRange[]): {
-  readonly ranges: readonly EngineRange[]
+export function normalizeRanges(given: readonly KeyRange[]): {
+  readonly ranges: readonly KeyRange[]
   readonly wasOrdered: boolean
 } {
   const ranges = given.filter(range => !isEmpty(range))
   if (ranges.every(({ start }, at) => at === 0 || compareBytes(ranges[at - 1]!.end, start) <= 0))
     return { ranges, wasOrdered: true }
-  const merged: EngineRange[] = []
+  const merged: KeyRange[] = []
   for (const range of ranges.sort((left, right) => compareBytes(left.start, right.start))) {
     const last = merged.at(-1)
     if (last === undefined || compareBytes(last.end, range.start) <= 0) merged.push(range)
@@ -24,7 +25,7 @@ export function normalizeRanges(given: readonly EngineRange[]): {
 }
 
 /** Whether the region holds every key of the normalized ranges. */
-export function areInRegion(ranges: readonly EngineRange[], { startKey, endKey }: Region, codec: KeyCodec): boolean {
+export function areInRegion(ranges: readonly KeyRange[], { startKey, endKey }: Region, codec: KeyCodec): boolean {
   if (ranges.length === 0) return true
   if (compareBytes(ranges[0]!.start, startKey) < 0) return false
   const { end } = ranges.at(-1)!
@@ -37,7 +38,7 @@ export function areInRegion(ranges: readonly EngineRange[], { startKey, endKey }
 }
 
 /** The range list of native/LAYOUT.md. A short one shares its buffer with other data. */
-export function packRanges(ranges: readonly EngineRange[]): Uint8Array {
+export function packRanges(ranges: readonly KeyRange[]): Uint8Array {
   let at = 4 * (2 * ranges.length + 2)
   const packed = recordBytes(ranges.reduce((bytes, { start, end }) => bytes + start.length + end.length, at))
   writeU32(packed, 0, ranges.length)
@@ -58,7 +59,7 @@ export function packRanges(ranges: readonly EngineRange[]): Uint8Array {
 
 export const rangeCountOf = (packed: Uint8Array): number => readU32(packed, 0)
 
-export function rangeAt(packed: Uint8Array, index: number): EngineRange {
+export function rangeAt(packed: Uint8Array, index: number): KeyRange {
   const bound = (at: number): Uint8Array =>
     packed.subarray(readU32(packed, 4 * (at + 1)), readU32(packed, 4 * (at + 2)))
   return { start: bound(2 * index), end: bound(2 * index + 1) }

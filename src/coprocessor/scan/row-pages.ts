@@ -1,7 +1,7 @@
 /** Only the store's own thread can read the in-memory engine. It reads the visible rows a page at a time, and a worker decodes them. */
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { PackedRows } from '../../common/encoding/rows.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { ReadAt, ReadRow } from '../../mvcc/read.js'
 import { scanKeys } from '../../mvcc/reader.js'
 import type { RecordSource } from '../../mvcc/source.js'
@@ -42,7 +42,7 @@ export const givenPage = ({ bytes, length }: PackedRows): RowPage => ({
 export function readPage(
   source: RecordSource,
   at: ReadAt,
-  ranges: readonly EngineRange[],
+  ranges: readonly KeyRange[],
   request: PageRequest,
   limits: ScanLimits = usualScanLimits,
 ): RowPage {

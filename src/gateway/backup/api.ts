@@ -1,7 +1,7 @@
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { Result } from '../../common/result.js'
 import type { BuiltFile, BuiltSet, FileFormat } from '../../engine/sst-export.js'
 import type { PeerInfo, RequestContext } from '../../wire/messages.js'
@@ -9,7 +9,7 @@ import type { PeerInfo, RequestContext } from '../../wire/messages.js'
 export interface ExportRequest {
   readonly context: RequestContext
   /** The range to export. It must start in the region, and is clipped to it. An empty end is the region's. */
-  readonly range: EngineRange
+  readonly range: KeyRange
   readonly format: FileFormat
   /** The timestamp to read at. Raw exports ignore `ts`, `sinceTs` and `resolvedLocks`. */
   readonly ts: Ts

@@ -1,9 +1,9 @@
 /** The keys of a BR request in each key view, and the layout of its files. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { ceilDecoded } from '../../common/encoding/memcomparable.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { FileLayout } from '../../engine/sst-export.js'
 import { engineKeyOf, rawMode, wireKey } from '../../rawkv/codec.js'
 import type { BackupRequest } from '../../kvproto/generated/backup.js'
@@ -20,7 +20,7 @@ export interface ClientRange {
 export interface BackupKeys {
   readonly layout: FileLayout
   /** Converts a range of client keys to engine keys. An empty end means unbounded. @throws Refused */
-  engineRange(range: ClientRange): EngineRange
+  engineRange(range: ClientRange): KeyRange
   /** The smallest client key that is not below a position inside a requested range. */
   clientBound(position: Uint8Array): Uint8Array
   /** The range that a file reports. It differs if the keys were converted to API V2. */
@@ -30,7 +30,7 @@ export interface BackupKeys {
 
 const same = <T>(value: T): T => value
 const asStored = {
-  engineRange: ({ startKey, endKey }: ClientRange): EngineRange => ({
+  engineRange: ({ startKey, endKey }: ClientRange): KeyRange => ({
     start: engineKeyOf(startKey),
     end: engineKeyOf(endKey),
   }),

@@ -4,9 +4,10 @@ import { compareBytes, emptyBytes, equalBytes, toHex } from '../../common/encodi
 import type { Env } from '../../common/env.js'
 import { isRegionError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { endWithin } from '../../common/cluster/region.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
@@ -47,9 +48,9 @@ type Stream = ResponseStream<pb.BackupResponse>
 /** The part of a requested range that lies in one region. */
 interface Piece {
   readonly peer: PeerInfo
-  readonly range: EngineRange
+  readonly range: KeyRange
   readonly requested: ClientRange
-  readonly requestedRange: EngineRange
+  readonly requestedRange: KeyRange
   /** The piece lies in a hidden key view, and is reported as empty. */
   readonly isHidden: boolean
 }
@@ -133,8 +134,6 @@ function formatOf(request: pb.BackupRequest, { layout }: BackupKeys): FileFormat
   }
 }
 
-const isBefore = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
-
 class BackupCall {
   readonly #keys: BackupKeys
   readonly #format: FileFormat
@@ -192,8 +191,8 @@ class BackupCall {
         const start =
           compareBytes(peer.region.startKey, requestedRange.start) > 0 ? peer.region.startKey : requestedRange.start
         const end = endWithin(requestedRange.end, peer.region)
-        if (!isBefore(start, end)) break
-        const starts = [start, ...hidden.filter(cut => compareBytes(start, cut) < 0 && isBefore(cut, end))]
+        if (!isBeforeEnd(start, end)) break
+        const starts = [start, ...hidden.filter(cut => compareBytes(start, cut) < 0 && isBeforeEnd(cut, end))]
         for (const [index, from] of starts.entries()) {
           const isHidden = hidden.filter(cut => compareBytes(cut, from) <= 0).length === 1
           yield { peer, range: { start: from, end: starts[index + 1] ?? end }, requested, requestedRange, isHidden }
@@ -220,7 +219,7 @@ class BackupCall {
       signal: this.stream.call.signal,
     }
     for (let from: Uint8Array | undefined = start; from !== undefined && !this.#isOver; ) {
-      const range: EngineRange = { start: from, end }
+      const range: KeyRange = { start: from, end }
       const outcome = await this.exports.exportFiles({ ...common, range }, set => this.#save(piece, range, set))
       if (!outcome.ok) return await this.#retryOrThrow(outcome.error)
       if ('errors' in outcome.value) return await this.#sendLocks(outcome.value.errors)
@@ -232,14 +231,14 @@ class BackupCall {
   }
 
   /** Converts an engine range to the client's keys. @returns undefined if no client key lies in the range */
-  #clientRange({ requested, requestedRange }: Piece, { start, end }: EngineRange): ClientRange | undefined {
+  #clientRange({ requested, requestedRange }: Piece, { start, end }: KeyRange): ClientRange | undefined {
     const startKey = equalBytes(start, requestedRange.start) ? requested.startKey : this.#keys.clientBound(start)
     const isLast = equalBytes(end, requestedRange.end)
     const endKey = isLast ? requested.endKey : this.#keys.clientBound(end)
     return (isLast && endKey.length === 0) || compareBytes(startKey, endKey) < 0 ? { startKey, endKey } : undefined
   }
 
-  async #save(piece: Piece, { start, end }: EngineRange, { files, resume }: ExportedSet): Promise<Saved> {
+  async #save(piece: Piece, { start, end }: KeyRange, { files, resume }: ExportedSet): Promise<Saved> {
     const { env, storeId } = this.options
     const { isRawKv, startVersion, endVersion } = this.request
     const covered = this.#clientRange(piece, { start, end: resume ?? end })
@@ -318,7 +317,7 @@ function firstEndingAfter(peers: readonly PeerInfo[], key: Uint8Array): number {
   let [low, high] = [0, peers.length]
   while (low < high) {
     const middle = (low + high) >> 1
-    if (isBefore(key, peers[middle]!.region.endKey)) high = middle
+    if (isBeforeEnd(key, peers[middle]!.region.endKey)) high = middle
     else low = middle + 1
   }
   return low

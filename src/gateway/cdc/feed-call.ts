@@ -5,7 +5,7 @@ import type { Env } from '../../common/env.js'
 import { overQuota } from '../../common/flow/quota.js'
 import type { Share } from '../../common/flow/quota.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type {
   ChangeConsumer,
   ChangeSession,
@@ -173,7 +173,7 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
   }
 
   /** @returns why a tenant may not follow the range, or else the range */
-  #admitted(range: EngineRange): EngineRange | string {
+  #admitted(range: KeyRange): KeyRange | string {
     const { identity } = this.#call
     const own = identity?.tenant?.range(range.start, range.end, 'txn') ?? range
     return typeof own === 'string' ? identity!.tenantDenial('EventFeed', own) : own

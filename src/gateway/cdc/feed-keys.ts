@@ -2,7 +2,7 @@
 import { emptyBytes, startsWith } from '../../common/encoding/bytes.js'
 import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { userKey } from '../../mvcc/keys.js'
 import { around } from '../keys/hidden-keys.js'
 import { boundOf } from '../keys/txn-keys.js'
@@ -10,7 +10,7 @@ import type { V1Keys } from '../keys/v1-keys.js'
 
 export interface FeedKeys {
   /** Converts a range of client keys, in which an empty bound is open. The result may hold no key. */
-  engineRange(start: Uint8Array, end: Uint8Array): EngineRange
+  engineRange(start: Uint8Array, end: Uint8Array): KeyRange
   /** @returns undefined for a key that this view must not show */
   clientKey(engineKey: Uint8Array): Uint8Array | undefined
 }

@@ -2,6 +2,7 @@
 import { compareBytes, concatBytes, emptyBytes, startsWith, toHex } from '../../common/encoding/bytes.js'
 import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Row } from '../../common/encoding/rows.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { replayedRow, ReplayKind } from '../../meta/files/replayed-rows.js'
 import { damaged } from '../../logbackup/format/codec.js'
 import { decodeCommitRecord, splitVersionKey } from '../../logbackup/format/entries.js'
@@ -69,7 +70,6 @@ export function selectedEntry(meta: KVMeta, rule: RewriteRule | undefined, { key
   const rewritten = concatBytes(newKeyPrefix, key.subarray(oldKeyPrefix.length))
   // All versions of a key are in one region, so the timestamp takes no part in the comparison.
   const encoded = splitVersionKey(rewritten).key
-  const isInside =
-    compareBytes(encoded, meta.startKey) >= 0 && (meta.endKey.length === 0 || compareBytes(encoded, meta.endKey) < 0)
+  const isInside = compareBytes(encoded, meta.startKey) >= 0 && isBeforeEnd(encoded, meta.endKey)
   return isInside ? { key: rewritten, value } : undefined
 }

@@ -1,6 +1,6 @@
 import { compareBytes, emptyBytes, startsWith } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { err } from '../../common/result.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
@@ -14,7 +14,7 @@ const refusal = err<ServerError>({
 })
 
 /** Ends a range of engine keys before the V1 view. One that starts inside it becomes empty. */
-function outside(hidden: V1Keys, { start, end }: EngineRange): EngineRange {
+function outside(hidden: V1Keys, { start, end }: KeyRange): KeyRange {
   const first = hidden.boundary(emptyBytes)
   if (compareBytes(start, hidden.endBoundary(emptyBytes)) >= 0) return { start, end }
   if (compareBytes(start, first) >= 0) return { start, end: start }
@@ -22,7 +22,7 @@ function outside(hidden: V1Keys, { start, end }: EngineRange): EngineRange {
 }
 
 /** The parts of a closed range that lie before and behind the V1 view. */
-export function around(hidden: V1Keys, range: EngineRange): readonly EngineRange[] {
+export function around(hidden: V1Keys, range: KeyRange): readonly KeyRange[] {
   const behind = hidden.endBoundary(emptyBytes)
   const parts =
     compareBytes(range.start, behind) >= 0 ? [range] : [outside(hidden, range), { start: behind, end: range.end }]

@@ -5,9 +5,8 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { CoprocessorData, CoprocessorRequest, CoprocessorResponse } from '../../coprocessor/api.js'
-import type { KeyRange } from '../../kvproto/generated/coprocessor.js'
 import {
   BatchCommandsResponse,
   BatchedResponse,
@@ -98,7 +97,7 @@ export class FastCoprocessorRequest implements ParsedContext, ScanContext {
     const context = this.context!
     if (codec === undefined) return undefined
     checkCoprocessorRequest(this.#startTs, this.ranges.length)
-    const ranges: EngineRange[] = []
+    const ranges: KeyRange[] = []
     for (const { start, end } of this.ranges) ranges.push(codec.engineRange(start, end))
     return {
       client: caller.call,

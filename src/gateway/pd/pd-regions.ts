@@ -2,6 +2,7 @@ import { ignore } from '../../common/assert.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../common/env.js'
 import type { RegionId } from '../../common/ids.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute, StoreMeta } from '../../wire/messages.js'
 import { addressOn, tikvVersion } from '../keys/key-view.js'
@@ -175,7 +176,7 @@ async function scanRegions(
     const page = await pd.scanRegions(start, endKey, Number.isFinite(regionsMax) ? regionsMax - routes.length : 0)
     routes.push(...page)
     const last = page.at(-1)?.region.endKey
-    if (last === undefined || last.length === 0 || (endKey.length > 0 && compareBytes(last, endKey) >= 0)) break
+    if (last === undefined || last.length === 0 || !isBeforeEnd(last, endKey)) break
     start = last
   }
   return routes
@@ -189,5 +190,5 @@ function hasHole({ startKey, endKey }: Range, routes: readonly RegionRoute[], is
     next = region.endKey
     if (next.length === 0) return false
   }
-  return !isCut && (endKey.length === 0 || compareBytes(next, endKey) < 0)
+  return !isCut && isBeforeEnd(next, endKey)
 }

@@ -2,6 +2,7 @@ import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { KarstClient } from '../../client/client.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type * as pdpb from '../../kvproto/generated/pdpb.js'
@@ -68,7 +69,7 @@ export async function splitRegions(place: SplitPlace, splitKeys: readonly Uint8A
 }
 
 const isInside = ({ startKey, endKey }: Region, key: Uint8Array): boolean =>
-  compareBytes(key, startKey) > 0 && (endKey.length === 0 || compareBytes(key, endKey) < 0)
+  compareBytes(key, startKey) > 0 && isBeforeEnd(key, endKey)
 
 /** @returns the resulting regions, an empty list if a retry may succeed, or the reason for a permanent failure */
 async function splitAt(

@@ -6,6 +6,8 @@ import { regionId, storeId } from '../../common/ids.js'
 import { parseJson } from '../../common/encoding/json.js'
 import { tikvVersion } from '../../gateway/keys/key-view.js'
 import type { Port } from '../../gateway/keys/key-view.js'
+import { textRangesOverlap } from '../../pd/core/key-text.js'
+import type { TextRange } from '../../pd/core/key-text.js'
 import type { RegionRecord } from '../../pd/core/regions/region-record.js'
 import type { RegionTree } from '../../pd/core/regions/region-tree.js'
 import type { SchedulingChange } from '../../pd/core/schedule/scheduling-state.js'
@@ -18,8 +20,7 @@ import type { NodeAction, SchedulingRequest } from '../../wire/schedule-messages
 import type { StatusRequest } from '../status-http.js'
 import { ApiError, apiErrorOf, invalid, notFound } from '../../common/http/api-error.js'
 import { Input, unescaped } from '../../common/http/input.js'
-import { allKeys, ClientKeys, overlaps } from './keys.js'
-import type { KeyRange } from './keys.js'
+import { allKeys, ClientKeys } from './keys.js'
 
 /** What the API needs of the member that serves it. */
 export interface ApiHost {
@@ -81,11 +82,11 @@ export class Call {
     return this.request.port ?? 'extra'
   }
   /** The keys whose regions, rules and labels this port shows. The other ports show all of them. */
-  get shown(): KeyRange {
+  get shown(): TextRange {
     return this.port === 'standard' ? this.keys.view : allKeys
   }
-  shows(range: KeyRange): boolean {
-    return overlaps(range, this.shown)
+  shows(range: TextRange): boolean {
+    return textRangesOverlap(range, this.shown)
   }
 
   /** The region of an operator may have been merged away since. */
@@ -166,7 +167,7 @@ export class Call {
   region(input = this.param('id'), within = this.shown): RegionRecord {
     const region = this.tree.byId(regionId(input.id()))
     if (region === undefined) throw notFound(noRegionText(input.id()))
-    if (!overlaps(region, within)) {
+    if (!textRangesOverlap(region, within)) {
       throw notFound(
         `region ${region.regionId} holds keys that this port does not serve: use PD's status port, or karst ctl`,
       )

@@ -3,19 +3,11 @@ import type { StoreId } from '../../common/ids.js'
 import type { V1Keys } from '../../gateway/keys/v1-keys.js'
 import { v1KeysOf, viewOf } from '../../gateway/keys/key-view.js'
 import type { Port } from '../../gateway/keys/key-view.js'
-import { keyBytes, keyText } from '../../pd/core/key-text.js'
+import { keyBytes, keyText, textRangesOverlap } from '../../pd/core/key-text.js'
+import type { TextRange } from '../../pd/core/key-text.js'
 import type { StoreMeta } from '../../wire/messages.js'
 
-/** Engine keys as text (pd/core/key-text.ts). Empty end: no bound. */
-export interface KeyRange {
-  readonly start: string
-  readonly end: string
-}
-
-export const allKeys: KeyRange = { start: '', end: '' }
-
-export const overlaps = (left: KeyRange, right: KeyRange): boolean =>
-  (left.end === '' || left.end > right.start) && (right.end === '' || right.end > left.start)
+export const allKeys: TextRange = { start: '', end: '' }
 
 export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toString('hex').toUpperCase()
 
@@ -23,7 +15,7 @@ export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toStr
 export class ClientKeys {
   readonly #v1Keys: V1Keys | undefined
   /** All keys of the view. */
-  readonly view: KeyRange
+  readonly view: TextRange
 
   constructor(stores: ReadonlyMap<StoreId, StoreMeta>, port: Port = 'extra') {
     this.#v1Keys = v1KeysOf(viewOf(port, [...stores.values()]))
@@ -34,20 +26,20 @@ export class ClientKeys {
     return this.#v1Keys !== undefined
   }
 
-  isVisible(range: KeyRange): boolean {
-    return overlaps(range, this.view)
+  isVisible(range: TextRange): boolean {
+    return textRangesOverlap(range, this.view)
   }
 
   engineKey(key: Uint8Array): Uint8Array {
     return this.#v1Keys?.boundary(key) ?? key
   }
 
-  range(start: Uint8Array, end: Uint8Array): KeyRange {
+  range(start: Uint8Array, end: Uint8Array): TextRange {
     return { start: keyText(this.engineKey(start)), end: keyText(this.#v1Keys?.endBoundary(end) ?? end) }
   }
 
   /** A range that is invisible to clients keeps its engine keys. */
-  hex({ start, end }: KeyRange): readonly [start: string, end: string] {
+  hex({ start, end }: TextRange): readonly [start: string, end: string] {
     const { startKey, endKey } = this.#v1Keys?.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) ?? {}
     return [hexOf(startKey ? keyText(startKey) : start), hexOf(endKey ? keyText(endKey) : end)]
   }

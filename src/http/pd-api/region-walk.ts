@@ -1,11 +1,11 @@
 /** Walks up to a million regions, one slice per event-loop turn, without holding more than one slice in memory. */
 import type { PeerRef } from '../../common/cluster/region.js'
 import { keyBytes } from '../../pd/core/key-text.js'
+import type { TextRange } from '../../pd/core/key-text.js'
 import type { RegionRecord } from '../../pd/core/regions/region-record.js'
 import { Piece } from './call.js'
 import type { Call } from './call.js'
 import { mibOf } from './go-json.js'
-import type { KeyRange } from './keys.js'
 
 /** Limits on the regions and response bytes per event-loop iteration. Each amounts to a millisecond or two of work. */
 const regionsPerSlice = 1_024
@@ -48,14 +48,14 @@ export function regionJson({ keys, leader }: Pick<Call, 'keys' | 'leader'>, regi
 }
 
 /** @param visit  returns false to end this turn @returns the key to continue from; undefined at the end of the range */
-function slice(call: Call, { start, end }: KeyRange, visit: (region: RegionRecord) => boolean): string | undefined {
+function slice(call: Call, { start, end }: TextRange, visit: (region: RegionRecord) => boolean): string | undefined {
   const regions = call.tree.scan(keyBytes(start), keyBytes(end), regionsPerSlice)
   const last = regions.find(region => !visit(region)) ?? regions[regionsPerSlice - 1]
   return last?.end || undefined
 }
 
 /** Visits the regions of a range without skipping a key. A region that merges during the walk may overlap one that was already visited. */
-export async function walk(call: Call, range: KeyRange, visit: (region: RegionRecord) => void): Promise<void> {
+export async function walk(call: Call, range: TextRange, visit: (region: RegionRecord) => void): Promise<void> {
   for (let start: string | undefined = range.start; start !== undefined; await call.turn()) {
     start = slice(call, { start, end: range.end }, region => {
       visit(region)
@@ -65,7 +65,7 @@ export async function walk(call: Call, range: KeyRange, visit: (region: RegionRe
 }
 
 interface Listing {
-  readonly range?: KeyRange
+  readonly range?: TextRange
   readonly limit?: number
   readonly isWanted?: (region: RegionRecord) => boolean
   /** A total that is reported as `count`, instead of the number of regions listed. */

@@ -1,4 +1,5 @@
 import { keepsVote } from '../../common/cluster/region.js'
+import type { TextRange } from '../../pd/core/key-text.js'
 import { regionViolations } from '../../pd/core/placement.js'
 import type { RegionRecord } from '../../pd/core/regions/region-record.js'
 import type { Leadership } from '../../pd/leadership.js'
@@ -6,7 +7,6 @@ import type { Call, Handler } from './call.js'
 import { ApiError, invalid, notFound } from '../../common/http/api-error.js'
 import { regionsPage } from './first-release.js'
 import { mebibyte, mibOf } from './go-json.js'
-import type { KeyRange } from './keys.js'
 import { listRegions, regionJson, walk } from './region-walk.js'
 
 const defaultLimit = 16
@@ -144,10 +144,10 @@ export const histogram =
 /** Walks a range. @returns the parts that no region covers, up to about `entriesMax` */
 async function holesIn(
   call: Call,
-  range: KeyRange,
+  range: TextRange,
   visit?: (region: RegionRecord) => void,
-): Promise<readonly KeyRange[]> {
-  const found: KeyRange[] = []
+): Promise<readonly TextRange[]> {
+  const found: TextRange[] = []
   let start: string | undefined = range.start
   await walk(call, range, region => {
     if (start !== undefined && start < region.start && found.length < entriesMax)

@@ -3,10 +3,10 @@ import { ByteWriter } from '../../common/encoding/byte-codec.js'
 import { fromUtf8, prefixEnd, textKey, utf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import type { Ts } from '../../common/ids.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { readU64, tsZero, writeU64 } from '../../common/keys/ts-codec.js'
 import { compareOf, CompareTarget, deleteOp, putOp, spanOf } from '../../pd/api.js'
 import type { Compare, EtcdMember, KeyValue, RequestOp } from '../../pd/api.js'
-import type { KeySpan } from '../../wire/log-backup-messages.js'
 import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix } from '../etcd-keys.js'
 
 /** PD's durable record of a task's progress. */
@@ -98,7 +98,7 @@ export class TaskRecord {
   get hasEnded(): boolean {
     return this.progress.endReason !== undefined
   }
-  get ranges(): KeySpan[] {
+  get ranges(): KeyRange[] {
     const prefix = this.#keys.ranges
     return read(this.#etcd, prefix).map(({ key, value }) => ({ start: key.subarray(prefix.length), end: value }))
   }

@@ -7,9 +7,9 @@ import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Env } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero, writeU64 } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
-import type { KeySpan } from '../../wire/log-backup-messages.js'
 import { TidbMeta } from './tidb-meta.js'
 import type { TxnPages } from './tidb-meta.js'
 
@@ -50,7 +50,7 @@ export class DroppedRanges {
   }
 
   /** Whether a request destroys only dropped keys. Its end is that of a dropped range, and its start may be any region's. */
-  async has({ start, end }: KeySpan): Promise<boolean> {
+  async has({ start, end }: KeyRange): Promise<boolean> {
     const [{ env }, codec] = [this.#ports, this.#ports.codec()]
     const tidbEnd = codec.toLogical(decodeBytes(end)?.plain ?? end)
     if (!equalBytes(codec.toEngine(tidbEnd), end)) return false

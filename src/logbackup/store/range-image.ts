@@ -5,7 +5,9 @@ import { errorText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey, singleKey } from '../../common/keys/key-range.js'
+import { afterKey } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { singleKey } from '../../common/keys/request-range.js'
 import { readTs } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
@@ -18,7 +20,6 @@ import { decodeWrite, isBehindFence, isData, WriteType } from '../../mvcc/write.
 import { readLater } from '../../store/api.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import { readValues } from '../../txn/read/records.js'
-import type { KeySpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
 
 export const imageKnobs = {
@@ -33,7 +34,7 @@ export interface ImageRequest {
   readonly store: RegionStore
   readonly region: Region
   /** Inside the region. */
-  readonly range: KeySpan
+  readonly range: KeyRange
   /** Must be resolved in the region, because the read ignores locks. */
   readonly ts: Ts
   /** Keys whose last change is older are left out. */

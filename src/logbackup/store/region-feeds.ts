@@ -3,6 +3,8 @@ import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { intersection, overlaps } from '../../common/keys/key-range.js'
 import { ingestedRanges } from '../../meta/files/ingest-history.js'
 import { physicalOf } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
@@ -11,9 +13,9 @@ import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { RegionStore } from '../../store/api.js'
 import type { BulkWrite, ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
-import type { CheckpointSpan, KeySpan } from '../../wire/log-backup-messages.js'
+import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 import type { LoggedChange } from '../format/entries.js'
-import { coalesced, coveredTs, intersection, overlaps, reachAbove, spansOutside } from '../spans.js'
+import { coalesced, coveredTs, reachAbove, spansOutside } from '../spans.js'
 import { sleep } from './api.js'
 import { FeedPosition } from './feed-position.js'
 import { imageKnobs, rangeImage } from './range-image.js'
@@ -24,7 +26,7 @@ import type { TaskKeys } from './task-keys.js'
 export interface ChangeSink {
   add(regionId: RegionId, change: LoggedChange): void
   /** Absent if the log cannot express that the versions before `ts` are gone. */
-  readonly destroy: ((range: KeySpan, ts: Ts) => void) | undefined
+  readonly destroy: ((range: KeyRange, ts: Ts) => void) | undefined
   /** The sink takes no more until it calls `RegionFeeds.resume`. */
   readonly isFull: () => boolean
 }
@@ -51,7 +53,7 @@ export interface RegionFeed {
 
 interface Feed extends RegionFeed {
   readonly position: FeedPosition
-  readonly range: KeySpan
+  readonly range: KeyRange
   /** If `range` is only the rest of an interrupted scan: how far the log has come in the keys before it. Otherwise `tsMax`. */
   readonly limitTs: Ts
   subscription: Subscription<Feed> | undefined

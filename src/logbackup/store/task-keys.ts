@@ -3,18 +3,18 @@ import { compareBytes, utf8 } from '../../common/encoding/bytes.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { RegionId } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { containsKey } from '../../common/keys/key-range.js'
 import { sharedSpace } from '../../common/keys/row-kinds.js'
 import { readU64 } from '../../common/keys/ts-codec.js'
 import { userKey } from '../../mvcc/keys.js'
-import type { KeySpan } from '../../wire/log-backup-messages.js'
 import type { PartScope } from '../format/log-file.js'
-import { containsKey } from '../spans.js'
 
 export interface TaskKeys {
   /** The engine keys that the task logs, sorted by start key. */
-  readonly ranges: readonly KeySpan[]
+  readonly ranges: readonly KeyRange[]
   /** The smallest range that contains them. */
-  readonly hull: KeySpan
+  readonly hull: KeyRange
   /** @returns undefined if the task does not log the key */
   place(regionId: RegionId, engineKey: Uint8Array): { readonly key: Uint8Array; readonly scope: PartScope } | undefined
 }
@@ -23,7 +23,7 @@ const encoded = (text: string): Uint8Array => encodeBytes(utf8(text))
 const wholeLog: PartScope = { id: '', regionId: 0, tableId: 0n, isMeta: false }
 
 /** All transactional keys: TiDB's unprefixed ones, and those of every keyspace, which include the V1 view. */
-export const txnRanges: readonly KeySpan[] = ['mn', 'tu', 'xy'].map(pair => ({
+export const txnRanges: readonly KeyRange[] = ['mn', 'tu', 'xy'].map(pair => ({
   start: encoded(pair[0]!),
   end: encoded(pair[1]!),
 }))
@@ -43,7 +43,7 @@ const tablePrefix = 0x74
 export const tidbCodecOf = (isV1: boolean): KeyCodec => (isV1 ? KeyCodec.v1 : KeyCodec.unprefixed)
 
 /** The keys of `br log`. @param tidbRanges  at least one */
-export function brKeys(isV1: boolean, tidbRanges: readonly KeySpan[]): TaskKeys {
+export function brKeys(isV1: boolean, tidbRanges: readonly KeyRange[]): TaskKeys {
   const codec = tidbCodecOf(isV1)
   const ranges = tidbRanges
     .map(({ start, end }) => codec.engineRange(start, end))

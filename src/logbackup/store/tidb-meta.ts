@@ -4,10 +4,11 @@ import { isObject, parseJson } from '../../common/encoding/json.js'
 import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Row } from '../../common/encoding/rows.js'
 import type { Ts } from '../../common/ids.js'
-import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 
 /** Scans the cluster's transactional rows. */
-export type TxnPages = (range: EngineRange, ts: Ts | 'latest') => AsyncIterable<{ readonly rows: readonly Row[] }>
+export type TxnPages = (range: KeyRange, ts: Ts | 'latest') => AsyncIterable<{ readonly rows: readonly Row[] }>
 
 const mark = utf8('m')
 const [stringType, hashType] = [utf8('\0\0\0\0\0\0\0s'), utf8('\0\0\0\0\0\0\0h')]

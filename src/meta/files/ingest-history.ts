@@ -6,20 +6,15 @@ import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { compareBytes, concatBytes, equalBytes, utf8 } from '../../common/encoding/bytes.js'
 import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey } from '../../common/keys/key-range.js'
+import { afterKey, overlaps } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
 import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
 import type { ReplayedDeletes } from './replayed-deletes.js'
 
-/** A range of engine keys, [start, end). */
-export interface Span {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
-
 /** Contains the keys of one ingest, or of several that were coalesced, and perhaps many others. `end` is never empty. */
-export interface IngestedRange extends Span {
+export interface IngestedRange extends KeyRange {
   /** No ingested version has an earlier commit timestamp. */
   readonly oldestTs: Ts
   /** A timestamp that PD issued after the versions became visible. It is `tsMax` while the range is *open*: they may still arrive. */
@@ -66,12 +61,8 @@ export const isRecovery = ({ oldestTs }: IngestedRange): boolean => oldestTs ===
 export const mayHaveDestruction = (range: IngestedRange): boolean => isDestruction(range) || range.oldestTs === tsZero
 
 /** The ranges that overlap the span, whose `end` may be empty for no bound. */
-export const ingestsIn = ({ ranges }: IngestHistory, span: Span): IngestedRange[] =>
+export const ingestsIn = ({ ranges }: IngestHistory, span: KeyRange): IngestedRange[] =>
   ranges.filter(one => overlaps(one, span))
-
-/** @param ingested  its end is not empty */
-export const overlaps = (ingested: Span, { start, end }: Span): boolean =>
-  compareBytes(start, ingested.end) < 0 && (end.length === 0 || compareBytes(ingested.start, end) < 0)
 
 /** The length of the prefix that two keys share. The shorter it is, the wider is the gap between them. */
 export function sharedBytes(left: Uint8Array, right: Uint8Array): number {
@@ -100,11 +91,11 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
  * versions, of which none is older than `oldestTs`. `resume` ends a pause, unless the region has a later one by then.
  */
 export type IngestNote =
-  | (Span & {
+  | (KeyRange & {
       readonly kind: 'open'
       readonly oldestTs: Ts
       readonly isStamped?: boolean
-      readonly watched?: readonly Span[]
+      readonly watched?: readonly KeyRange[]
     })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
   | PauseNote
@@ -205,7 +196,7 @@ function kindOf(range: IngestedRange): string {
  * Sorts the ranges and coalesces them until they fit the limits. Different kinds are mixed only for the limit on bytes, because the result
  * is as imprecise as the worse of them. A recovery never is: with a later ingest, it would stop the streams that began after it.
  */
-function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly Span[] = []): IngestedRange[] {
+function bounded(ranges: IngestedRange[], rangesMax: number, watched: readonly KeyRange[] = []): IngestedRange[] {
   for (;;) {
     ranges.sort(byStart)
     const isTooLarge = keyBytesOf(ranges) > ingestedKeyBytesMax
@@ -242,7 +233,7 @@ function nearestInTime(ranges: readonly IngestedRange[]): Pair {
  * goes first, and a pair that touches a watched range goes last. But a wide gap may hold another table, whose feed is paused. So two
  * pieces of one round go before that pair if they are closer together.
  */
-function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly Span[]): Pair {
+function oldestNeighbours(ranges: readonly IngestedRange[], watched: readonly KeyRange[]): Pair {
   const pairs = neighboursOf(ranges).map(pair => ({ pair, joined: coalesced(pair) }))
   const unwatched = pairs.filter(({ joined }) => !watched.some(span => overlaps(joined, span)))
   const candidates = unwatched.length > 0 ? unwatched : pairs
@@ -301,8 +292,8 @@ function fromStoredOrder(stored: readonly IngestedRange[]): IngestedRange[] {
 }
 
 /** A note has the flag as a watched range without keys, which release 0.5.0 ignores. */
-const stampedMark: Span = { start: concatBytes(Uint8Array.of(0xff), utf8('stamped')), end: Uint8Array.of(0) }
-const isStampedMark = ({ start, end }: Span): boolean =>
+const stampedMark: KeyRange = { start: concatBytes(Uint8Array.of(0xff), utf8('stamped')), end: Uint8Array.of(0) }
+const isStampedMark = ({ start, end }: KeyRange): boolean =>
   equalBytes(start, stampedMark.start) && equalBytes(end, stampedMark.end)
 
 export function encodeIngestHistory(history: IngestHistory): Uint8Array {
@@ -353,7 +344,7 @@ export function encodeIngestNote(note: IngestNote): Uint8Array {
 /** @throws StorageError('corruption') */
 export function decodeIngestNote(bytes: Uint8Array): IngestNote {
   const reader = new ByteReader(bytes, 'ingest note', 'wide')
-  const watched: Span[] = []
+  const watched: KeyRange[] = []
   const kind = reader.choice(noteKinds)
   if (kind === 'pause') {
     const [pauseTs, oldestTs] = [ts(reader.u64()), ts(reader.u64())]

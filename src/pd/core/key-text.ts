@@ -22,3 +22,13 @@ export function keyBytes(text: string): Uint8Array {
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
   return bytes
 }
+
+/** A `KeyRange` whose keys are text. */
+export interface TextRange {
+  readonly start: string
+  readonly end: string
+}
+
+/** `overlaps` for keys as text. */
+export const textRangesOverlap = (left: TextRange, right: TextRange): boolean =>
+  (right.end === '' || left.start < right.end) && (left.end === '' || right.start < left.end)

@@ -1,4 +1,4 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
@@ -8,8 +8,7 @@ import type { RpcHandler } from '../../transport/api.js'
 export const compactRange =
   (engine: Engine): RpcHandler<'CompactRange'> =>
   ({ start, end, isPoll }, respond) => {
-    if (end.length > 0 && compareBytes(start, end) >= 0)
-      return respond(err({ kind: 'InvalidArgument', reason: 'the range is empty' }))
+    if (!isBeforeEnd(start, end)) return respond(err({ kind: 'InvalidArgument', reason: 'the range is empty' }))
     // Read the failure count before compacting, so that the caller sees every failure of its own compactions as an increase.
     const { diskBytes, rangeCompactions: { pending, failed } = { pending: 0, failed: 0 } } = engine.stats()
     const families = isPoll ? [] : [Cf.Write, Cf.Default, Cf.Lock]

@@ -1,7 +1,7 @@
+import { wholeRegion } from '../../common/keys/request-range.js'
 import { ok } from '../../common/result.js'
 import type { Region } from '../../common/cluster/region.js'
 import { peerId } from '../../common/ids.js'
-import { wholeRegion } from '../../common/keys/key-range.js'
 import type { StoreApi } from '../../store/api.js'
 import { handlersOf } from '../../transport/api.js'
 import type { RouteAnswer } from '../../wire/messages.js'

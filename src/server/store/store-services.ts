@@ -1,8 +1,9 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { rangeOfRegion } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
 import type { RequestError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import { limits } from '../../common/flow/limits.js'
+import { overlaps } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { bulkRawHandlers, checkRawRow } from '../../rawkv/bulk.js'
@@ -92,10 +93,7 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
 function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8Array): Ts {
   let lowest: Ts | undefined
   for (const { region } of store.peers(0)) {
-    const { startKey, endKey } = region
-    const isBeside =
-      (end.length > 0 && compareBytes(startKey, end) >= 0) || (endKey.length > 0 && compareBytes(endKey, start) <= 0)
-    if (isBeside) continue
+    if (!overlaps(rangeOfRegion(region), { start, end })) continue
     const safeTs = txns.safeTs(region)
     if (lowest === undefined || safeTs < lowest) lowest = safeTs
   }

@@ -1,4 +1,4 @@
-import { singleKey } from '../../common/keys/key-range.js'
+import { singleKey } from '../../common/keys/request-range.js'
 import { BusyWatch } from '../../store/health/busy-watch.js'
 import { LoadDivider } from '../../store/split/load-divider.js'
 import { keyOf, numberOf } from './model-region.js'

@@ -3,6 +3,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import { logIndex, term } from '../../common/ids.js'
 import type { LogIndex, RegionId, Term, Ts } from '../../common/ids.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import {
   decodeIngestNote,
@@ -442,8 +443,7 @@ export class Applier {
     const regions: Region[] = []
     let startKey = old.startKey
     for (const { ids, endKey } of parts) {
-      const isInside =
-        compareBytes(endKey, startKey) > 0 && (old.endKey.length === 0 || compareBytes(endKey, old.endKey) < 0)
+      const isInside = compareBytes(endKey, startKey) > 0 && isBeforeEnd(endKey, old.endKey)
       if (!isInside || ids.peerIds.length !== old.peers.length) return { kind: 'stale' }
       const peers = old.peers.map((peer, at) => ({ ...peer, peerId: ids.peerIds[at]! }))
       regions.push({ regionId: ids.regionId, startKey, endKey, epoch, peers })

@@ -1,5 +1,6 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Region } from '../../common/cluster/region.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
@@ -146,7 +147,7 @@ export class ExpirySweeper {
     const { region } = peer
     if (region === undefined || !peer.hasRowsInPlace) return undefined
     const { start, end } = this.#clip(region)
-    const isEmpty = end.length > 0 && compareBytes(start, end) >= 0
+    const isEmpty = !isBeforeEnd(start, end)
     const sinceMs = peer.isLeader ? (this.#sweptMs.get(peer) ?? 0) : nowMs
     const found = isEmpty ? never : this.#shared.engine.estimateExpired(start, end, sinceMs, nowMs)
     this.#sums.expired += found.expiredBytes

@@ -1,9 +1,8 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
-import { afterKey } from '../../common/keys/key-range.js'
-import { votes } from '../../common/cluster/region.js'
+import { afterKey, overlaps } from '../../common/keys/key-range.js'
+import { rangeOfRegion, votes } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineDamage } from '../../engine/api.js'
@@ -99,7 +98,7 @@ export class Quarantine {
     this.#dropUnused()
     const nowMs = this.#shared.env.clock.monotonicMs()
     for (const file of this.#files) {
-      if (!overlaps(region, file) || !this.#isUnused(file) || this.#undropped.has(file)) continue
+      if (!isDamagedBy(region, file) || !this.#isUnused(file) || this.#undropped.has(file)) continue
       if (!this.#awaitedSinceMs.has(file)) this.#awaitedSinceMs.set(file, nowMs)
       if (nowMs - this.#awaitedSinceMs.get(file)! >= snapshotWaitMsMax) continue
       return { kind: 'ServerIsBusy', reason: `the damaged file ${file.file} has to be removed first`, backoffMs: 500 }
@@ -185,10 +184,9 @@ export class Quarantine {
   }
 
   #inside(file: EngineDamage): Peer[] {
-    return [...this.#shared.peers.values()].filter(({ region }) => region !== undefined && overlaps(region, file))
+    return [...this.#shared.peers.values()].filter(({ region }) => region !== undefined && isDamagedBy(region, file))
   }
 }
 
-function overlaps({ startKey, endKey }: Region, { smallest, largest }: EngineDamage): boolean {
-  return compareBytes(startKey, largest) <= 0 && (endKey.length === 0 || compareBytes(endKey, smallest) > 0)
-}
+const isDamagedBy = (region: Region, { smallest, largest }: EngineDamage): boolean =>
+  overlaps(rangeOfRegion(region), { start: smallest, end: afterKey(largest) })

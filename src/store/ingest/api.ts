@@ -1,6 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import type { Result } from '../../common/result.js'
 import type { BackupFile, WriteBatches, WrittenRows } from '../../meta/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../meta/files/tikv-file.js'
@@ -61,7 +61,7 @@ export interface ProposeOptions {
 export interface PreparedIngest {
   readonly files: readonly StagedFile[]
   /** The key range from the smallest to the largest row of the files. */
-  readonly range: KeyRange
+  readonly range: RequestRange
   /** Each version is known to have equal start and commit timestamps. A store knows that only of files that it built since its start. */
   readonly isStamped: boolean
   /** Finds out whether the files have a version of an engine key that matches. It reads them up to the first such key. */

@@ -2,9 +2,9 @@ import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
 import { haveMajority, sameEpoch } from '../../common/cluster/region.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
@@ -50,7 +50,7 @@ export interface ProposalPorts {
 
 const { pollMs } = ingestLimits
 
-export function rangeOfFiles(files: readonly StagedFile[]): KeyRange {
+export function rangeOfFiles(files: readonly StagedFile[]): RequestRange {
   const keys = files.flatMap(({ smallest, largest }) => [smallest, largest]).sort(compareBytes)
   return { start: keys[0]!, end: afterKey(keys.at(-1)!), last: keys.at(-1)!, single: false }
 }
@@ -75,7 +75,7 @@ export class IngestProposal implements PreparedIngest {
   /** The callback for the end of the preparation; undefined once it has run. */
   #onPrepared: Done<PreparedIngest> | undefined
   readonly files: readonly StagedFile[]
-  readonly range: KeyRange
+  readonly range: RequestRange
 
   constructor(ports: ProposalPorts, context: RequestContext, peer: Peer, held: readonly HeldFile[]) {
     this.#ports = ports

@@ -1,10 +1,11 @@
 import { contain, failed } from '../../common/containment.js'
 import type { ServerError } from '../../common/errors.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { KeyRange, RegionView } from '../api.js'
+import type { RegionView } from '../api.js'
 import type { Peer } from '../peer/peer.js'
 import { leaderFor, staleReadRefusal, stoppedError, stuckError } from '../requests.js'
 import type { PeerLookup } from '../requests.js'
@@ -30,7 +31,7 @@ export class LeaderReads {
     this.#viewOf = viewOf
   }
 
-  read(context: RequestContext, range: KeyRange, callback: Done): void {
+  read(context: RequestContext, range: RequestRange, callback: Done): void {
     const shared = this.#shared
     const done = contain(shared.env, callback, failed)
     const refusal = staleReadRefusal(context)
@@ -63,7 +64,7 @@ export class LeaderReads {
   }
 
   /** Continues a read after its ReadIndex round. It repeats the checks, because the region may have changed. */
-  #resume(isSafe: boolean, peer: Peer, context: RequestContext, range: KeyRange, done: Done): void {
+  #resume(isSafe: boolean, peer: Peer, context: RequestContext, range: RequestRange, done: Done): void {
     const found = leaderFor(this.#shared, context, range)
     if (!found.ok) return done(found)
     if (!isSafe || found.value !== peer) {

@@ -1,10 +1,12 @@
 import { InFlightSet } from '../../common/flow/in-flight.js'
-import { compareBytes, copyBytes } from '../../common/encoding/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, Ts } from '../../common/ids.js'
 import type { PackedKeys } from '../../common/encoding/packed-keys.js'
 import type { Region } from '../../common/cluster/region.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { overlaps } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { knob, knobValues } from '../../common/knobs.js'
@@ -32,14 +34,8 @@ const knobs = {
   deletionsMax: knob('store.pins.deletions', { usual: 256, least: 2 }),
 }
 
-/** [start, end) of engine keys; an empty end is no bound. */
-interface Range {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
-
 /** Rows that are about to be removed in a way that ignores engine snapshots: by deleting files, or by a compaction filter. */
-export interface Deletion extends Range {
+export interface Deletion extends KeyRange {
   /** If set, only versions that no read at or above this timestamp needs are removed. Otherwise all rows are. */
   readonly belowTs?: Ts
   /** If set, only versions that a new version at this timestamp hides are removed. Reads below it keep theirs. */
@@ -67,14 +63,10 @@ const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The error for a read that cannot be validated, because the row removals since its start are no longer all recorded. It is retried. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
 
-const overlap = (left: Range, right: Range): boolean =>
-  (right.end.length === 0 || compareBytes(left.start, right.end) < 0) &&
-  (left.end.length === 0 || compareBytes(right.start, left.end) < 0)
-
-const concerns = (deletion: Deletion, range: Range, readTs: Ts | undefined): boolean =>
+const concerns = (deletion: Deletion, range: KeyRange, readTs: Ts | undefined): boolean =>
   (deletion.belowTs === undefined || (readTs !== undefined && readTs < deletion.belowTs)) &&
   (deletion.fromTs === undefined || (readTs !== undefined && readTs >= deletion.fromTs)) &&
-  overlap(deletion, range)
+  overlaps(deletion, range)
 
 /**
  * Tracks the reads that use an engine snapshot across turns. A snapshot protects against writes, but not against deleted files
@@ -149,8 +141,8 @@ export class Pins {
   }
 
   /** Whether any pin overlaps the range. For removals that can wait. */
-  isHeld(range: Range): boolean {
-    for (const pin of this.#pins) if (overlap(range, pin.range)) return true
+  isHeld(range: KeyRange): boolean {
+    for (const pin of this.#pins) if (overlaps(range, pin.range)) return true
     return false
   }
 
@@ -190,7 +182,7 @@ export class Pins {
 interface PinFacts {
   readonly region: Region
   readonly visibleIndex: LogIndex
-  readonly range: Range
+  readonly range: KeyRange
   readonly readTs: Ts | undefined
   readonly heldTs: Ts | undefined
   readonly onReleased: () => void
@@ -221,7 +213,7 @@ class PinnedState implements Pin {
   get shared(): SharedSnapshot | undefined {
     return this.#state.shared
   }
-  get range(): Range {
+  get range(): KeyRange {
     return this.#facts.range
   }
   get readTs(): Ts | undefined {

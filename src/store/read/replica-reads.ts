@@ -1,6 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex } from '../../common/ids.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -36,7 +36,7 @@ export class ReplicaReads {
     this.#viewOf = viewOf
   }
 
-  read(context: RequestContext, range: KeyRange, index: LogIndex, done: Done): void {
+  read(context: RequestContext, range: RequestRange, index: LogIndex, done: Done): void {
     const found = replicaFor(this.#shared, context, range)
     if (!found.ok) return done(found)
     const peer = found.value

@@ -1,6 +1,6 @@
 import { compareBytes, copyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { loadSharesMax, loadSplitSecondsMax } from '../../wire/schedule-messages.js'
 
 /** Candidate split keys are collected in whole seconds, until there are `enough` or `secondsMax` have passed. */
@@ -37,7 +37,7 @@ export class LoadDivider {
   }
 
   /** @param range  borrowed */
-  count(range: KeyRange): void {
+  count(range: RequestRange): void {
     if (this.#phase === 'counting') {
       this.#counts[this.#placeOf(this.#keyOf(range))]!++
       this.#requests++
@@ -62,7 +62,7 @@ export class LoadDivider {
     return undefined
   }
 
-  #keyOf({ start, keys }: KeyRange): Uint8Array {
+  #keyOf({ start, keys }: RequestRange): Uint8Array {
     const all = keys?.()
     return all === undefined ? start : all[this.#random.below(all.length)]!
   }

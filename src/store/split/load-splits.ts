@@ -1,6 +1,6 @@
-import type { KeyRange } from '../../common/keys/key-range.js'
 import { regionContains } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { busyPercentMin } from '../../wire/schedule-messages.js'
 import type { Peer } from '../peer/peer.js'
 import { LoadDivider } from './load-divider.js'
@@ -37,7 +37,7 @@ export class LoadSplits {
 
   // Hot path: measure changes with bench get, bench put.
   /** Counts a request that this leader serves. @param range  borrowed @param writtenBytes  0 for a read */
-  count(peer: Peer, range: KeyRange, writtenBytes = 0): void {
+  count(peer: Peer, range: RequestRange, writtenBytes = 0): void {
     let { load } = peer
     if (load === undefined) {
       load = new RegionLoad()
@@ -60,7 +60,7 @@ export class LoadSplits {
    * Counts a read towards the region's load. Whole-region reads are skipped: they are internal, or read index requests from a follower,
    * which counts those reads itself.
    */
-  countRead(peer: Peer, range: KeyRange): void {
+  countRead(peer: Peer, range: RequestRange): void {
     if (range.isWhole !== true) this.count(peer, range)
   }
 

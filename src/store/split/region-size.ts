@@ -1,5 +1,6 @@
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Region } from '../../common/cluster/region.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
 import type { StoreDependencies } from '../api.js'
@@ -49,6 +50,6 @@ function middleOf(
   const row = engine.middleKey(cf, startKey, endKey)
   const border = row && boundaryOf(row)
   if (border === undefined || compareBytes(border, startKey) <= 0) return undefined
-  if (endKey.length > 0 && compareBytes(border, endKey) >= 0) return undefined
+  if (!isBeforeEnd(border, endKey)) return undefined
   return engine.approximateBytes(cf, startKey, border) > 0 ? border : undefined
 }

@@ -1,5 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
-import { afterKey, singleKey } from '../../common/keys/key-range.js'
+import { afterKey } from '../../common/keys/key-range.js'
+import { singleKey } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'

@@ -1,9 +1,9 @@
 import { contain, undetermined } from '../../common/containment.js'
 import type { ServerError } from '../../common/errors.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { err } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { KeyRange } from '../api.js'
 import { containOptions } from '../contained-callbacks.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { Peer } from '../peer/peer.js'
@@ -36,7 +36,13 @@ export class WriteAdmission {
     return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined
   }
 
-  write(context: RequestContext, range: KeyRange, records: Uint8Array, callback: WriteDone, given = noOptions): void {
+  write(
+    context: RequestContext,
+    range: RequestRange,
+    records: Uint8Array,
+    callback: WriteDone,
+    given = noOptions,
+  ): void {
     const shared = this.#shared
     const done = contain(shared.env, callback, undetermined)
     const options = given === noOptions ? given : containOptions(shared.env, given)

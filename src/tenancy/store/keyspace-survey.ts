@@ -1,9 +1,10 @@
 /** What a store knows about keyspaces. Small keyspaces share regions, so PD's sizes of regions say nothing about them. */
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { keyspaceRanges } from '../../meta/keyspaces.js'
 import type { Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
 import { err, ok } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
@@ -26,22 +27,20 @@ const idsPerTurn = 32
 const families = [Cf.Default, Cf.Write, Cf.Lock]
 const nothing = { sizes: [], usedIds: [], feeds: [] }
 
-const endsAfter = (end: Uint8Array, key: Uint8Array): boolean => end.length === 0 || compareBytes(end, key) > 0
-
 /** @param led  in key order @returns the parts of the range that lie in these regions */
-function ledParts(led: readonly Region[], { start, end }: EngineRange): EngineRange[] {
+function ledParts(led: readonly Region[], { start, end }: KeyRange): KeyRange[] {
   let low = 0
   for (let high = led.length; low < high; ) {
     const middle = (low + high) >>> 1
-    if (endsAfter(led[middle]!.endKey, start)) high = middle
+    if (isBeforeEnd(start, led[middle]!.endKey)) high = middle
     else low = middle + 1
   }
-  const parts: EngineRange[] = []
+  const parts: KeyRange[] = []
   for (let at = low; at < led.length && compareBytes(led[at]!.startKey, end) < 0; at++) {
     const { startKey, endKey } = led[at]!
     parts.push({
       start: compareBytes(startKey, start) > 0 ? startKey : start,
-      end: endsAfter(endKey, end) ? end : endKey,
+      end: isBeforeEnd(end, endKey) ? end : endKey,
     })
   }
   return parts
@@ -52,7 +51,9 @@ function feedsIn(changes: ChangeStream, ids: readonly number[]): string[] {
   const covering = changes
     .list()
     .filter(({ kind }) => kind === 'feed')
-    .filter(({ start, end }) => ranges.some(range => endsAfter(end, range.start) && compareBytes(start, range.end) < 0))
+    .filter(({ start, end }) =>
+      ranges.some(range => isBeforeEnd(range.start, end) && compareBytes(start, range.end) < 0),
+    )
   return [...new Set(covering.map(({ consumer }) => consumer))].slice(0, feedsMax)
 }
 

@@ -2,6 +2,7 @@
 import { compareBytes, prefixEnd, startsWith, utf8 } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { isLimited, overQuota, Quota } from '../../common/flow/quota.js'
+import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { err } from '../../common/result.js'
 import { metadataKeyspace, metadataPrefixes } from '../../gateway/pd/metadata-store.js'
 import { keyspaceOf, wireKey } from '../../rawkv/codec.js'
@@ -21,9 +22,7 @@ const isReserved = (key: Uint8Array): boolean =>
 /** A raw range never leaves the keyspace of its start key, so only that keyspace is checked. */
 const coversReserved = (start: Uint8Array, end: Uint8Array): boolean =>
   keyspaceOf(start) === metadataKeyspace &&
-  reservedPrefixes.some(
-    prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0),
-  )
+  reservedPrefixes.some(prefix => compareBytes(start, prefixEnd(prefix)) < 0 && isBeforeEnd(prefix, end))
 
 /** Transactional writes are checked too, because their values share a column family with raw ones. */
 function writesReserved(name: RpcName): ((request: Requests[RpcName]) => boolean) | undefined {

@@ -7,12 +7,14 @@
  * and PD does not merge across them (pd/core/merge-checker.ts). Keyspaces that are never used in this way cost no region.
  */
 import type { Region } from '../../common/cluster/region.js'
+import { rangeOfRegion } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { isRegionError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
-import type { EngineRange } from '../../common/keys/key-codec.js'
-import { wholeRegion } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
+import { wholeRegion } from '../../common/keys/request-range.js'
 import { err } from '../../common/result.js'
 import { keyModes, keyspaceIn, spaceOf } from '../../common/tenant.js'
 import type { Tenant } from '../../common/tenant.js'
@@ -31,14 +33,11 @@ const splitting: Extract<ServerError, { kind: 'ServerIsBusy' }> = {
 }
 const firstTxnKey = Uint8Array.of(keyModes.txn)
 
-const overlaps = ({ startKey, endKey }: Region, { start, end }: EngineRange): boolean =>
-  compareBytes(startKey, end) < 0 && (endKey.length === 0 || compareBytes(start, endKey) < 0)
-
-const edgesInside = ({ startKey, endKey }: Region, { start, end }: EngineRange): Uint8Array[] =>
-  [start, end].filter(key => compareBytes(startKey, key) < 0 && (endKey.length === 0 || compareBytes(key, endKey) < 0))
+const edgesInside = ({ startKey, endKey }: Region, { start, end }: KeyRange): Uint8Array[] =>
+  [start, end].filter(key => compareBytes(startKey, key) < 0 && isBeforeEnd(key, endKey))
 
 /** The keyspace of the request's first key. For a request without keys, the tenant's first one from the region's start. */
-function spaceFor(tenant: Tenant, key: Uint8Array, { startKey }: Region): EngineRange | undefined {
+function spaceFor(tenant: Tenant, key: Uint8Array, { startKey }: Region): KeyRange | undefined {
   const keyspace = keyspaceIn('txn', key)
   if (keyspace !== undefined) return spaceOf('txn', keyspace)
   return tenant.spaceFrom(compareBytes(startKey, firstTxnKey) < 0 ? firstTxnKey : startKey)
@@ -80,7 +79,11 @@ export function withTenantRegions(handlers: RpcHandlers, storeNow: () => Store |
       const region = store.peers(regionId)[0]!.region
       const space = spaceFor(tenant, keyAt(request, keyField), region)
       // The request is applied only in the epoch that it names, so the bounds that are checked here must be that epoch's.
-      if (space === undefined || !overlaps(region, space) || region.epoch.version !== context.epoch.version)
+      if (
+        space === undefined ||
+        !overlaps(rangeOfRegion(region), space) ||
+        region.epoch.version !== context.epoch.version
+      )
         return fail({ kind: 'EpochNotMatch', currentRegions: [region] })
       const edges = edgesInside(region, space)
       if (edges.length === 0) handler(request, respond, rpc)

@@ -1,8 +1,10 @@
-import { compareBytes, hashBytes } from '../../common/encoding/bytes.js'
+import { hashBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, Term } from '../../common/ids.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Region } from '../../common/cluster/region.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { containsKey } from '../../common/keys/key-range.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { BeforeEvent, RegionObserver } from '../../store/api.js'
@@ -39,12 +41,6 @@ export interface Commit {
 
 /** Runs commits of one region and epoch. @param done  called when all have their response */
 export type RunCommits = (commits: readonly Commit[], done: () => void) => void
-
-/** A range of engine keys. An empty `end` is unbounded. */
-interface Range {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
 
 /** The delayed commits of one region. Times are on the monotonic clock. */
 class RegionCommits {
@@ -140,12 +136,11 @@ export class DelayedCommits implements RegionObserver {
   }
 
   /** Like `beforeGet`, for a scan or a follower's reads. A scan may end before the keys that it waits for, so that has to be rare. */
-  beforeScan(regionId: RegionId, ranges: () => readonly Range[], read: () => void): void {
+  beforeScan(regionId: RegionId, ranges: () => readonly KeyRange[], read: () => void): void {
     const region = this.#regions.get(regionId)
     if (region === undefined || region.delayed.length === 0) return read()
     const all = ranges()
-    const isRead = (key: Uint8Array): boolean =>
-      all.some(({ start, end }) => compareBytes(start, key) <= 0 && (end.length === 0 || compareBytes(key, end) < 0))
+    const isRead = (key: Uint8Array): boolean => all.some(range => containsKey(range, key))
     const isMet =
       all.length > this.#limits.comparedRangesMax ||
       region.delayed.some(({ request }) => request.keys.some(key => isRead(encodeBytes(key))))

@@ -1,13 +1,13 @@
 /** Compares the keys of an ingest with the ranges of running streams. All functions are pure. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RequestError } from '../../common/errors.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { sharedBytes } from '../../meta/files/ingest-history.js'
-import type { Span } from '../../meta/files/ingest-history.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
 
 /** The range of a running stream. It may have passed the commit timestamp of an ingest, and would then never see the rows. */
-export interface FollowedRange extends Span {
+export interface FollowedRange extends KeyRange {
   readonly by: 'feed' | 'watch'
 }
 
@@ -53,7 +53,7 @@ export class WidestGaps {
   }
 
   /** The widest comes first, because a record may have no room for all. */
-  spans(): Span[] {
+  spans(): KeyRange[] {
     this.#join()
     return this.#runs
       .slice(1)
@@ -90,8 +90,8 @@ function joinedRuns(runs: readonly KeyRun[], isApart: (before: KeyRun, run: KeyR
 }
 
 /** What is left of an ingest's span without these ranges, none of which has its first or its last key. */
-export function without(span: Span, ranges: readonly Span[]): Span[] {
-  const pieces: Span[] = []
+export function without(span: KeyRange, ranges: readonly KeyRange[]): KeyRange[] {
+  const pieces: KeyRange[] = []
   let { start } = span
   for (const range of ranges.toSorted((left, right) => compareBytes(left.start, right.start))) {
     if (compareBytes(start, range.start) < 0) pieces.push({ start, end: range.start })

@@ -2,7 +2,7 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
@@ -24,7 +24,7 @@ type Done = (result: Result<unknown, ServerError>) => void
 /** The transaction service's part in an ingest. */
 export interface IngestGuards {
   /** Starts to reject the region's transactional commands. Returns undefined while a range delete is in progress. */
-  readonly bar: (regionId: RegionId, range: KeyRange) => RegionBar | undefined
+  readonly bar: (regionId: RegionId, range: RequestRange) => RegionBar | undefined
   /** Runs the ingest once the region's ingest history has its range, unless a watch or a change feed follows one of its keys. */
   readonly record: (ingest: RecordedIngest) => void
   /** Fails if PD has not issued the timestamp. */
@@ -92,7 +92,7 @@ class VersionIngest {
   readonly #done: Done
   readonly #onEnded: () => void
   /** The key range that covers all versions and locks of the files' keys. */
-  readonly #span: KeyRange
+  readonly #span: RequestRange
   readonly #oldestTs: Ts
   #bar: RegionBar | undefined
   #hasEnded = false

@@ -4,10 +4,12 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { composeTs } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import { encodeIngestNote, isOpen, overlaps, recoveryTs } from '../../meta/files/ingest-history.js'
-import type { IngestNote, Span } from '../../meta/files/ingest-history.js'
-import { afterKey, rangeOfKeys, singleKey } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
+import { rangeOfKeys, singleKey } from '../../common/keys/request-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
+import { encodeIngestNote, isOpen, recoveryTs } from '../../meta/files/ingest-history.js'
+import type { IngestNote } from '../../meta/files/ingest-history.js'
+import { afterKey, overlaps } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { regionContains } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
@@ -30,7 +32,7 @@ import { IngestRound } from './ingest-round.js'
 export interface RecordedIngest {
   readonly context: RequestContext
   /** From the smallest to the largest engine key, without timestamps. */
-  readonly range: KeyRange
+  readonly range: RequestRange
   readonly oldestTs: Ts
   /** See `IngestedRange`. */
   readonly isStamped?: boolean
@@ -60,12 +62,12 @@ interface RecorderPorts {
   /** See `TxnPorts`. */
   readonly historySinceMs: () => number | undefined
   /** The ranges of a region's change feeds, and of its watches. */
-  readonly feedRanges: (regionId: RegionId) => readonly Span[]
-  readonly watchedRanges: (regionId: RegionId) => readonly Span[]
+  readonly feedRanges: (regionId: RegionId) => readonly KeyRange[]
+  readonly watchedRanges: (regionId: RegionId) => readonly KeyRange[]
 }
 
 /** An ingest, and ranges within its span that have none of its keys. */
-type CheckedIngest = RecordedIngest & { readonly avoided: readonly Span[] }
+type CheckedIngest = RecordedIngest & { readonly avoided: readonly KeyRange[] }
 
 type Round = IngestRound<CheckedIngest>
 
@@ -89,11 +91,11 @@ function recordsOf(...notes: readonly IngestNote[]): Uint8Array {
   return writer.finish()
 }
 
-const nameOf = ({ start, end }: Span): string => `${start.length}:${textKey(start)}${textKey(end)}`
+const nameOf = ({ start, end }: KeyRange): string => `${start.length}:${textKey(start)}${textKey(end)}`
 
 /** As many different ranges as an entry may name. */
-function fewOf(ranges: readonly Span[]): Span[] {
-  const found = new Map<string, Span>()
+function fewOf(ranges: readonly KeyRange[]): KeyRange[] {
+  const found = new Map<string, KeyRange>()
   let bytes = 0
   for (const { start, end } of ranges) {
     const name = nameOf({ start, end })
@@ -178,13 +180,13 @@ export class IngestRecorder implements RegionObserver {
    */
   #check(
     { context: { regionId }, range, hasKey }: RecordedIngest,
-    avoided: readonly Span[],
-    done: (checked: Result<readonly Span[], ServerError>) => void,
+    avoided: readonly KeyRange[],
+    done: (checked: Result<readonly KeyRange[], ServerError>) => void,
   ): void {
     if (hasKey === undefined) return done(ok([]))
     const { start, last = start } = range
     const [span, known] = [{ start, end: afterKey(last) }, new Set(avoided.map(nameOf))]
-    const within = (ranges: readonly Span[], by: FollowedRange['by']): FollowedRange[] =>
+    const within = (ranges: readonly KeyRange[], by: FollowedRange['by']): FollowedRange[] =>
       ranges
         .filter(one => overlaps(span, one) && !known.has(nameOf(one)))
         .map(one => ({ start: one.start, end: one.end, by }))
@@ -289,7 +291,7 @@ export class IngestRecorder implements RegionObserver {
     })
   }
 
-  #watchedIn(region: Region): Span[] {
+  #watchedIn(region: Region): KeyRange[] {
     const { feedRanges, watchedRanges } = this.#ports
     const all = [...feedRanges(region.regionId), ...watchedRanges(region.regionId)]
     return fewOf(all.filter(({ start }) => regionContains(region, start)))

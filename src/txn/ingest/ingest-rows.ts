@@ -1,9 +1,9 @@
 /** KvIngest: writes committed versions through the Raft log. */
 import type { ServerError } from '../../common/errors.js'
 import type { Term, Ts } from '../../common/ids.js'
-import { rangeOfKeys, wholeRegion } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import { rangeOfKeys, wholeRegion } from '../../common/keys/request-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
@@ -45,7 +45,7 @@ function attempt(ports: RowIngestPorts, request: Requests['KvIngest'], isStamped
   const { store } = ports
   const { context, commitTs, rows: puts, deletes } = request
   /** Runs `write` once the region's ingest history has the range that these wire keys span. */
-  const recorded = (keys: Keys, write: (range: KeyRange, term: Term, done: Respond) => void): void => {
+  const recorded = (keys: Keys, write: (range: RequestRange, term: Term, done: Respond) => void): void => {
     ports.confirm(commitTs, isInFuture => {
       if (isInFuture) return respond(ok({ errors: [isAhead(commitTs, keys[0]!)] }))
       const range = rangeOfKeys(keys.map(encodeBytes))
@@ -94,7 +94,7 @@ function attempt(ports: RowIngestPorts, request: Requests['KvIngest'], isStamped
 function hasVersions(
   store: RegionStore,
   context: RequestContext,
-  range: KeyRange,
+  range: RequestRange,
   done: (result: Result<boolean, ServerError>) => void,
 ): void {
   const { start, last = start } = range

@@ -7,12 +7,13 @@
  */
 import { endWithin } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
-import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { singleKey } from '../../common/keys/request-range.js'
 import { ingestsIn, isDestruction, noIngests } from '../../meta/files/ingest-history.js'
-import type { Span } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey, singleKey } from '../../common/keys/key-range.js'
+import { afterKey, isBeforeEnd } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
@@ -43,7 +44,7 @@ interface Page {
   readonly isFound: boolean
   readonly resume: Uint8Array | undefined
 }
-type ReadPage = (view: RegionView, span: Span, done: Done<Page>) => void
+type ReadPage = (view: RegionView, span: KeyRange, done: Done<Page>) => void
 
 const pageRows = 1_024
 const pageBytes = 1 << 20
@@ -71,7 +72,7 @@ export class LoggedDestructions {
   }
 
   /** Keeps the transactions that start after `ts` out of the range, so that the log can catch up with it. @returns ends that */
-  fence(span: Span, ts: Ts): () => void {
+  fence(span: KeyRange, ts: Ts): () => void {
     return this.#ports.scheduler.fence(span, ts)
   }
 
@@ -116,7 +117,7 @@ export class LoggedDestructions {
       store.read(request.context, singleKey(request.start), viewed => {
         if (!viewed.ok) return fail(err(viewed.error))
         const end = endWithin(request.end, viewed.value.region)
-        if (end.length > 0 && compareBytes(start, end) >= 0) return onNone()
+        if (!isBeforeEnd(start, end)) return onNone()
         read(viewed.value, { start, end }, page => {
           if (!page.ok) return fail(page)
           const { isFound, resume } = page.value

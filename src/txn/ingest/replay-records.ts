@@ -2,13 +2,13 @@
 import { compareBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { PackedRows, Row } from '../../common/encoding/rows.js'
 import type { RequestError } from '../../common/errors.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { encodeIngestNote } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { mayHide } from '../../meta/files/replayed-deletes.js'
 import type { ReplayedDeletes } from '../../meta/files/replayed-deletes.js'
 import { isCommitKind, replayHeadBytes, ReplayKind, replayRowsMax } from '../../meta/files/replayed-rows.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { laterTs, readTs, tsBytes, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
@@ -23,7 +23,7 @@ import { isIngestKey } from '../limits.js'
 export interface Replayed {
   readonly rows: readonly Row[]
   /** The range that covers all versions and locks of the rows' keys. */
-  readonly span: KeyRange
+  readonly span: RequestRange
   readonly oldestTs: Ts
   /** The latest of all commit and start timestamps. */
   readonly newestTs: Ts

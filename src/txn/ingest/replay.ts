@@ -1,12 +1,12 @@
 /** KvReplay: writes the versions of a backup's log through Raft, in any order. See docs/design/replay.md. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
+import { wholeRegion } from '../../common/keys/request-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { notPausedReason, pauseEndedReason } from '../../meta/files/gc-pause.js'
 import { isCommitKind } from '../../meta/files/replayed-rows.js'
 import { limits } from '../../common/flow/limits.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import { wholeRegion } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -89,7 +89,7 @@ class Replays {
   }
 
   /** Continues if this store leads the region, and PD has the GC pause. */
-  whilePaused(context: RequestContext, range: KeyRange, fail: Done, then: (pauseTs: Ts) => void): void {
+  whilePaused(context: RequestContext, range: RequestRange, fail: Done, then: (pauseTs: Ts) => void): void {
     const { store, gcPauseTs } = this.#ports
     store.read(context, range, viewed => {
       if (!viewed.ok) return fail(viewed)

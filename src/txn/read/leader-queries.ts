@@ -4,10 +4,11 @@ import { logIndex } from '../../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import type { PeerRef } from '../../common/cluster/region.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { err } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { knob, knobValue } from '../../common/knobs.js'
-import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
+import type { RegionStore, RegionView } from '../../store/api.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 
@@ -28,7 +29,7 @@ export interface ReadEnds {
 
 interface QueuedRead {
   readonly context: RequestContext
-  readonly range: KeyRange
+  readonly range: RequestRange
   readonly leader: PeerRef
   readonly read: ReplicaRead
   readonly ends: ReadEnds
@@ -58,7 +59,7 @@ export class LeaderQueries {
   }
 
   /** @returns false if this store is the leader, and the caller should serve an ordinary read */
-  query(context: RequestContext, range: KeyRange, read: ReplicaRead, ends: ReadEnds): boolean {
+  query(context: RequestContext, range: RequestRange, read: ReplicaRead, ends: ReadEnds): boolean {
     const leader = this.#store.leaderOf(context, range)
     if (!leader.ok) ends.refused(leader)
     else if (leader.value === undefined) return false

@@ -2,14 +2,15 @@ import { equalBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { Ts } from '../../common/ids.js'
-import { rangeOfKeys, singleKey, wholeRegion } from '../../common/keys/key-range.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { endWithin } from '../../common/cluster/region.js'
+import { rangeOfKeys, singleKey, wholeRegion } from '../../common/keys/request-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { ReadAt } from '../../mvcc/read.js'
-import type { KeyRange, RegionStore, RegionView } from '../../store/api.js'
+import type { RegionStore, RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
 import { noGet, noScan, withReadTs } from './fresh-reads.js'
@@ -44,7 +45,7 @@ function stamping<Value extends object>(
 }
 
 interface ReadRequest {
-  readonly range: KeyRange
+  readonly range: RequestRange
   readonly read: ReplicaRead
   readonly refused: ReadEnds['refused']
   readonly blocked: ReadEnds['blocked']

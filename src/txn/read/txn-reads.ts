@@ -3,12 +3,12 @@ import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { KeyError } from '../../common/keys/key-error.js'
-import { rangeBetween, singleKey, wholeRegion } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
+import { rangeBetween, singleKey, wholeRegion } from '../../common/keys/request-range.js'
+import type { RequestRange } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { PackedRows } from '../../common/encoding/rows.js'
@@ -315,7 +315,7 @@ export class TxnReads {
 }
 
 /** The engine key range that covers the keys. Encoding preserves order, so only the smallest and the largest key are encoded. */
-function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
+function engineRangeOf(keys: readonly Uint8Array[]): RequestRange {
   let smallest = keys[0]!
   let largest = smallest
   for (const key of keys) {

@@ -1,6 +1,7 @@
 /** Checks a subscription's position against GC, the last upgrade and the region's ingest history. All functions are pure. */
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { ingestsIn, isOpen, mayHaveDestruction } from '../../meta/files/ingest-history.js'
-import type { IngestedRange, IngestHistory, Span } from '../../meta/files/ingest-history.js'
+import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { BulkWrite, StreamError } from './api.js'
@@ -31,7 +32,7 @@ export function lateCommitGap({ startTs, commitTs }: Change): StreamError {
 }
 
 /** The ingests and destructions in a range that are in progress, or that ended after the position. */
-export const bulkWritesAfter = (history: IngestHistory, range: Span, position: Ts): IngestedRange[] =>
+export const bulkWritesAfter = (history: IngestHistory, range: KeyRange, position: Ts): IngestedRange[] =>
   ingestsIn(history, range).filter(({ ingestedTs }) => ingestedTs > position)
 
 export function ingestGap(ingest: IngestedRange, position: Ts): StreamError {

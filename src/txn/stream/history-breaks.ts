@@ -2,10 +2,11 @@
  * Checks whether a position lies in a history that the cluster has left (docs/design/recovery.md#breaks-in-the-history). Feeds, watches,
  * log backup and exports share these checks. All functions are pure.
  */
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { gapAt } from '../../meta/tso-gaps.js'
 import type { Rewinds, TsoGap } from '../../meta/tso-gaps.js'
 import { ingestsIn, isRecovery } from '../../meta/files/ingest-history.js'
-import type { IngestHistory, Span } from '../../meta/files/ingest-history.js'
+import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsNext, tsPrevious } from '../../common/keys/ts-codec.js'
@@ -19,7 +20,7 @@ export type KnownRewinds = () => Rewinds | undefined
 export const justStarted = 'the store has only just started'
 const advice = 'read the data again at a new timestamp, and continue from that'
 
-export function recoveryGap(history: IngestHistory, range: Span, position: Ts): Gap | undefined {
+export function recoveryGap(history: IngestHistory, range: KeyRange, position: Ts): Gap | undefined {
   const recovery = ingestsIn(history, range).find(one => isRecovery(one) && one.ingestedTs > position)
   if (recovery === undefined) return undefined
   const reason =

@@ -8,10 +8,11 @@
  */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { overlaps } from '../../meta/files/ingest-history.js'
-import type { IngestedRange, Span } from '../../meta/files/ingest-history.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { wholeRegion } from '../../common/keys/request-range.js'
+import type { IngestedRange } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
+import { afterKey, overlaps } from '../../common/keys/key-range.js'
 import { tsPrevious } from '../../common/keys/ts-codec.js'
 import { ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
@@ -36,7 +37,7 @@ export interface SearchPorts {
 export interface SearchRequest {
   readonly led: LedRegion
   /** The stream's keys, inside the region. */
-  readonly range: Span
+  readonly range: KeyRange
   /** The commit timestamp that the stream has reached. */
   readonly position: Ts
   /** The ingests that it may have missed. There is at least one. */
@@ -48,7 +49,8 @@ export interface SearchRequest {
 /** Gets the first ingest that cannot be ruled out, if there is one. */
 type Done = (missed: Result<IngestedRange | undefined, ServerError>) => void
 
-const endsBy = (one: Span, other: Span): boolean => other.end.length === 0 || compareBytes(one.end, other.end) <= 0
+const endsBy = (one: KeyRange, other: KeyRange): boolean =>
+  other.end.length === 0 || compareBytes(one.end, other.end) <= 0
 
 function isMissedVersion(change: Change, ingest: IngestedRange, request: SearchRequest): boolean {
   const { engineKey, startTs, commitTs } = change

@@ -1,7 +1,7 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
-import type { Span } from '../../meta/files/ingest-history.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, Ts } from '../../common/ids.js'
+import { containsKey } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Change } from '../../mvcc/changes.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
@@ -37,7 +37,7 @@ export class CommitPace {
 }
 
 /** A subscription, as its region sees it. */
-export interface Subscriber extends Span {
+export interface Subscriber extends KeyRange {
   /** Whether it wants a resolved timestamp right after each commit. */
   readonly isEager: boolean
   /** A commit in its range. */
@@ -121,8 +121,7 @@ export class SubscribedRegion<S extends Subscriber> implements RegionReader {
         continue
       }
       for (const one of this.#listeners) {
-        if (compareBytes(engineKey, one.start) >= 0 && (one.end.length === 0 || compareBytes(engineKey, one.end) < 0))
-          this.#pass(one, change)
+        if (containsKey(one, engineKey)) this.#pass(one, change)
       }
     }
   }

@@ -2,11 +2,11 @@ import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { overlaps } from '../../meta/files/ingest-history.js'
-import type { Span } from '../../meta/files/ingest-history.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { wholeRegion } from '../../common/keys/request-range.js'
 import { peerId, tsLogicalBits } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import { afterKey, wholeRegion } from '../../common/keys/key-range.js'
+import { afterKey, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { knobValues } from '../../common/knobs.js'
 import type { Change } from '../../mvcc/changes.js'
@@ -149,7 +149,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   }
 
   /** The ranges of a region in which ingests are refused. */
-  feedRanges(regionId: RegionId): Span[] {
+  feedRanges(regionId: RegionId): KeyRange[] {
     const subscriptions = [...(this.#regions.get(regionId)?.subscribers ?? [])]
     return subscriptions.filter(({ owner, isProgressOnly }) => owner.kind === 'feed' && !isProgressOnly)
   }
@@ -182,7 +182,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       return { kind: 'busy', reason: `this store has reached its limit of ${scansMax} subscriptions that catch up` }
     const start = compareBytes(request.start, region.startKey) > 0 ? request.start : region.startKey
     const end = endWithin(request.end, region)
-    if (end.length > 0 && compareBytes(start, end) >= 0) {
+    if (!isBeforeEnd(start, end)) {
       const { startKey, endKey } = region
       return { kind: 'region', error: { kind: 'KeyNotInRegion', regionId, key: request.start, startKey, endKey } }
     }

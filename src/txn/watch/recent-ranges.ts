@@ -1,10 +1,5 @@
 import { textKey } from '../../common/encoding/bytes.js'
-
-/** A watched key range. An empty end is unbounded. */
-export interface WatchedRange {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
+import type { KeyRange } from '../../common/keys/key-range.js'
 
 /** A watcher that has not polled again within this time counts as gone. */
 const keptMs = 5_000
@@ -13,9 +8,9 @@ const rangesMax = 16_384
 /** The ranges of the polls that were answered lately. Their watchers have no poll open for a moment, but still expect every change. */
 export class RecentRanges {
   /** The ranges, oldest first. */
-  readonly #ranges = new Map<string, WatchedRange & { readonly atMs: number }>()
+  readonly #ranges = new Map<string, KeyRange & { readonly atMs: number }>()
 
-  add({ start, end }: WatchedRange, nowMs: number): void {
+  add({ start, end }: KeyRange, nowMs: number): void {
     const name = `${start.length}:${textKey(start)}${textKey(end)}`
     this.#ranges.delete(name)
     if (this.#ranges.size < rangesMax) this.#ranges.set(name, { start, end, atMs: nowMs })
@@ -29,7 +24,7 @@ export class RecentRanges {
     }
   }
 
-  all(nowMs: number): WatchedRange[] {
+  all(nowMs: number): KeyRange[] {
     this.sweep(nowMs)
     return [...this.#ranges.values()]
   }

@@ -1,10 +1,11 @@
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { singleKey, wholeRegion } from '../../common/keys/request-range.js'
 import { ingestsIn, lastIngestTs, noIngests } from '../../meta/files/ingest-history.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
-import { singleKey, wholeRegion } from '../../common/keys/key-range.js'
 import { endWithin } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
@@ -28,7 +29,6 @@ import type { SearchPorts, SearchRequest } from '../stream/ingest-search.js'
 import { ScanQueue } from '../stream/scan-queue.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
-import type { WatchedRange } from './recent-ranges.js'
 import { watchResponse, WatchResponses } from './watch-responses.js'
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
 import { floorRefusal, historyRefusal, missedIngest, positionOf, suspectsOf, wireCursorOf } from './watch-ingests.js'
@@ -120,7 +120,7 @@ export class WatchHub implements RegionObserver {
   }
 
   /** The ranges of a region's open polls, and of this store's recently answered ones. */
-  watchedRanges(regionId: RegionId): WatchedRange[] {
+  watchedRanges(regionId: RegionId): KeyRange[] {
     return [...(this.#regions.get(regionId)?.polls.all ?? []), ...this.#recent.all(this.#nowMs)]
   }
 

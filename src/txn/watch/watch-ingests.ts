@@ -1,4 +1,5 @@
 /** Checks a watch's cursor against the region's ingest history. All functions are pure. */
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { Rewinds } from '../../meta/tso-gaps.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
@@ -11,7 +12,6 @@ import { afterAll, neededTs } from '../../mvcc/changes.js'
 import type { Cursor } from '../../mvcc/changes.js'
 import { justStarted, knownRewindGap, recoveryGap, rewindGap } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
-import type { WatchedRange } from './recent-ranges.js'
 
 /**
  * A cursor, and the time up to which the watch has seen all ingests. A watch that reads ingested versions after their arrival moves
@@ -52,7 +52,7 @@ export function wireCursorOf({ cursor, seenTs }: Position): Cursor {
 export function historyRefusal(
   history: IngestHistory,
   rewinds: Rewinds | undefined,
-  range: WatchedRange,
+  range: KeyRange,
   { cursor, seenTs }: Position,
   clock: Pick<Timestamps, 'ageMs'>,
 ): ServerError | undefined {
@@ -72,11 +72,8 @@ export const floorRefusal = ({ floorTs }: IngestHistory, { cursor }: Position): 
   neededTs(cursor) < floorTs ? { kind: 'BelowSafePoint', safeTs: floorTs } : undefined
 
 /** The ingests that a watch may have missed. */
-export const suspectsOf = (
-  history: IngestHistory,
-  range: WatchedRange,
-  { cursor, seenTs }: Position,
-): IngestedRange[] => ingestsIn(history, range).filter(one => isMissed(one, cursor.ts, seenTs))
+export const suspectsOf = (history: IngestHistory, range: KeyRange, { cursor, seenTs }: Position): IngestedRange[] =>
+  ingestsIn(history, range).filter(one => isMissed(one, cursor.ts, seenTs))
 
 export function missedIngest({ oldestTs, ingestedTs }: IngestedRange, { cursor }: Position): ServerError {
   const reason =

@@ -1,3 +1,4 @@
+import type { KeyRange } from '../../common/keys/key-range.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { ReadFrom } from '../../client/arguments.js'
 import { openRouter } from '../../client/routing/router.js'
@@ -50,14 +51,9 @@ export interface RegionResponse<N extends Name> {
   readonly wasRepeated: boolean
 }
 
-/** A range in engine keys. Neither bound is empty. */
-export interface EngineRange {
-  readonly start: Uint8Array
-  readonly end: Uint8Array
-}
 interface Page {
   readonly value: Responses['KvScan']
-  readonly rest: EngineRange | undefined
+  readonly rest: KeyRange | undefined
 }
 
 const greater = (left: Uint8Array, right: Uint8Array): Uint8Array => (compareBytes(left, right) < 0 ? right : left)
@@ -109,7 +105,7 @@ export class RegionRequests {
   }
 
   /** Scans one page of a range within one region. `rest` is the remaining range, or undefined at the end. */
-  async page(range: EngineRange, isReverse: boolean, how: Pick<Requests['KvScan'], 'at' | 'rowsMax'>): Promise<Page> {
+  async page(range: KeyRange, isReverse: boolean, how: Pick<Requests['KvScan'], 'at' | 'rowsMax'>): Promise<Page> {
     const { step, timeoutMs } = this.#place
     const { start, end } = range
     const place = { key: isReverse ? end : start, isBefore: isReverse }

@@ -3,13 +3,13 @@ import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { tsLogicalBits } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import { TxnFailed, TxnRuleBroken } from './api.js'
 import type { CheckedTxn, TxnOptions, TxnSource } from './api.js'
 import { LockResolver } from './lock-resolver.js'
 import { RegionRequests } from './region-requests.js'
-import type { EngineRange } from './region-requests.js'
 import { engineKeyOf, textOfKey, wireKeyOf } from './txn-keys.js'
 import { certain, locksOf } from './txn-tools.js'
 import type { ClientPlace, Since, TextRange } from './txn-tools.js'
@@ -132,7 +132,7 @@ export class TxnClient implements TxnSource {
     const since = this.#since()
     const passed: Ts[] = []
     const values = new Map<string, string>()
-    let open: EngineRange | undefined = { start: engineKeyOf(start), end: engineKeyOf(end) }
+    let open: KeyRange | undefined = { start: engineKeyOf(start), end: engineKeyOf(end) }
     while (open !== undefined) {
       const rowsMax = Math.max(3, values.size)
       const {

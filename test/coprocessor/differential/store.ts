@@ -4,8 +4,8 @@
  */
 import type { KarstClient } from '../../../src/client/client.js'
 import type { Region } from '../../../src/common/cluster/region.js'
-import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import type { Ts } from '../../../src/common/ids.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { Engine } from '../../../src/engine/api.js'
 import { startCluster } from '../../../src/server/cluster.js'
@@ -119,7 +119,7 @@ export class TestStore {
     return flushed(this.#engine!)
   }
 
-  async compact({ start, end }: EngineRange, waits: boolean): Promise<void> {
+  async compact({ start, end }: KeyRange, waits: boolean): Promise<void> {
     const engine = this.#engine!
     for (const cf of [Cf.Write, Cf.Default, Cf.Lock]) engine.compact(cf, start, end)
     if (waits) await this.#until('the compaction', () => engine.stats().rangeCompactions!.pending === 0)

@@ -3,7 +3,7 @@ import t from 'tap'
 import type { Test } from 'tap'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { ts } from '../../../src/common/ids.js'
-import type { EngineRange } from '../../../src/common/keys/key-codec.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import type { TableScan } from '../../../src/coprocessor/plan/scan.js'
 import { ColumnCache } from '../../../src/coprocessor/scan/column-cache.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'
@@ -71,7 +71,7 @@ class Table {
     return encodeBytes(rowKey(this.id, handle))
   }
 
-  range(from = -(2 ** 40), to = 2 ** 40): EngineRange {
+  range(from = -(2 ** 40), to = 2 ** 40): KeyRange {
     return { start: this.key(from), end: this.key(to) }
   }
 
@@ -108,7 +108,7 @@ class Table {
   async pagedMisses(): Promise<number> {
     const before = this.metric('misses_total')
     const rows: unknown[][] = []
-    for (let size = 128, ranges: readonly EngineRange[] = [this.range()]; ranges.length > 0; size *= 2) {
+    for (let size = 128, ranges: readonly KeyRange[] = [this.range()]; ranges.length > 0; size *= 2) {
       for (let left = size; left > 0 && ranges.length > 0; ) {
         const options = { ranges, rowsMax: Math.min(left, 1_024), batchesMax: 1, cache: this.cache.open() }
         const page = await bed.scan(this.scan, options)

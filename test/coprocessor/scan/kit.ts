@@ -1,7 +1,7 @@
 /** Runs a scan on the test's own thread, through both readers. */
 import { ts } from '../../../src/common/ids.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
-import type { EngineRange } from '../../../src/common/keys/key-codec.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import { firstRows, valueAt } from '../../../src/coprocessor/expr/vector.js'
 import type { Scan, ScanBatch } from '../../../src/coprocessor/plan/scan.js'
 import { BatchMemoryPool } from '../../../src/coprocessor/scan/batch-memory.js'
@@ -32,7 +32,7 @@ export const latest: ReadAt = {
 }
 
 export interface ScanOptions {
-  readonly ranges: readonly EngineRange[]
+  readonly ranges: readonly KeyRange[]
   readonly reader?: 'snapshot' | 'pages'
   readonly codec?: KeyCodec
   readonly at?: ReadAt
@@ -130,11 +130,11 @@ export const clientKey = ({ layout }: KeyCodec, key: Uint8Array): Uint8Array =>
 
 /** What a client requests after a page. */
 export function after(
-  ranges: readonly EngineRange[],
+  ranges: readonly KeyRange[],
   resume: Uint8Array | undefined,
   descending: boolean,
-): readonly EngineRange[] {
-  const cut = ({ start, end }: EngineRange, at: Uint8Array): EngineRange =>
+): readonly KeyRange[] {
+  const cut = ({ start, end }: KeyRange, at: Uint8Array): KeyRange =>
     descending
       ? { start, end: Buffer.compare(at, end) < 0 ? at : end }
       : { start: Buffer.compare(at, start) > 0 ? at : start, end }

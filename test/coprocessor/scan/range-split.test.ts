@@ -1,7 +1,7 @@
 import t from 'tap'
 import { compareBytes, concatBytes, utf8 } from '../../../src/common/encoding/bytes.js'
-import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import { decodeBytes, encodeBytes } from '../../../src/common/encoding/memcomparable.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import { splitKeysOf } from '../../../src/coprocessor/scan/range-split.js'
 import { usualScanLimits } from '../../../src/coprocessor/scan/scan-knobs.js'
 import { fc } from '../../fast-check.js'
@@ -13,7 +13,7 @@ const table = { start: encodeBytes(utf8('t_r')), end: encodeBytes(utf8('t_s')) }
 const keyOf = (suffix: Uint8Array): Uint8Array => encodeBytes(concatBytes(utf8('t_r'), suffix))
 const sizeOf =
   (keys: readonly Uint8Array[], rowBytes: number) =>
-  ({ start, end }: EngineRange): number =>
+  ({ start, end }: KeyRange): number =>
     rowBytes * keys.filter(key => compareBytes(start, key) <= 0 && compareBytes(key, end) < 0).length
 
 void t.test('consecutive integer keys are divided evenly, and only into parts that are large enough', t => {

@@ -1,8 +1,8 @@
 // The columnar scan sees the rows, locks and conflicts that the reference reader sees.
 import t from 'tap'
 import type { Random } from '../../../src/common/env.js'
-import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import type { Scan, TableScan } from '../../../src/coprocessor/plan/scan.js'
 import { ColumnCache } from '../../../src/coprocessor/scan/column-cache.js'
 import { normalizeRanges } from '../../../src/coprocessor/scan/ranges.js'
@@ -45,7 +45,7 @@ const scanOf = (descending: boolean): Scan => ({
     defaultValue: '',
   })),
 })
-const rangeOf = (table: number, start: number, end: number): EngineRange => ({
+const rangeOf = (table: number, start: number, end: number): KeyRange => ({
   start: encodeBytes(rowKey(table, start)),
   end: encodeBytes(rowKey(table, end)),
 })
@@ -66,7 +66,7 @@ function historyOf(random: Random, key: Uint8Array): KeyHistory {
   }
 }
 
-function reference(ranges: readonly EngineRange[], at: ReadAt, isReverse: boolean): string[] {
+function reference(ranges: readonly KeyRange[], at: ReadAt, isReverse: boolean): string[] {
   const lines: string[] = []
   for (let range of isReverse ? ranges.toReversed() : ranges) {
     for (;;) {

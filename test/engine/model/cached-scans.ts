@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/common/env.js'
 import { isBadRecord } from '../../../src/common/errors.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
-import type { EngineRange } from '../../../src/common/keys/key-codec.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import { tsMax } from '../../../src/common/keys/ts-codec.js'
 import { BatchMemory } from '../../../src/coprocessor/scan/batch-memory.js'
 import { ColumnCache } from '../../../src/coprocessor/scan/column-cache.js'
@@ -108,7 +108,7 @@ export class CachedScans {
   }
 }
 
-function randomRanges(random: Random): EngineRange[] {
+function randomRanges(random: Random): KeyRange[] {
   if (random.below(2) === 0) return [rangeOf(0, 0, keyCount)]
   const cut = (): number => random.below(keyCount + 1)
   const cuts = [...new Set([0, cut(), cut(), cut(), keyCount])].sort((left, right) => left - right)

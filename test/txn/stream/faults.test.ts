@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { compareBytes, fromUtf8, textKey } from '../../../src/common/encoding/bytes.js'
-import type { Span } from '../../../src/meta/files/ingest-history.js'
+import type { KeyRange } from '../../../src/common/keys/key-range.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { tsNext } from '../../../src/common/keys/ts-codec.js'
 import { KarstError } from '../../../src/client/errors.js'
@@ -18,7 +18,7 @@ import { key, put } from '../stores.js'
 import { Consumer, nameOf } from './consumer.js'
 import type { Received } from './consumer.js'
 
-const whole: Span = { start: engineKey('a', 'x'), end: engineKey('z', 'x') }
+const whole: KeyRange = { start: engineKey('a', 'x'), end: engineKey('z', 'x') }
 
 async function leaderOf(c: Cluster, at: Uint8Array): Promise<{ store: string; context: RequestContext }> {
   for (; ; await c.sleep(20)) {
@@ -47,7 +47,7 @@ class Follower {
     return [...this.#positions].every(({ resolvedTs }) => resolvedTs >= ts)
   }
 
-  async follow({ start, end }: Span, from: Ts): Promise<void> {
+  async follow({ start, end }: KeyRange, from: Ts): Promise<void> {
     const { c } = this
     const position = { resolvedTs: from }
     this.#positions.add(position)

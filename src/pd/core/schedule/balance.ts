@@ -1,5 +1,6 @@
 /** The balance-leader and balance-region schedulers, which even out leader counts and data size across stores. */
 import type { RegionId } from '../../../common/ids.js'
+import { textRangesOverlap } from '../key-text.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { weightOf } from '../stores/store-regions.js'
 import { heatGuard, isLoaded } from './balance-hot.js'
@@ -9,7 +10,6 @@ import { Leveller } from './leveller.js'
 import type { Measure } from './leveller.js'
 import { moveReplica, transferLeader } from './moves.js'
 import { Regrouper } from './regroup.js'
-import { isInRange } from './round.js'
 import type { Round, Scheduler } from './round.js'
 import { spreadParts } from './split-spread.js'
 import type { SpreadPolicy } from './split-spread.js'
@@ -45,7 +45,7 @@ function exceedsTolerance(regions: number, high: number, low: number, unit: numb
 }
 
 function rangeRefusal({ ranges }: Round, region: RegionRecord): string | undefined {
-  const range = ranges.find(one => isInRange(region, one))
+  const range = ranges.find(one => textRangesOverlap(region, one))
   return range && `it is handled by ${range.name}`
 }
 

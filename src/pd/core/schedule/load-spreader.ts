@@ -2,7 +2,7 @@ import type { RegionId, StoreId } from '../../../common/ids.js'
 import { busyPercentMin, loadSplitSecondsMax } from '../../../wire/schedule-messages.js'
 import { planOf } from '../operators/operator-steps.js'
 import type { OperatorPlan } from '../operators/operator-steps.js'
-import { keyBytes } from '../key-text.js'
+import { keyBytes, textRangesOverlap } from '../key-text.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { swapsDelay, swapsRefusal } from './copyset-moves.js'
 import type { Decisions } from './decisions.js'
@@ -12,7 +12,6 @@ import type { LoadEstimate } from './load-estimate.js'
 import { planLoad } from './load-plan.js'
 import type { LoadMove, LoadPlan } from './load-plan.js'
 import { moveLeader, moveReplica, placeOf, transferLeader } from './moves.js'
-import { isInRange } from './round.js'
 import type { Round } from './round.js'
 import { scatterSteps, swapPlan } from './scatter-plan.js'
 
@@ -135,7 +134,7 @@ function plan(round: Round, { estimate, overloaded, parts }: Pass, maySplit: boo
     cluster: { cooldowns, labels },
   } = round
   const isFree = (region: RegionRecord, share: number): boolean =>
-    !ranges.some(range => isInRange(region, range)) &&
+    !ranges.some(range => textRangesOverlap(region, range)) &&
     cooldowns.refusal(region.regionId, 'failure', nowMs, share) === undefined &&
     (busyRefusal(round, region) ?? labels.scheduleRefusal(region)) === undefined
   const isRested = ({ regionId }: RegionRecord): boolean =>

@@ -55,9 +55,6 @@ export interface Cluster {
   readonly start: (plan: OperatorPlan, reason: string) => void
 }
 
-export const isInRange = (region: RegionRecord, { start, end }: Pick<SchedulerEntry, 'start' | 'end'>): boolean =>
-  (end === '' || region.start < end) && (region.end === '' || region.end > start)
-
 export interface Scheduler {
   /** Starts operators. @returns a verdict for display */
   run(round: Round, decisions: Decisions): string
