@@ -20,9 +20,8 @@ export class RpcEndpoint {
   #inner: RpcHandlers | undefined
   readonly handlers: RpcHandlers
 
-  /** @param timed  wraps each handler */
-  constructor(names: readonly RpcName[], timed = (_name: RpcName, handler: RpcHandler<RpcName>) => handler) {
-    this.handlers = Object.fromEntries(names.map(name => [name, timed(name, this.#guarded(name))]))
+  constructor(names: readonly RpcName[]) {
+    this.handlers = Object.fromEntries(names.map(name => [name, this.#guarded(name)]))
   }
 
   /** @param inner  the handlers for the names passed to the constructor */

@@ -20,6 +20,8 @@ import type { Hello } from '../../wire/messages.js'
 import { Closers } from '../../runtime/process/closers.js'
 import { EventService } from '../../health/events/event-service.js'
 import { BarrierQuota } from '../../tenancy/pd/barrier-quota.js'
+import { pdEndpoint, pdPeerEndpoint } from '../requests/pipeline.js'
+import type { Endpoint } from '../requests/pipeline.js'
 import { GcRequests } from './gc-requests.js'
 import type { GrantPolicy } from '../../security/grant-checks.js'
 import { grantHandlers } from '../../tenancy/pd/grant-service.js'
@@ -27,11 +29,9 @@ import { KeyspaceService } from '../../tenancy/pd/keyspace-service.js'
 import { RegistryService } from '../../tenancy/pd/registry-service.js'
 import { isDiscardable, tenantOfBarrier, withBarrierAge } from '../../tenancy/pd/tenant-gc.js'
 import { RequestTimings } from '../../metrics/request-timings.js'
-import { servedBy } from '../../wire/requests.js'
 import type { ServedBy } from '../../wire/requests.js'
 import type { EventRequest } from '../../health/events/event-service.js'
 import { RequestAdmission } from '../requests/request-admission.js'
-import { RpcEndpoint } from '../network/rpc-endpoint.js'
 
 /** What a member needs from its host, which is a real process, a test or the simulator. */
 export interface PdPlace {
@@ -60,8 +60,8 @@ type NodeOptions = Omit<Parameters<typeof createPdNode>[0], 'env' | 'peerLinks' 
 /** Assembles one PD member from its listeners and its node. Production and the simulator both use it. */
 export class PdAssembly {
   readonly #place: PdPlace
-  readonly #clients: RpcEndpoint
-  readonly #members: RpcEndpoint
+  readonly #clients: Endpoint
+  readonly #members: Endpoint
   readonly #incarnations = new Incarnations()
   readonly #closers = new Closers()
   #links: ReturnType<typeof createRaftLinks> | undefined
@@ -82,10 +82,8 @@ export class PdAssembly {
     this.#place = place
     this.timings = new RequestTimings(place.env.clock)
     this.admission = new RequestAdmission(place.env)
-    this.#clients = new RpcEndpoint(servedBy('pd'), (name, handler) =>
-      this.admission.admitted(name, this.timings.timed(name, handler)),
-    )
-    this.#members = new RpcEndpoint(servedBy('pdPeer'), this.timings.timed)
+    this.#clients = pdEndpoint(this.admission, this.timings)
+    this.#members = pdPeerEndpoint(this.timings)
   }
 
   get clusterId(): bigint {

@@ -1,18 +1,10 @@
-import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { codeOf } from '../../common/old-messages.js'
-import type { Labels } from '../../meta/labels.js'
-import { diskLabel, nodeLabel } from '../../meta/nodes.js'
-import { queryHandler } from '../../coprocessor/query/handler.js'
-import { CoprocessorService } from '../../coprocessor/service.js'
-import { FeedConsumers } from '../../gateway/cdc/feed-consumers.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
 import type { StoreApi } from '../../store/api.js'
-import type { HandlersOf } from '../../transport/api.js'
-import type { ServedBy } from '../../wire/requests.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { probeIdentity } from '../../transport/auth/identity-probe.js'
 import type { RpcServer } from '../../transport/incoming/rpc-server.js'
@@ -27,11 +19,7 @@ import { updateStoreSettings } from '../../config/store-schema.js'
 import type { StoreSettings } from '../../config/store-schema.js'
 import { RecentLog } from '../../health/diagnostics/recent-log.js'
 import { securityConditions } from '../../security/security-conditions.js'
-import { withEncryption } from '../../security/encryption/encryption-handler.js'
 import { ProcessEvents, sendAsStore } from '../../health/events/process-events.js'
-import { exportHandler } from '../../backup/export/export-handler.js'
-import { Exporter } from '../../backup/export/exporter.js'
-import { stageBackupHandler } from '../../backup/export/stage-backup.js'
 import { storeStorages } from '../../backup/external/store-storages.js'
 import { tidbHostsOf } from '../../backup/external/tidb-hosts.js'
 import { warnIfExposed } from '../../security/node-tls.js'
@@ -42,28 +30,23 @@ import { IdentityKeeper } from '../../datadir/store-identity.js'
 import type { Knobs } from '../../common/knobs.js'
 import type { LogSink } from '../../runtime/process/logging.js'
 import { NodeMetrics } from '../../metrics/metrics.js'
-import { coprocessorLoad, processLoad } from '../../metrics/node-load.js'
 import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../../runtime/process/open-files.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
 import { StatusServer } from '../../http/status-http.js'
 import type { NodeState, StatusPages } from '../../http/status-http.js'
-import { diskIdOf } from '../../runtime/files/files.js'
 import { startupErrorOf } from '../../runtime/files/folder-errors.js'
 import type { StoreStorage } from '../../datadir/storage.js'
-import { unimplemented } from '../network/rpc-endpoint.js'
-import { checkGrants } from '../../security/grant-checks.js'
 import { gatedChanges } from '../../tenancy/store/keyspace-feeds.js'
-import { withRoleLimits } from '../../tenancy/store/role-limits.js'
-import { withTenantRegions } from '../../tenancy/store/tenant-regions.js'
 import { BrGcPause } from '../../backup/export/gc-pause.js'
+import { openProcessServices } from './process-services.js'
+import type { ProcessServices } from './process-services.js'
 import { StoreAssembly } from './store-assembly.js'
-import { configureHandler, onlineFileIn } from '../../config/store-config.js'
+import { onlineFileIn } from '../../config/store-config.js'
 import type { StoreFaults } from '../process/store-faults.js'
+import { storeDisk } from './store-disk.js'
+import type { StoreDisk } from './store-disk.js'
 import { supersededError, tombstoneError } from './store-join.js'
-import { feedLoad } from './subscription-list.js'
-import { surveyHandler } from '../../recovery/store-survey.js'
-import type { SurveyedStore } from '../../recovery/store-survey.js'
 import { storePages } from '../../http/store-pages.js'
 import type { StorePageSource } from '../../http/store-pages.js'
 import { karstVersion } from '../../runtime/version.js'
@@ -96,13 +79,6 @@ export interface StoreNodeOptions {
   readonly signal?: AbortSignal
 }
 
-const diskSpaceMs = 1_000
-
-function nodeLabelsOf(nodeId: string, folder: string | undefined): Labels {
-  if (nodeId === '') return {}
-  return { [nodeLabel]: nodeId, ...(folder !== undefined && { [diskLabel]: diskIdOf(join(folder, 'db'), nodeId) }) }
-}
-
 /** A running store, with its folder, log, engine, listeners, cluster membership and status pages. */
 export class StoreNode implements StorePageSource {
   readonly #options: StoreNodeOptions
@@ -124,17 +100,10 @@ export class StoreNode implements StorePageSource {
   #server: RpcServer | undefined
   #grpc: StoreGrpc | undefined
   #status: StatusServer | undefined
-  #storage: StoreStorage | undefined
-  #keeper: IdentityKeeper | undefined
+  /** For error messages. */
+  #folder: string | undefined
+  #disk: StoreDisk | undefined
   #assembly: StoreAssembly | undefined
-  #external: ExternalStorages | undefined
-  #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number } = {
-    atMs: Number.NEGATIVE_INFINITY,
-    capacityBytes: 0,
-    availableBytes: 0,
-  }
-  /** The labels that name the store's node and disk; empty for a store outside `karst node`. */
-  #nodeLabels: Labels = {}
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
@@ -191,7 +160,7 @@ export class StoreNode implements StorePageSource {
     return this.#assembly?.store
   }
   get pdContactAtMs(): number {
-    return this.#assembly?.pdContactAtMs ?? Number.NEGATIVE_INFINITY
+    return this.#assembly?.cluster.pdContactAtMs ?? Number.NEGATIVE_INFINITY
   }
   /** The advertised address. */
   get address(): string {
@@ -211,7 +180,7 @@ export class StoreNode implements StorePageSource {
     return this.#grpc?.addresses.standard ?? ''
   }
   get freeBytes(): number | undefined {
-    return this.#storage?.diskSpace === undefined ? undefined : this.#diskSpace(this.#storage.diskSpace).availableBytes
+    return this.#disk?.space?.().availableBytes
   }
   get config(): LiveConfig | undefined {
     return this.#options.config
@@ -244,32 +213,61 @@ export class StoreNode implements StorePageSource {
       await this.#closers.run().catch((after: unknown) => {
         ignore(after, 'the start failed before')
       })
-      throw startupErrorOf(error, this.#storage?.folder ?? this.settings.dataDir)
+      throw startupErrorOf(error, this.#folder ?? this.settings.dataDir)
     })
     return this.#starting
   }
 
   /** Aborts the start if `stop` has been called. `start` then closes what was opened. */
-  #goOn(): void {
+  #throwIfStopped(): void {
     if (this.#wait.signal.aborted) throw new StartupError('stopped', `${this.name} was stopped while it started`)
   }
 
+  /** The steps of a start. The store listens before it joins, so that it finds an occupied address before it registers. */
   async #assemble(): Promise<void> {
+    const { env, settings, config } = this
+    const tls = this.#tls
+    checkOpenFiles(env, settings.connections, openFilesMax())
+    await tls?.start()
+    const storage = await this.#openStorage()
+    if (config !== undefined) this.#followConfig(config, storage)
+    this.#throwIfStopped()
+    const external = this.#externalStorages(storage)
+    const { assembly, keeper } = this.#createAssembly(storage, external)
+    const services = openProcessServices({
+      env,
+      settings,
+      config,
+      tls,
+      storage,
+      external,
+      assembly,
+      closers: this.#closers,
+    })
+    const server = await this.#listenRpc(assembly, services)
+    const grpc = await this.#listenGrpc(assembly, services, storage, keeper)
+    if (settings.statusAddress !== '') await this.#listenStatus(assembly, services, server, grpc)
+    await this.#join(assembly)
+    this.#reportReady(storage, grpc)
+  }
+
+  async #openStorage(): Promise<StoreStorage> {
     const { env } = this
-    checkOpenFiles(env, this.settings.connections, openFilesMax())
-    await this.#tls?.start()
     const storage = await this.#options.openStorage(env, this.#options.onFatal)
     this.#closers.add(() => storage.close())
-    this.#storage = storage
+    this.#folder = storage.folder
     storage.encryption?.start(env.log.bind(env))
-    this.#nodeLabels = nodeLabelsOf(this.settings.nodeId, storage.folder)
-    if (this.config !== undefined) this.#follow(this.config, storage)
-    this.#goOn()
-    const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
-    const assembly = (this.#assembly = this.#assemblyOn({ ...storage, raftLog }))
-    await this.#listen(assembly)
+    return storage
+  }
+
+  #externalStorages({ folder, encryption }: StoreStorage): ProcessServices['external'] {
+    const tidbHosts = tidbHostsOf(this.env.clock, () => this.#assembly?.pd)
+    return storeStorages(this.settings.backup, folder, tidbHosts, encryption?.ring)
+  }
+
+  async #join(assembly: StoreAssembly): Promise<void> {
     this.#closers.add(() => assembly.close())
-    this.#goOn()
+    this.#throwIfStopped()
     this.#wait.signal.addEventListener(
       'abort',
       () => {
@@ -278,19 +276,22 @@ export class StoreNode implements StorePageSource {
       { once: true },
     )
     await assembly.join()
+  }
+
+  #reportReady(storage: StoreStorage, grpc: StoreGrpc): void {
     this.#events?.onStarted(storage.folder, this.#options.isCrashReported)
-    env.log('info', 'store.ready', {
+    this.env.log('info', 'store.ready', {
       store: this.storeId,
       cluster: this.clusterId,
       addr: this.address,
       status: this.statusAddress,
       version: karstVersion(),
       grpc: this.standardGrpcAddress,
-      grpcApi: this.#grpc!.view('standard'),
+      grpcApi: grpc.view('standard'),
     })
   }
 
-  #follow(config: LiveConfig, { folder, onlineFile, encryption }: StoreStorage): void {
+  #followConfig(config: LiveConfig, { folder, onlineFile, encryption }: StoreStorage): void {
     config.onReload = values => encryption?.follow(encryptionSettings(values))
     config.onChange = values => {
       updateStoreSettings(this.settings, values)
@@ -303,11 +304,17 @@ export class StoreNode implements StorePageSource {
     if (config.onlineKeys.length > 0) this.env.log('info', 'config.restored', { keys: config.onlineKeys.join(',') })
   }
 
-  #assemblyOn(storage: StoreStorage): StoreAssembly {
+  #createAssembly(
+    storage: StoreStorage,
+    external: ExternalStorages,
+  ): { assembly: StoreAssembly; keeper: IdentityKeeper } {
     const { env, settings } = this
     const { secret, onFatal, features } = this.#options
-    const { engine, raftLog, checksum, diskSpace } = storage
-    const keeper = (this.#keeper = new IdentityKeeper(storage))
+    const { engine, checksum } = storage
+    const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
+    const keeper = new IdentityKeeper({ ...storage, raftLog })
+    const otherStores = (): StoreMeta[] => assembly.cluster.stores.filter(store => store.storeId !== this.storeId)
+    const disk = storeDisk(env, settings.nodeId, storage, otherStores)
     const assembly: StoreAssembly = new StoreAssembly({
       env,
       secret,
@@ -331,15 +338,15 @@ export class StoreNode implements StorePageSource {
       logBackup: {
         settings: () => settings.backup.log,
         codec: logCodec,
-        openStorage: (location, retryMs) => this.#external!.open(location, retryMs),
-        ciphers: () => this.#external!.logCiphers,
+        openStorage: (location, retryMs) => external.open(location, retryMs),
+        ciphers: () => external.logCiphers,
         isV1: () => this.#grpc!.view('standard') !== '2',
         load: () => import('../../logbackup/store/task-run.js'),
       },
-      detectConditions: () => securityConditions(this.#storage?.encryption?.findings, this.#tls, env.clock.wallMs()),
+      detectConditions: () => securityConditions(storage.encryption?.findings, this.#tls, env.clock.wallMs()),
       metaOf: storeId => this.#meta(storeId),
       onJoined: () => {
-        this.#goOn()
+        this.#throwIfStopped()
       },
       onServing: () => {
         assembly.changes?.configure(settings.cdc)
@@ -364,53 +371,20 @@ export class StoreNode implements StorePageSource {
             }),
           )
       },
-      ...(diskSpace !== undefined && { diskSpace: (isFresh?: boolean) => this.#diskSpace(diskSpace, isFresh) }),
+      diskSpace: disk.space,
     })
     assembly.latencies.isOn = settings.isTimed
-    return assembly
+    this.#disk = disk
+    this.#assembly = assembly
+    return { assembly, keeper }
   }
 
-  async #listen(assembly: StoreAssembly): Promise<void> {
+  async #listenRpc(assembly: StoreAssembly, { handlers }: ProcessServices): Promise<RpcServer> {
     const { settings } = this
-    if (!this.#tls) this.#warnIfExposed()
-    const coprocessor = new CoprocessorService({
-      env: this.env,
-      settings: settings.coprocessor,
-      reads: () => assembly.txns,
-    })
-    this.#closers.add(() => coprocessor.close())
-    const scans = assembly.admission.scans(assembly.gate.coprocessor(coprocessor), () => coprocessor.isBacklogged)
-    assembly.latencies.load = () => ({
-      process: processLoad(),
-      coprocessor: coprocessorLoad(coprocessor.metrics()),
-      feeds: feedLoad(assembly.changes),
-    })
-    const folder = this.#storage?.folder
-    const exports = new Exporter({
-      knobs: this.env.knobs,
-      settings: settings.backup,
-      importBytesPerSecond: () => settings.raft.ingestBytesPerSecond,
-      store: () => assembly.store,
-      reads: () => assembly.txns,
-    })
-    this.#closers.add(() => exports.close())
-    const tidbHosts = tidbHostsOf(this.env.clock, () => assembly.pd)
-    const external = (this.#external = storeStorages(
-      settings.backup,
-      folder,
-      tidbHosts,
-      this.#storage?.encryption?.ring,
-    ))
-    this.#tls?.followGrants(assembly.registry)
-    const handlers =
-      this.#tls === undefined
-        ? assembly.handlers
-        : withRoleLimits(withTenantRegions(assembly.handlers, () => assembly.store))
-    this.#server = await assembly
-      .listen(settings.address, {
-        budgets: settings.budgets,
-        handlers: { ...handlers, ...this.#processHandlers(assembly, scans, exports, external) },
-      })
+    if (this.#tls === undefined) this.#warnIfExposed()
+    else this.#tls.followGrants(assembly.registry)
+    const server = await assembly
+      .listen(settings.address, { budgets: settings.budgets, handlers })
       .catch((error: unknown) => {
         throw new StartupError(
           'addressInUse',
@@ -419,16 +393,25 @@ export class StoreNode implements StorePageSource {
           { cause: error },
         )
       })
-    const server = this.#server
+    this.#server = server
     this.#closers.add(() => server.close())
-    const consumers = new FeedConsumers()
+    return server
+  }
+
+  async #listenGrpc(
+    assembly: StoreAssembly,
+    { scans, exports, external, consumers }: ProcessServices,
+    { folder }: StoreStorage,
+    keeper: IdentityKeeper,
+  ): Promise<StoreGrpc> {
+    const { settings } = this
     const grpc = (this.#grpc = new StoreGrpc(
       {
         env: this.env,
-        handlers,
+        handlers: assembly.handlers,
         admission: assembly.admission,
         storeId: () => this.storeId,
-        slowScore: () => this.#assembly?.slowScore ?? 1,
+        slowScore: () => assembly.slowScore,
         clusterId: () => this.clusterId,
         name: this.#options.name,
         log: this.#options.log,
@@ -453,13 +436,22 @@ export class StoreNode implements StorePageSource {
           logFile: () => this.config?.ownLogFile ?? '',
         },
       },
-      this.#keeper?.standardView,
+      keeper.standardView,
     ))
     this.#closers.add(() => {
       grpc.close()
     })
     await grpc.openExtra()
-    if (settings.statusAddress === '') return
+    return grpc
+  }
+
+  async #listenStatus(
+    assembly: StoreAssembly,
+    { coprocessor, exports, external, consumers }: ProcessServices,
+    server: RpcServer,
+    grpc: StoreGrpc,
+  ): Promise<void> {
+    const { settings } = this
     const metrics = new NodeMetrics({ node: settings.address }, () =>
       this.storeId === 0 ? {} : { store: String(this.storeId) },
     )
@@ -471,42 +463,12 @@ export class StoreNode implements StorePageSource {
     metrics.add(() => consumers.metrics())
     metrics.addCoresQuota(this.#options.cores)
     metrics.addLoggedChanges(() => assembly.logBackup?.changes ?? 0)
-    await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard'), this.#restorePorts(external)))
-  }
-
-  #restorePorts(external: ReturnType<typeof storeStorages>): Parameters<typeof storePages>[3] {
-    const gcPause = new BrGcPause(this.env, () => this.#assembly?.store && this.#assembly.pd)
-    return { gcPause, isTidbHost: address => external.isTidbHost(address) }
-  }
-
-  #warnIfExposed(): void {
-    const { address, statusAddress, grpcAddress, standardGrpc } = this.settings
-    warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
-  }
-
-  #processHandlers(
-    assembly: StoreAssembly,
-    coprocessor: Parameters<typeof queryHandler>[0],
-    exports: Exporter,
-    external: ExternalStorages,
-  ): HandlersOf<ServedBy<'storeProcess'>> {
-    const isInMemory = this.#storage?.folder === undefined
-    return {
-      CheckGrants: checkGrants(this.#tls),
-      SurveyStore: surveyHandler(() => this.#surveyed()),
-      Query: queryHandler(coprocessor),
-      Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory }),
-      StageBackup: stageBackupHandler({ env: this.env, external, ingests: () => assembly.store?.ingests, isInMemory }),
-      Configure:
-        this.config === undefined
-          ? unimplemented('Configure')
-          : withEncryption(this.#storage?.encryption, configureHandler(this.env, this.config)),
-    }
-  }
-
-  async #listenStatus(pages: ReturnType<typeof storePages>): Promise<void> {
-    const { statusAddress, adminHosts } = this.settings
+    const pages = storePages(this, metrics, () => grpc.view('standard'), {
+      gcPause: new BrGcPause(this.env, () => assembly.store && assembly.pd),
+      isTidbHost: address => external.isTidbHost(address),
+    })
     this.pages = pages
+    const { statusAddress, adminHosts } = settings
     const status = await StatusServer.listen(statusAddress, pages, undefined, [], this.#tls?.acceptor, adminHosts)
     this.#status = status
     this.#closers.add(() => {
@@ -514,41 +476,13 @@ export class StoreNode implements StorePageSource {
     })
   }
 
-  /** The disk's space. It is cached, because querying the file system can be slow. */
-  #diskSpace(read: NonNullable<StoreStorage['diskSpace']>, isFresh = false): ReturnType<typeof read> {
-    const nowMs = this.env.clock.monotonicMs()
-    if (isFresh || nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...read(this.#storesOnDisk()) }
-    return this.#space
-  }
-
-  #storesOnDisk(): number {
-    const disk = this.#nodeLabels[diskLabel]
-    const stores = disk === undefined ? [] : (this.#assembly?.knownStores ?? [])
-    return 1 + stores.filter(store => store.storeId !== this.storeId && store.labels[diskLabel] === disk).length
-  }
-
-  /** What the store reports for rebuilding PD; undefined early in the startup. */
-  #surveyed(): SurveyedStore | undefined {
-    const [keeper, storage, assembly] = [this.#keeper, this.#storage, this.#assembly]
-    if (keeper === undefined || storage === undefined || assembly?.pd === undefined) return undefined
-    const { pd, knownStores, identity, incarnation, adapter, clusterFeatures } = assembly
-    return {
-      keeper,
-      pd,
-      engine: storage.engine,
-      raftLog: storage.raftLog,
-      knownStores,
-      identity,
-      meta: this.#meta(this.storeId as StoreId),
-      incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0,
-      timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
-      features: clusterFeatures,
-      historySinceMs: assembly.historySinceMs,
-    }
+  #warnIfExposed(): void {
+    const { address, statusAddress, grpcAddress, standardGrpc } = this.settings
+    warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
   }
 
   #meta(storeId: StoreId): StoreMeta {
-    const labels = { ...this.settings.labels, ...this.#nodeLabels, ...this.#grpc?.labels }
+    const labels = { ...this.settings.labels, ...this.#disk?.labels, ...this.#grpc?.labels }
     return {
       storeId,
       address: this.address,

@@ -1,109 +1,209 @@
-import { rangeOfRegion } from '../../common/cluster/region.js'
+import { grantLimits, grantsOf } from '../../meta/grants.js'
+import { guardedSince, isGuarded } from '../../meta/guards.js'
+import { keyspaceIn } from '../../common/tenant.js'
+import { logging } from '../../common/containment.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import type { RequestError } from '../../common/errors.js'
-import type { Ts } from '../../common/ids.js'
-import { limits } from '../../common/flow/limits.js'
-import { overlaps } from '../../common/keys/key-range.js'
-import { err, ok } from '../../common/result.js'
-import { tsZero } from '../../common/keys/ts-codec.js'
-import { bulkRawHandlers, checkRawRow } from '../../rawkv/bulk.js'
-import { createRawHandlers } from '../../rawkv/raw-service.js'
-import type { StoreApi, TtlClock } from '../../store/api.js'
-import { handlersOf } from '../../transport/api.js'
-import { ingestFiles } from '../../txn/ingest/ingest-files.js'
-import { ingestRows } from '../../txn/ingest/old-rows.js'
-import { stageRows } from '../../txn/ingest/stage-rows.js'
+import type { StoreId } from '../../common/ids.js'
+import { err } from '../../common/result.js'
+import { ClusterLink } from '../../backup/cluster-link.js'
+import { guardDestructions } from '../../logbackup/store/destruction-guard.js'
+import { DroppedRanges } from '../../logbackup/store/dropped-ranges.js'
+import { LogBackup } from '../../logbackup/store/log-backup.js'
+import { tidbCodecOf } from '../../logbackup/store/task-keys.js'
+import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
+import type { HandlersOf, RpcChannel, RpcHandler } from '../../transport/api.js'
+import { openChannel } from '../../transport/outgoing/rpc-channel.js'
+import { replayHandler } from '../../txn/ingest/replay.js'
+import { openTxns } from '../../txn/txn-service.js'
 import type { Txns } from '../../txn/txn-service.js'
-import { surveyLocks } from './lock-survey.js'
-import { localRoutes } from './local-routes.js'
+import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
+import type { Feature } from '../../wire/features.js'
+import type { Hello } from '../../wire/messages.js'
+import type { ServedBy } from '../../wire/requests.js'
+import { automaticChecks } from '../../recovery/automatic-checks.js'
+import { BadRecords } from '../../recovery/bad-records.js'
+import { containedEnv } from '../requests/contained-requests.js'
+import { replayPdOf } from '../../backup/export/gc-pause.js'
+import { compactRange } from './compact-range.js'
+import { RegionChecks } from '../../recovery/region-checks.js'
+import { surveyKeyspaces } from '../../tenancy/store/keyspace-survey.js'
+import type { RegisteredStore } from './registered-store.js'
+import type { Replication } from './replication.js'
+import { storeHandlers } from './store-handlers.js'
+import { subscriptionList } from './subscription-list.js'
 
-/** The most split keys in one SplitRegion request. */
-export const splitKeysMax = 1_024
-/** Engine keys are memcomparable: 9 bytes for every 8 of the key and its API v2 prefix. */
-const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
+/** What runs on top of a store's Raft groups. */
+export interface StoreServices {
+  readonly txns: Txns
+  readonly checks: RegionChecks
+  readonly logBackup: LogBackup | undefined
+  /** Scans the cluster's rows as a client. */
+  readonly txnPages: TxnPages
+  readonly handlers: HandlersOf<ServedBy<'store'>>
+}
 
-/** A store's request handlers: raw keys, transactions, administration, and snapshots from other stores. */
-export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock) {
-  const stage = stageRows(store, checkRawRow)
-  return handlersOf({
-    ...createRawHandlers(store, env, ttlClock),
-    ...bulkRawHandlers(store),
-    ...txns.handlers,
-    ...store.ingests.handlers,
-    StageRows: stage,
-    KvIngest: ingestRows({
-      store,
-      random: env.random,
-      write: txns.handlers.KvIngest,
-      stage,
-      ingest: ingestFiles({ ...txns.ingestGuards, store, mayUndelete: true }),
+/** The store must have started. */
+export function openServices(registered: RegisteredStore, replication: Replication): StoreServices {
+  const { place, pd, registry, v1, latencies } = registered
+  const { store, adapter, clock } = replication
+  const { env } = place
+  const serviceEnv = containedEnv(env)
+  const txnPages = clusterScans(registered, serviceEnv)
+  const txns = openTransactions(registered, replication, serviceEnv)
+  const checks = openChecks(registered, replication)
+  const { logBackup, KvDeleteRange } = openLogBackup(registered, replication, serviceEnv, txns, txnPages)
+  const handlers = {
+    ...storeHandlers(store, serviceEnv, txns, clock),
+    ...v1.watching(txns.handlers),
+    KvDeleteRange,
+    ...checks.handlers,
+    KvReplay: knowing(
+      replication,
+      serviceEnv,
+      'logReplay',
+      replayHandler({ env: serviceEnv, store, ...txns.ingestGuards, ...replayPdOf(env, pd) }),
+    ),
+    StoreVitals: latencies.handler,
+    ListSubscriptions: subscriptionList(() => txns.changes),
+    SyncRegistry: registry.syncHandler(done => {
+      adapter.refresh(done)
     }),
-    IngestFiles: ingestFiles({ ...txns.ingestGuards, store }),
-    ...localRoutes(store),
-    GetSafeTs: ({ start, end }, respond) => {
-      respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) }))
+    SurveyKeyspaces: surveyKeyspaces({
+      env: serviceEnv,
+      engine: place.engine,
+      store,
+      changes: txns.changes,
+    }),
+    CompactRange: compactRange(place.engine),
+  } satisfies HandlersOf<ServedBy<'store'>>
+  return { txns, checks, logBackup, txnPages, handlers }
+}
+
+/** It connects at the first scan. */
+function clusterScans({ hello: ownHello, pd, closers }: RegisteredStore, env: Env): TxnPages {
+  const hello = (): Hello => ({ ...ownHello(), role: 'client', nodeId: 0 })
+  const open = (address: string): RpcChannel => openChannel({ env, address, hello })
+  let link: ClusterLink | undefined
+  closers.add(() => link?.close())
+  return (range, ts) =>
+    (link ??= new ClusterLink({ env, pd, timeoutMs: 10_000, openChannel: open })).txnPages(range, ts)
+}
+
+function openTransactions(
+  { place, storeId, cluster, registry, admission }: RegisteredStore,
+  replication: Replication,
+  serviceEnv: Env,
+): Txns {
+  const { env, leaderLocks, advanceMs } = place
+  const { store, adapter, directory } = replication
+  const keyspaceOf = (key: Uint8Array): number => keyspaceIn('txn', key) ?? -1
+  // Until PD has responded, the store cannot know which keyspaces were guarded before it joined.
+  const mayBeGuarded = (keyspace: number): boolean =>
+    place.hasTls === true && !registry.isCurrent
+      ? keyspace >= 0 && keyspace <= grantLimits.keyspaceMax
+      : isGuarded(registry.registry, keyspace)
+  return openTxns({
+    store,
+    env: serviceEnv,
+    storeId,
+    claimOf: (context, key, rpc) => admission.claimOf(context, key, rpc),
+    requestTimestamp: done => {
+      adapter.timestamp(logging(env, done))
     },
-    SurveyLocks: surveyLocks(store, env, txns),
-    Ping: (request, respond) => {
-      respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs(), ...txns.pdView() }))
+    findDetector: done => {
+      findDetector(storeId, replication, logging(env, done))
     },
-    SplitRegion: ({ context, keys }, respond) => {
-      const refusal = splitRefusal(keys)
-      if (refusal !== undefined) respond(err(refusal))
-      else
-        store.splitRegion(context, keys, result => {
-          respond(result.ok ? ok({ regions: result.value }) : result)
-        })
+    channelTo: to => directory.requestChannel(to),
+    findRoute: (engineKey, done) => {
+      adapter.route(engineKey, logging(env, done))
     },
-    TransferLeader: ({ context, toStoreId }, respond) => {
-      store.transferLeader(context, toStoreId, error => {
-        respond(error === undefined ? ok({}) : err(error))
-      })
+    isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
+    historySinceMs: () => cluster.historySinceMs,
+    rewinds: () => cluster.rewinds,
+    isGranted: key => grantsOf(registry.registry).accessTo(keyspaceOf(key)) !== undefined,
+    guards: {
+      covers: key => mayBeGuarded(keyspaceOf(key)),
+      since: key => guardedSince(registry.registry, keyspaceOf(key)),
     },
-    WarmLog: ({ regionId, fromIndex }, respond) => {
-      store.warmLog(regionId, fromIndex, () => {
-        respond(ok({}))
-      })
-    },
-    SurveyReplicas: store.unsafeRecovery.survey,
-    Salvage: store.unsafeRecovery.carryOut,
-    ListPeers: ({ regionId }, respond) => {
-      respond(ok({ peers: store.peers(regionId) }))
-    },
-    SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
-      store.snapshots.begin(snapshotId, envelope, totalBytes, error => {
-        respond(error === undefined ? ok({}) : err(error))
-      })
-    },
-    DelegateSnapshot: store.snapshots.delegate,
-    SnapshotChunk: ({ snapshotId, sequence, rows, crc32c }, respond) => {
-      store.snapshots.chunk(snapshotId, sequence, rows, crc32c, error => {
-        respond(error === undefined ? ok({}) : err(error))
-      })
-    },
-    SnapshotEnd: ({ snapshotId, chunks, crc32c }, respond) => {
-      store.snapshots.end(snapshotId, chunks, crc32c, error => {
-        respond(error === undefined ? ok({}) : err(error))
-      })
-    },
+    watchBytes: place.watchBytes,
+    ...(leaderLocks !== undefined && { leaderLocks }),
+    ...(advanceMs !== undefined && { advanceMs }),
   })
 }
 
-/** The lowest safe timestamp of the replicas on this store that overlap [start, end). */
-function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8Array): Ts {
-  let lowest: Ts | undefined
-  for (const { region } of store.peers(0)) {
-    if (!overlaps(rangeOfRegion(region), { start, end })) continue
-    const safeTs = txns.safeTs(region)
-    if (lowest === undefined || safeTs < lowest) lowest = safeTs
-  }
-  return lowest ?? tsZero
+function findDetector(ownId: StoreId, { adapter, directory }: Replication, done: Parameters<FindDetector>[0]): void {
+  adapter.route(emptyBytes, route => {
+    const leader = route?.leader?.storeId
+    const channel = leader === undefined || leader === ownId ? undefined : directory.requestChannel(leader)
+    done(route && channel && { regionId: route.region.regionId, channel })
+  })
 }
 
-function splitRefusal(keys: readonly Uint8Array[]): RequestError | undefined {
-  if (keys.length > splitKeysMax)
-    return { kind: 'LimitExceeded', limit: 'splitKeysMax', actual: keys.length, max: splitKeysMax }
-  const tooLong = keys.find(key => key.length > engineKeyBytesMax)
-  if (tooLong) return { kind: 'LimitExceeded', limit: 'keyBytesMax', actual: tooLong.length, max: engineKeyBytesMax }
-  return undefined
+function openChecks(
+  { place: { env }, storeId, closers }: RegisteredStore,
+  { store, directory }: Replication,
+): RegionChecks {
+  const checks = new RegionChecks({
+    env,
+    storeId,
+    checks: store.checks,
+    channelTo: to => directory.requestChannel(to),
+  })
+  closers.add(() => {
+    checks.close()
+  })
+  const badRecords = new BadRecords({
+    env,
+    storeId,
+    store,
+    channelTo: to => directory.requestChannel(to),
+  })
+  store.checks.onPending(
+    automaticChecks({ env, store, digests: checks, channelTo: to => directory.requestChannel(to) }),
+  )
+  store.checks.onBadRecord(suspect => {
+    badRecords.examine(suspect)
+  })
+  return checks
+}
+
+/** With log backup, range deletes get a guard. */
+function openLogBackup(
+  { place, storeId, clusterId, incarnation, pd, closers }: RegisteredStore,
+  replication: Replication,
+  env: Env,
+  { changes, handlers, destructions }: Txns,
+  txnPages: TxnPages,
+): HandlersOf<'KvDeleteRange'> & { readonly logBackup?: LogBackup } {
+  const host = place.logBackup
+  if (host === undefined) return { KvDeleteRange: handlers.KvDeleteRange }
+  const { store } = replication
+  const log = new LogBackup({ env, host, storeId, clusterId, incarnation, store, changes, pd })
+  const dropped = new DroppedRanges({ env, pd, codec: () => tidbCodecOf(host.isV1()), pages: txnPages })
+  closers.add(() => log.close())
+  const guard = { env, store, pd, log, dropped, destructions, isV1: host.isV1 }
+  return {
+    logBackup: log,
+    KvDeleteRange: knowing(replication, env, 'logBackup', guardDestructions(guard, handlers.KvDeleteRange)),
+  }
+}
+
+/**
+ * For a handler that acts on whether a feature is enabled. A store learns the features from its heartbeats, so it knows none after a
+ * restart, and learns up to one interval late that PD has enabled one. Before it takes the feature for disabled, it asks PD again.
+ */
+function knowing<N extends 'KvDeleteRange' | 'KvReplay'>(
+  { store, adapter }: Replication,
+  env: Env,
+  feature: Feature,
+  handler: RpcHandler<N>,
+): RpcHandler<N> {
+  return (request, respond, context) => {
+    if (store.supports(feature)) return handler(request, respond, context)
+    adapter.refresh(isFresh => {
+      if (isFresh) env.defer(() => handler(request, respond, context))
+      else respond(err({ kind: 'ServerIsBusy', reason: "PD has not sent the cluster's features", backoffMs: 100 }))
+    })
+  }
 }

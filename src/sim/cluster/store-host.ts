@@ -31,6 +31,7 @@ const never = new AbortController().signal
 /** A store's machine, which starts a StoreAssembly on each boot. It is the simulated counterpart of server/store-node. */
 export class StoreHost {
   #assembly: StoreAssembly | undefined
+  #endedAssembly: StoreAssembly | undefined
   /** The underlying links, without injected faults. */
   links: RaftLinks | undefined
   /** Gives each new store a new port, because PD does not let two stores share an address. */
@@ -57,7 +58,7 @@ export class StoreHost {
   ) {}
 
   get store(): StoreApi | undefined {
-    return this.#assembly?.store
+    return this.#assembly === this.#endedAssembly ? undefined : this.#assembly?.store
   }
   get identity(): StoreIdentity | undefined {
     return this.#assembly?.identity
@@ -74,7 +75,7 @@ export class StoreHost {
 
   /** Called when the process has ended. The identity stays available. */
   ended(): void {
-    if (this.#assembly !== undefined) this.#assembly.store = undefined
+    this.#endedAssembly = this.#assembly
   }
 
   boot(): void {
@@ -143,15 +144,8 @@ export class StoreHost {
       },
     }))
     const SurveyStore = surveyHandler(() => {
-      const { pd, knownStores, identity, incarnation, adapter, clusterFeatures: features, historySinceMs } = assembly
-      if (pd === undefined || identity === undefined) return undefined
-      return {
-        ...{ keeper, raftLog, pd, knownStores, identity, features, historySinceMs },
-        engine: disk.engine,
-        meta: this.#meta(env, identity.storeId),
-        incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0,
-        timestampMs: adapter?.timestampMs ?? env.clock.wallMs(),
-      }
+      const surveyed = assembly.identity && assembly.surveyed()
+      return surveyed && { ...surveyed, engine: disk.engine }
     })
     const Query = this.queries?.(() => assembly.txns)
     const handlers: RpcHandlers = Object.fromEntries(
