@@ -88,8 +88,10 @@ function drawTicker(random: SimRandom, limitMs: number | undefined): Activity {
   }
 }
 
-export function drawProgram(seed: number): Program {
-  const random = new SimRandom(seed, 'program')
+type Drawn = Omit<Program, 'seed'>
+
+/** Draws every part independently. */
+function drawMix(random: SimRandom): Drawn {
   const site = drawSite(random)
   const drawLimit = (): number | undefined =>
     pick(random, [undefined, undefined, undefined, 1_000, 1_000, 3_000, 60_000])
@@ -101,10 +103,59 @@ export function drawProgram(seed: number): Program {
   if (isBulk) activities.push(drawBulkLoad(random))
   if (loads === 0 || random.chance(0.4)) activities.push(drawTicker(random, limit()))
   return {
-    seed,
     site,
     idleMs: pick(random, [undefined, undefined, 0, 0, 0, 60_000]),
     holdsLock: random.chance(0.4),
     activities,
   }
+}
+
+/** One kind of call, as often as keeps a store busy for `busyMs`. */
+function drawWork(random: SimRandom, site: Site, busyMs: number): Omit<Activity, 'pace'> & { readonly count: number } {
+  const name = pick(random, [...commonCalls, 'txnLockPut'] as const)
+  const requests = Math.min(budget.requests, busyMs / site.requestMs)
+  return {
+    calls: [name],
+    valueBytes: pick(random, [16, 100, 1_000]),
+    count: Math.ceil(requests / calls[name].requests),
+  }
+}
+
+/** Each of these strains one resource. That takes several choices together, which independent draws rarely make. */
+const strains: Readonly<Record<string, (random: SimRandom) => Drawn>> = {
+  deepQueue: random => {
+    const site = { requestMs: pick(random, [2, 4, 8]) }
+    const { count, ...work } = drawWork(random, site, random.between(2_000, 6_000))
+    return { site, idleMs: pick(random, [undefined, 0]), activities: [{ pace: { kind: 'burst', count }, ...work }] }
+  },
+  lastingQueue: random => {
+    const site = { requestMs: pick(random, [8, 16]) }
+    const { count, ...work } = drawWork(random, site, random.between(10_000, 15_000))
+    const loop: Activity = { pace: { kind: 'loop', count, workers: pick(random, [64, 100, 200]) }, ...work }
+    return {
+      site,
+      holdsLock: true,
+      activities: [loop, { ...drawTicker(random, undefined), pace: { kind: 'ticker', everyMs: 200 } }],
+    }
+  },
+  fullLink: random => {
+    const path = { rttMs: pick(random, [2, 30, 60]), mbitPerSecond: pick(random, [20, 20, 50]) }
+    return {
+      site: { requestMs: 0.25, ...(random.chance(0.75) ? { zonePath: path } : { clientPath: path }) },
+      activities: [drawBulkLoad(random), drawTicker(random, pick(random, [undefined, 1_000, 3_000]))],
+    }
+  },
+  distance: random => {
+    const site = { requestMs: pick(random, [0.25, 0.5]), clientPath: { rttMs: pick(random, [70, 150, 150, 250]) } }
+    const { count, ...work } = drawWork(random, site, random.between(50, 200))
+    const burst: Activity = { pace: { kind: 'burst', count }, ...work, limitMs: pick(random, [1_000, 1_000, 2_000]) }
+    return { site, idleMs: pick(random, [0, 10_000, 60_000]), activities: [burst] }
+  },
+}
+const strainChance = 0.35
+
+export function drawProgram(seed: number): Program {
+  const kind = new SimRandom(seed, 'kind')
+  const draw = kind.chance(strainChance) ? pick(kind, Object.values(strains)) : drawMix
+  return { seed, ...draw(new SimRandom(seed, 'program')) }
 }
