@@ -46,15 +46,17 @@ export const withKeyOptions = (
     )
     .option('--keyspace <name|id>', 'keyspace of the keys; keyspaces are isolated from each other', keyspaceOption, 0)
     .option('--hex', hexHelp)
-    .hook('preAction', async (own, action) => {
-      const { mode, keyspace, pd, timeout } = action.optsWithGlobals<KeyOptions & { pd: string[]; timeout: number }>()
-      if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn')
-        throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
-      const name: unknown = own.getOptionValue('keyspace')
-      if (typeof name !== 'string') return
-      const { id } = await withConnection({ pd, timeoutMs: timeout }, connection => findKeyspace(connection.pd, name))
-      own.setOptionValueWithSource('keyspace', id, 'cli')
-    })
+
+/** Replaces the name in `--keyspace` by its number. It connects to PD, so it must run after the TLS flags and `--cluster` have been applied. */
+export async function resolveKeyspace(own: Command, action: Command): Promise<void> {
+  const { mode, keyspace, pd, timeout } = action.optsWithGlobals<KeyOptions & { pd: string[]; timeout: number }>()
+  if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn')
+    throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
+  const name: unknown = own.getOptionValue('keyspace')
+  if (typeof name !== 'string') return
+  const { id } = await withConnection({ pd, timeoutMs: timeout }, connection => findKeyspace(connection.pd, name))
+  own.setOptionValueWithSource('keyspace', id, 'cli')
+}
 
 /** A cluster that was created with `storage.enable-ttl` keeps its V1 keys among the raw keys of `v1Keyspace`. */
 export const hasV1Ttl = async (pd: PdClient): Promise<boolean> => viewOf('standard', await pd.getStores()) === '1ttl'

@@ -114,6 +114,8 @@ function prepare(command: Command, isJson: boolean): void {
   if (isJson) command.configureOutput({ writeErr: () => {} })
   addTlsOptions(command)
   addClusterOption(command)
+  if (command.options.some(option => option.flags === '--keyspace <name|id>'))
+    command.hook('preAction', async (own, action) => (await import('./key-modes.js')).resolveKeyspace(own, action))
   for (const child of command.commands) prepare(child, isJson)
 }
 
