@@ -84,6 +84,8 @@ export interface AcquirePessimisticLockRequest {
   readonly lockOnlyIfExists: boolean
   /** Fair locking, one key per request: the key is locked despite a conflict, and the conflict is reported. Also for a woken waiter. */
   readonly allowLockWithConflict: boolean
+  /** If positive, the caller waits for a lock that it meets, and then runs the command again. */
+  readonly waitMs?: number
 }
 
 export interface PessimisticRollbackRequest {

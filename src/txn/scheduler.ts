@@ -30,8 +30,9 @@ import { readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
+import { acquirePessimisticLock } from './actions/acquire-pessimistic-lock.js'
 import type { Modify } from './actions/changes.js'
-import { decide } from './actions/decide.js'
+import { decide, readLock } from './actions/decide.js'
 import type { Action, Decision, Outcome } from './actions/decide.js'
 import { pessimisticRollback } from './actions/pessimistic-rollback.js'
 import { Latches } from './latches.js'
@@ -44,6 +45,17 @@ import { RepeatedDeletes } from './repeated-deletes.js'
 import { TermWrite } from './term-write.js'
 import type { Decided, WriteEnds, WriteTools } from './term-write.js'
 
+/** A command's place among those that need the same latches (latches.ts). */
+export interface LatchOrder {
+  /**
+   * - `woken`: the lock that it waited for was released, so it goes ahead of the commands that have queued since.
+   * - `contender`: it wants the key's lock, or checks on its holder, so it lets the holder's commands pass.
+   * - `afterContenders`: it must not pass the contenders of its own transaction.
+   */
+  readonly kind: 'woken' | 'contender' | 'afterContenders'
+  readonly startTs: Ts
+}
+
 export interface Command<Request, Value> {
   readonly action: Action<Request, Value>
   readonly request: Request
@@ -54,8 +66,8 @@ export interface Command<Request, Value> {
   readonly untilMs: number
   /** The command finishes a transaction or keeps it alive, so it may use the disk reserve. */
   readonly mayUseReserve: boolean
-  /** The command was woken from a lock wait, and goes ahead of those that have queued for the key since. */
-  readonly isWoken: boolean
+  /** Default: the order of arrival. */
+  readonly order?: LatchOrder | undefined
   /** Adjusts or rejects the request according to the current leadership. */
   readonly adapt?: ((request: Request, view: RegionView) => Result<Request, ServerError>) | undefined
   /** Called once. If the command wrote nothing, it runs before the latches are released. */
@@ -193,13 +205,16 @@ export class Scheduler {
   #start<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[]): void {
     command.context.trace?.enter(Stage.latch)
     const keys = reads.map(read => read.engineKey)
-    this.#latches.acquire(
-      keys,
-      latch => {
-        this.#begin(command, reads, { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false })
-      },
-      command.isWoken,
-    )
+    const begin = (latch: Latch): void => {
+      // A lock request from a line will probably meet a lock, and then needs no versions.
+      const expectsLock = latch.line !== undefined && command.action.name === acquirePessimisticLock.name
+      const first = expectsLock ? reads.map(({ key, startTs }) => readLock(key, startTs)) : reads
+      this.#begin(command, first, { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false })
+    }
+    const { order } = command
+    if (order?.kind === 'contender') return this.#latches.contend(keys, begin, command.action.name, order.startTs)
+    if (order?.kind === 'afterContenders') this.#latches.admitContenders(order.startTs)
+    this.#latches.acquire(keys, begin, order?.kind === 'woken')
   }
 
   #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], held: Held): void {

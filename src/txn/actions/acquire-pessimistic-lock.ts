@@ -90,6 +90,8 @@ function lockKey(
   const { startTs } = request
   const { key, lock } = view
   if (lock?.startTs === startTs) return lockAgain(request, shouldNotExist, view, lock, changes)
+  // To find the outcome, every attempt on a hot key would read all versions since startTs. A waiter learns it when its turn comes.
+  if (lock !== undefined && (request.waitMs ?? 0) > 0) return { kind: 'Locked', lock: lockInfo(key, lock) }
   const record = view.commitRecord()
   if (record.kind === 'rolledBack')
     return abort('PessimisticLockRolledBack', startTs, key, 'the transaction is rolled back')

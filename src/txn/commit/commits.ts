@@ -67,7 +67,6 @@ export class Commits {
       context: request.context,
       untilMs,
       mayUseReserve: true,
-      isWoken: false,
       done,
     })
   }
@@ -102,7 +101,6 @@ export class Commits {
       context,
       untilMs,
       mayUseReserve: true,
-      isWoken: false,
       done,
     })
   }

@@ -10,7 +10,8 @@ import type { Result } from '../../common/result.js'
 import type { Requests } from '../../wire/messages.js'
 import type { LockedKey } from '../actions/acquire-pessimistic-lock.js'
 import type { Outcome } from '../actions/decide.js'
-import type { LockWaits, Waiter } from './lock-waits.js'
+import type { LatchOrder } from '../scheduler.js'
+import type { LockWaits, WaitEnd, Waiter } from './lock-waits.js'
 import type { Report, WaitReports } from './wait-reports.js'
 
 type Request = Requests['KvPessimisticLock']
@@ -38,6 +39,11 @@ const overloaded = err<ServerError>({
 
 const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
 
+const orderOf = (startTs: Ts, why: WaitEnd | undefined): LatchOrder => ({
+  kind: why === 'released' ? 'woken' : 'contender',
+  startTs,
+})
+
 /** Runs pessimistic lock requests. A request that meets a lock waits for it until the client's timeout, or until a deadlock is found. */
 export class LockRequests {
   readonly #env: Env
@@ -53,7 +59,11 @@ export class LockRequests {
   }
 
   /** @param acquire  tries once; after a wait it gets the lock that was waited for */
-  run(request: Request, acquire: (done: Done, waitedFor: LockInfo | undefined) => void, done: Done): void {
+  run(
+    request: Request,
+    acquire: (done: Done, order: LatchOrder, waitedFor: LockInfo | undefined) => void,
+    done: Done,
+  ): void {
     const open: Open = {
       request,
       untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax),
@@ -68,22 +78,26 @@ export class LockRequests {
       }
       done(result)
     }
-    const attempt = (waitedFor: LockInfo | undefined): void => {
+    const attempt = (waitedFor?: LockInfo, why?: WaitEnd): void => {
       const wokenFor = waitedFor?.key
-      acquire(result => {
-        const [error] = result.ok && !result.value.ok ? result.value.error : []
-        const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, respond)
-        // If this request was woken for a key and did not take it, wake the next waiter.
-        const isTaken = result.ok && result.value.ok
-        const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
-        if (wokenFor !== undefined && !isTaken && !isSame)
-          this.#env.defer(() => {
-            this.#waits.next(wokenFor)
-          })
-        if (!isWaiting) respond(result)
-      }, waitedFor)
+      acquire(
+        result => {
+          const [error] = result.ok && !result.value.ok ? result.value.error : []
+          const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, respond)
+          // If this request was woken for a key and did not take it, wake the next waiter.
+          const isTaken = result.ok && result.value.ok
+          const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
+          if (wokenFor !== undefined && !isTaken && !isSame)
+            this.#env.defer(() => {
+              this.#waits.next(wokenFor)
+            })
+          if (!isWaiting) respond(result)
+        },
+        orderOf(request.startTs, why),
+        waitedFor,
+      )
     }
-    attempt(undefined)
+    attempt()
   }
 
   /**
@@ -93,37 +107,40 @@ export class LockRequests {
    */
   runWrite<Value>(
     { context, startTs, waitMs = 0 }: Requests['KvPrewrite' | 'KvFlush'],
-    write: (done: Done<Value>, isWoken: boolean) => void,
+    write: (done: Done<Value>, order: LatchOrder) => void,
     done: Done<Value>,
   ): void {
     const { clock } = this.#env
     const untilMs = clock.monotonicMs() + Math.min(waitMs, writeWaitMsMax)
-    const attempt = (wokenFor: Uint8Array | undefined): void => {
-      write(result => {
-        const [error] = result.ok && !result.value.ok ? result.value.error : []
-        // Even a success may leave the key free: a one-phase commit takes no lock.
-        const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
-        if (wokenFor !== undefined && !isSame)
-          this.#env.defer(() => {
-            this.#waits.next(wokenFor)
+    const attempt = (wokenFor?: Uint8Array, end?: WaitEnd): void => {
+      write(
+        result => {
+          const [error] = result.ok && !result.value.ok ? result.value.error : []
+          // Even a success may leave the key free: a one-phase commit takes no lock.
+          const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
+          if (wokenFor !== undefined && !isSame)
+            this.#env.defer(() => {
+              this.#waits.next(wokenFor)
+            })
+          if (error?.kind !== 'Locked' || clock.monotonicMs() >= untilMs || this.#waits.count >= waitersMax)
+            return done(result)
+          const { lock } = error
+          context.trace?.enter(Stage.lock)
+          this.#waits.add({
+            regionId: context.regionId,
+            startTs,
+            lock,
+            untilMs,
+            resume: why => {
+              if (why === 'late') done(result)
+              else attempt(lock.key, why)
+            },
           })
-        if (error?.kind !== 'Locked' || clock.monotonicMs() >= untilMs || this.#waits.count >= waitersMax)
-          return done(result)
-        const { lock } = error
-        context.trace?.enter(Stage.lock)
-        this.#waits.add({
-          regionId: context.regionId,
-          startTs,
-          lock,
-          untilMs,
-          resume: why => {
-            if (why === 'late') done(result)
-            else attempt(lock.key)
-          },
-        })
-      }, wokenFor !== undefined)
+        },
+        orderOf(startTs, end),
+      )
     }
-    attempt(undefined)
+    attempt()
   }
 
   /**
@@ -143,7 +160,7 @@ export class LockRequests {
   }
 
   /** Makes a request wait for a lock. @returns true if this method takes care of the response, now or later */
-  #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, respond: Done): boolean {
+  #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo, why: WaitEnd) => void, respond: Done): boolean {
     const {
       request: { startTs, context },
       untilMs,
@@ -163,6 +180,7 @@ export class LockRequests {
         if (this.#waits.cancel(waiter)) respond(ok(err([{ kind: 'Deadlock', startTs, lock, waitChain }])))
       },
     }
+    const known = this.#waits.lastPessimisticLock(lock.key)
     const waiter: Waiter = {
       regionId: context.regionId,
       startTs,
@@ -171,8 +189,11 @@ export class LockRequests {
       untilMs,
       resume: why => {
         this.#reports.end(report)
-        if (why === 'late') respond(ok(err([error])))
-        else attempt(lock)
+        if (why !== 'late') return attempt(lock, why)
+        // If the key has changed hands, name a later holder. The client would otherwise check and resolve a lock that is long gone.
+        const last = this.#waits.lastPessimisticLock(lock.key)
+        const isLater = last !== undefined && last !== known && last.lockVersion !== startTs
+        respond(ok(err([isLater ? { ...error, lock: { ...last, key: lock.key } } : error])))
       },
     }
     context.trace?.enter(Stage.lock)

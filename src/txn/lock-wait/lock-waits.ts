@@ -11,9 +11,11 @@ export interface Waiter {
   readonly lock: LockInfo
   readonly tag?: Uint8Array | undefined
   readonly untilMs: number
-  /** Ends the wait. `released`: the request should try again. `late`: it has timed out. */
-  readonly resume: (why: 'released' | 'late') => void
+  readonly resume: (why: WaitEnd) => void
 }
+
+/** `released`: it is the request's turn. `recheck`: it should try again, but the key is probably still locked. `late`: it has timed out. */
+export type WaitEnd = 'released' | 'recheck' | 'late'
 
 interface Place {
   readonly timer: Timer
@@ -45,6 +47,8 @@ export class LockWaits {
   readonly #ended = new Map<string, { readonly sinceMs: number; readonly atMs: number }>()
   /** By key: the timer after its last release, while it has waiters. */
   readonly #settling = new Map<string, Timer>()
+  /** By key, while it has waiters: the last pessimistic lock that one of them has met. */
+  readonly #lastMet = new Map<string, LockInfo>()
   #count = 0
 
   /** Called when a request has begun to wait. */
@@ -72,7 +76,7 @@ export class LockWaits {
     const nowMs = this.#env.clock.monotonicMs()
     const leftMs = waiter.untilMs - nowMs
     const timer = this.#env.setTimer(Math.min(leftMs, recheckMs), () => {
-      this.#resume(waiter, leftMs <= recheckMs ? 'late' : 'released')
+      this.#resume(waiter, leftMs <= recheckMs ? 'late' : 'recheck')
     })
     this.#count++
     const place: Place = { timer, sinceMs: this.#takeEnded(waiter, nowMs) ?? nowMs }
@@ -82,6 +86,7 @@ export class LockWaits {
     const key = textKey(waiter.lock.key)
     const queue = this.#queues.get(key) ?? []
     if (queue.length === 0) this.#queues.set(key, queue)
+    if (waiter.lock.lockType === 'PessimisticLock') this.#lastMet.set(key, waiter.lock)
     let at = queue.length
     while (at > 0 && queue[at - 1]!.startTs > waiter.startTs) at--
     queue.splice(at, 0, waiter)
@@ -90,6 +95,10 @@ export class LockWaits {
 
   has(key: Uint8Array): boolean {
     return this.#count > 0 && this.#queues.has(textKey(key))
+  }
+
+  lastPessimisticLock(key: Uint8Array): LockInfo | undefined {
+    return this.#lastMet.get(textKey(key))
   }
 
   /** Wakes the key's first waiter, because the lock was released or the previously woken waiter did not take it. */
@@ -104,7 +113,7 @@ export class LockWaits {
         name,
         this.#env.setTimer(settledMs.base + settledMs.perWaiter * (queue.length - 1), () => {
           this.#settling.delete(name)
-          for (const waiter of [...queue]) this.#resume(waiter, 'released')
+          for (const waiter of [...queue]) this.#resume(waiter, 'recheck')
         }),
       )
     }
@@ -113,7 +122,7 @@ export class LockWaits {
 
   /** Wakes all waiters of a region that has split or lost its leader. Their retries return the new route. */
   wakeAll(regionId: RegionId): void {
-    for (const waiter of [...(this.#inRegions.get(regionId)?.keys() ?? [])]) this.#resume(waiter, 'released')
+    for (const waiter of [...(this.#inRegions.get(regionId)?.keys() ?? [])]) this.#resume(waiter, 'recheck')
   }
 
   /** Removes a waiter without resuming it. @returns false if it was not waiting */
@@ -130,6 +139,7 @@ export class LockWaits {
     queue.splice(queue.indexOf(waiter), 1)
     if (queue.length === 0) {
       this.#queues.delete(key)
+      this.#lastMet.delete(key)
       this.#settling.get(key)?.cancel()
       this.#settling.delete(key)
     }
@@ -172,7 +182,7 @@ export class LockWaits {
     return ended && ended.atMs + sameWaitMs >= nowMs ? ended.sinceMs : undefined
   }
 
-  #resume(waiter: Waiter, why: 'released' | 'late'): void {
+  #resume(waiter: Waiter, why: WaitEnd): void {
     if (this.cancel(waiter)) waiter.resume(why)
   }
 }

@@ -8,7 +8,7 @@ import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Action } from '../actions/decide.js'
 import { checkKeys } from '../limits.js'
-import type { Scheduler } from '../scheduler.js'
+import type { LatchOrder, Scheduler } from '../scheduler.js'
 import type { Timestamps } from '../timestamps.js'
 import { deadlineOf, keysMaxOf } from './request-limits.js'
 import { replyErrors } from './responses.js'
@@ -17,6 +17,9 @@ import type { DelayedCommits } from '../commit/delayed-commits.js'
 
 /** Adjusts or rejects a request according to the leadership under which its command runs. */
 export type Adapt<Request> = (request: Request, view: RegionView) => Result<Request, ServerError>
+
+/** Every client that meets a lock checks and resolves it, so a hot key gets as many such commands as it has waiters. */
+export const ofWaiter: LatchOrder = { kind: 'contender', startTs: tsZero }
 
 export interface CommandRunnerPorts {
   readonly timestamps: Timestamps
@@ -44,7 +47,7 @@ export class CommandRunner {
     done: Done<Value>,
     mayUseReserve = false,
     adapt?: Adapt<Request>,
-    isWoken = false,
+    order?: LatchOrder,
   ): void {
     const refusal: RequestError | undefined = checkKeys(keys, keysMaxOf(rpc))
     if (refusal !== undefined) return done(err(refusal))
@@ -58,7 +61,7 @@ export class CommandRunner {
         rpc: 'mutations' in request ? rpc : undefined,
         untilMs: deadlineOf(context, rpc),
         mayUseReserve,
-        isWoken,
+        order,
         done,
         adapt,
       })

@@ -13,6 +13,7 @@ import { txnHeartBeat } from '../actions/txn-heart-beat.js'
 import type { CommitRetries } from '../commit/commit-retries.js'
 import type { LockRequests } from '../lock-wait/lock-requests.js'
 import type { TxnReads } from '../read/txn-reads.js'
+import { ofWaiter } from './command-runner.js'
 import type { CommandRunner } from './command-runner.js'
 import { reply, replyErrors } from './responses.js'
 import type { Done, Respond, RespondErrors } from './responses.js'
@@ -75,6 +76,7 @@ export class ResolveRequests {
             ? { ...check, callerStartTs: tsZero }
             : check,
         ),
+      ofWaiter,
     )
   }
 
@@ -90,11 +92,13 @@ export class ResolveRequests {
       rpc,
       reply(respond, { locks: [], commitTs: tsZero }, found => found),
       true,
+      undefined,
+      ofWaiter,
     )
   }
 
   cleanup(request: Requests['KvCleanup'], respond: Respond<'KvCleanup'>, rpc: RpcHandlerContext): void {
-    this.#commands.plain(cleanup, request, [request.key], respond, rpc, true)
+    this.#commands.run(cleanup, request, [request.key], rpc, replyErrors(respond), true, undefined, ofWaiter)
   }
 
   batchRollback(
@@ -111,13 +115,14 @@ export class ResolveRequests {
     rpc: RpcHandlerContext,
   ): void {
     const { context, startTs, forUpdateTs, keys: given } = request
+    const order = { kind: 'afterContenders', startTs } as const
     if (given.length > 0) {
       this.#locks.giveUp(startTs, given)
-      return this.#commands.plain(pessimisticRollback, request, given, respond, rpc, true)
+      return this.#commands.run(pessimisticRollback, request, given, rpc, replyErrors(respond), true, undefined, order)
     }
     this.#everyPage(context, { startTs: [startTs], forUpdateTsMax: forUpdateTs }, respond, (page, done) => {
       const keys = page.map(({ key }) => key)
-      this.#commands.run(pessimisticRollback, { ...request, keys }, keys, rpc, done, true)
+      this.#commands.run(pessimisticRollback, { ...request, keys }, keys, rpc, done, true, undefined, order)
     })
   }
 
@@ -129,7 +134,7 @@ export class ResolveRequests {
       const command = { context, locks, isLite: keys.length > 0 }
       if (confirmed !== undefined) return resolveForTenant(this.#forTenants, command, confirmed, rpc, done)
       const lockedKeys = locks.map(({ key }) => key)
-      this.#commands.run(resolveLock, command, lockedKeys, rpc, done, true)
+      this.#commands.run(resolveLock, command, lockedKeys, rpc, done, true, undefined, ofWaiter)
     }
     if (keys.length > 0) {
       const { startTs, commitTs } = fates[0]!

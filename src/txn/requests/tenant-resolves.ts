@@ -15,6 +15,7 @@ import { resolveLock, txnNameOf } from '../actions/resolve-lock.js'
 import type { ResolveLockRequest } from '../actions/resolve-lock.js'
 import type { TxnChecks } from '../stream/txn-checks.js'
 import type { Timestamps } from '../timestamps.js'
+import { ofWaiter } from './command-runner.js'
 import type { CommandRunner } from './command-runner.js'
 import type { Done } from './responses.js'
 
@@ -64,6 +65,7 @@ export function resolveForTenant(
     if (doubted.length === 0) done(result)
     else confirm(doubted)
   }
-  const attempt = (): void => commands.run(resolveLock, { ...request, confirmed }, keys, rpc, onResult, true)
+  const attempt = (): void =>
+    commands.run(resolveLock, { ...request, confirmed }, keys, rpc, onResult, true, undefined, ofWaiter)
   attempt()
 }

@@ -159,10 +159,10 @@ export class WriteRequests {
     const keys = request.keys.map(({ key }) => key)
     this.#locks.run(
       request,
-      (done, waitedFor) => {
+      (done, order, waitedFor) => {
         const mustRetry = waitedFor !== undefined && rpc.protocol === 'kvproto' && !request.allowLockWithConflict
         const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
-        this.#commands.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
+        this.#commands.run(action, request, keys, rpc, done, false, undefined, order)
       },
       onLocked,
     )
@@ -233,8 +233,8 @@ export class WriteRequests {
     if (request.waitMs === undefined) return this.#commands.run(action, request, keys, rpc, done, false, adapt)
     this.#locks.runWrite(
       request,
-      (tried, isWoken) => {
-        this.#commands.run(action, request, keys, rpc, tried, false, adapt, isWoken)
+      (tried, order) => {
+        this.#commands.run(action, request, keys, rpc, tried, false, adapt, order)
       },
       done,
     )
