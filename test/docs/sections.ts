@@ -1,5 +1,5 @@
 /** The generated parts of docs/reference/wire-protocol.md: from the schemas, the limits and the real encoders. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { limits } from '../../src/common/flow/limits.js'
 import { logicalMax } from '../../src/pd/core/tso.js'
@@ -15,31 +15,6 @@ import { markdownTable } from './markdown.js'
 /** From dist/test/docs/. */
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 export const pagePath = `${root}docs/reference/wire-protocol.md`
-/** The order of the schemas on the page. Those that are not listed follow. */
-const schemaOrder = [
-  'common',
-  'kv',
-  'txn',
-  'pd',
-  'pd_members',
-  'schedule',
-  'raft',
-  'snapshot',
-  'survey',
-  'upkeep',
-  'vitals',
-  'feed',
-  'bulk',
-  'log_backup',
-  'events',
-  'ingest',
-  'query',
-]
-const schemaNames = readdirSync(`${root}schemas`).flatMap(file => /^(.+)\.fbs$/.exec(file)?.[1] ?? [])
-const schemaText = [...new Set([...schemaOrder, ...schemaNames.sort()])].map(name => ({
-  name,
-  text: readFileSync(`${root}schemas/${name}.fbs`, 'utf8'),
-}))
 
 const servers: Readonly<Record<Server, string>> = { store: 'store', storeProcess: 'store', pd: 'PD', pdPeer: 'PD' }
 const senders: Readonly<Record<Sender, string>> = {
@@ -105,68 +80,7 @@ function limitRows(): string {
   ].join('\n')
 }
 
-/** `name:type = null (id: 3, optional, block: "keys");` → `3 name: type = null optional block "keys"` */
-function fieldText(line: string): string | undefined {
-  const match = /^\s*(\w+):(\S+?)( = null)?(?: \(([^)]*)\))?;$/.exec(line)
-  if (match === null) return undefined
-  const [, name, type, nullable = '', attributes = ''] = match
-  const words = attributes.split(',').map(word => word.trim())
-  const id = words.find(word => word.startsWith('id:'))?.replace('id: ', '')
-  if (id === undefined) return undefined
-  const rest = words
-    .filter(word => word !== '' && !word.startsWith('id:') && word !== 'record')
-    .map(word => word.replace('block: ', 'block '))
-  return [`${id.padStart(2)} ${name}: ${type}${nullable}`, ...rest].join('  ')
-}
-
-function tables(): string {
-  const lines: string[] = ['```']
-  for (const { name, text } of schemaText) {
-    lines.push(`—— ${name}.fbs`)
-    for (const [, what, title, attributes = '', body = ''] of text.matchAll(
-      /^(enum|table) (\w+)([^{]*)\{([^}]*)\}/gm,
-    )) {
-      if (what === 'enum') lines.push(...enumLines(title ?? '', body), ...openLine(attributes))
-      else {
-        const fields = body.split('\n').flatMap(line => fieldText(line) ?? [])
-        lines.push(fields.length === 0 ? `${title}  (no fields)` : `${title}`, ...fields.map(field => `  ${field}`))
-      }
-    }
-    lines.push('')
-  }
-  lines.pop()
-  return [...lines, '```'].join('\n')
-}
-
-function enumLines(title: string, body: string): string[] {
-  let next = 0
-  const values = body
-    .split(',')
-    .map(item => item.trim())
-    .filter(item => item !== '')
-    .map(item => {
-      const [name = '', number] = item.split('=').map(part => part.trim())
-      if (number !== undefined) next = Number(number)
-      return `${next++} ${name}`
-    })
-  const lines = [`enum ${title}`]
-  for (let at = 0; at < values.length; at += 5) lines.push(`  ${values.slice(at, at + 5).join(', ')}`)
-  return lines
-}
-
-const openLine = (attributes: string): string[] => {
-  const open = /open: "([^"]*)"/.exec(attributes)?.[1]
-  return open === undefined
-    ? []
-    : [
-        `  any other: ${open
-          .split('; ')
-          .map(one => one.replace(/^(\d+) (\w+)$/, '$1 and above as $2'))
-          .join(', ')}`,
-      ]
-}
-
-export const sections: Readonly<Record<string, () => string>> = { kinds, limits: limitRows, examples, tables }
+export const sections: Readonly<Record<string, () => string>> = { kinds, limits: limitRows, examples }
 
 /** @returns the page with every generated part as it should be */
 export function renewed(page: string): string {
