@@ -36,6 +36,7 @@ export class SimNode {
   readonly clock: SimClock
   #env: SimEnv | undefined
   #boots = 0
+  #eventsRun = 0
   #paused: (() => void)[] | undefined
   /** If above 0, each iteration of the event loop takes this long: events wait, and then run in one burst. */
   iterationMs = 0
@@ -61,6 +62,10 @@ export class SimNode {
   }
   get boots(): number {
     return this.#boots
+  }
+  /** How often the node has run code, over all its processes. */
+  get eventsRun(): number {
+    return this.#eventsRun
   }
   /** True if the machine has power, and so refuses connections even when its process is dead. */
   isMachineUp = true
@@ -145,6 +150,7 @@ export class SimNode {
   }
 
   #run(run: () => void): void {
+    this.#eventsRun++
     try {
       run()
     } catch (error) {

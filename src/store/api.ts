@@ -554,6 +554,8 @@ export interface StoreApi extends RegionStore {
   /** The handlers of unsafe recovery. */
   readonly unsafeRecovery: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
+  /** The regions that this store would read under a lease now. It changes nothing: the simulator calls it after each event. */
+  leasedRegions(): readonly Region[]
   /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */
   regionBefore(engineKey: Uint8Array): Region | undefined
   stats(): StoreStats

@@ -255,6 +255,12 @@ class Store implements StoreApi {
     return found.map(peer => peerInfo(peer, log))
   }
 
+  leasedRegions(): readonly Region[] {
+    const regions: Region[] = []
+    for (const peer of this.#shared.peers.values()) if (peer.canReadLocally()) regions.push(peer.region!)
+    return regions
+  }
+
   stats(): StoreStats {
     const { disk, applyWatch, snapshots } = this.#parts
     if (disk.space.capacityBytes === 0) disk.update(this.#shared.deps.diskSpace?.())

@@ -595,7 +595,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   afterEvent(): void {
     if (this.#failure === undefined) {
-      this.oracles.afterEvent(this.scheduler.now, this.#disks)
+      this.oracles.afterEvent(this.scheduler.now, this.#disks, this.storeHosts)
       return
     }
     throw this.#failure as Error

@@ -12,6 +12,7 @@ import type { PeerInfo, RaftEnvelope } from '../../../wire/messages.js'
 import { OracleFailure } from '../../failure.js'
 import { checkPromise } from '../../oracles/durability.js'
 import { checkCommitQuorum, checkElectionQuorum, checkHeartbeat } from '../../oracles/quorum.js'
+import { LeaseOverlapWatch } from '../../oracles/lease-overlap.js'
 import { LeaseWatch } from '../../oracles/leases.js'
 import type { LeaseClaim } from '../../oracles/leases.js'
 import { ChangeWatch } from '../../oracles/member-changes.js'
@@ -85,6 +86,7 @@ export class ClusterOracles {
   readonly audit = new RegionAudit()
   /** False in a run whose disasters break Raft's rules on purpose. */
   isOn = true
+  readonly #leaseOverlap = new LeaseOverlapWatch()
   readonly #removals = new RemovalWatch()
   readonly #changes = new ChangeWatch()
   readonly #seen = new Map<string, SeenPeer>()
@@ -191,8 +193,9 @@ export class ClusterOracles {
   }
 
   /** Runs after each simulated event. */
-  afterEvent(now: number, disks: readonly SimDisk[]): void {
+  afterEvent(now: number, disks: readonly SimDisk[], hosts: readonly StoreMachine[]): void {
     if (this.#newLeaders.length > 0) this.#onNewLeaders()
+    if (this.isOn) this.#leaseOverlap.afterEvent(hosts)
     for (const { syncFailedAt, name } of disks) {
       if (syncFailedAt !== undefined && now > syncFailedAt + 1_000) {
         throw new OracleFailure('a process whose fsync failed ends within a second', file, name)
