@@ -196,6 +196,7 @@ ${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('
 overload is the same as crowd. overload --open-loop [ROW...] caps the stores' CPU time, offers four times the capacity for 30 s,
 and then 0.7 of it, with karst's client and client-go. With --vs FOLDER it measures that checkout's servers. It exits with 1 if a row
 misses a required value or has too few valid rounds. The --json file is rewritten after each round.
+With --client light, the stores have no cap, and a light program sends puts and gets as client-go does, for 10 s.
 ${overloadRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
 pitr [cpu] [age] [replay] measures a continuous backup under txn-2 with 64 in flight, in 9 rounds of 4 s: the servers' CPU time, the
@@ -278,7 +279,7 @@ export function register(program: Command): void {
     .option('--seed <n>', 'random seed for keys and values', parse.seed, 1)
     .option(
       '--client <list>',
-      'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC',
+      'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC. light: see overload',
       parse.client,
       [],
     )
@@ -388,6 +389,8 @@ async function main(
     command.error('error: --profile needs the workload sql', usage)
   if (options.openLoop === true && special?.name !== 'overload')
     command.error('error: --open-loop needs the workload overload; other workloads take --rate', usage)
+  if (options.client.includes('light') && options.openLoop !== true)
+    command.error('error: --client light needs overload --open-loop', usage)
   if (options.parallel !== undefined && options.openLoop !== true)
     command.error('error: --parallel needs overload --open-loop', usage)
   if (options.svg !== undefined && special?.name !== 'tikv' && special?.name !== 'chart') {
@@ -567,11 +570,17 @@ function overloadOf(
   }
   if (options.vs !== undefined && !isAbsolute(options.vs))
     command.error('error: overload takes only a checkout as --vs', usage)
-  if (options.client.some(name => name !== 'TypeScript' && name !== 'Go'))
-    command.error('error: overload takes only typescript and go as --client', usage)
+  const isLight = options.client.join() === 'light'
+  if (!isLight && options.client.some(name => name !== 'TypeScript' && name !== 'Go'))
+    command.error('error: overload takes only typescript and go as --client, or light alone', usage)
+  if (isLight && (options.storeCpu ?? options.capWith ?? options.parallel) !== undefined)
+    command.error('error: --client light uses whole cores; remove --store-cpu, --cap-with and --parallel', usage)
+  const offered = overloadRows.filter(({ name }) => !isLight || name === 'put' || name === 'get')
+  if (names.some(name => !offered.some(row => row.name === name)))
+    command.error('error: --client light has only the rows put and get', usage)
   if (options.rate > 0 || options.capWith === 'none')
     command.error('error: overload derives its rate from capped stores; remove --rate and --cap-with none', usage)
-  const rows = overloadRows.filter(row => names.length === 0 || names.includes(row.name))
+  const rows = offered.filter(row => names.length === 0 || names.includes(row.name))
   return { name: 'overload', run: async (...of) => await (await import('./overload/run.js')).runOpenLoop(rows, ...of) }
 }
 

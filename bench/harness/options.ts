@@ -155,13 +155,14 @@ export const parse = {
       typescript: 'TypeScript',
       native: 'native',
       go: 'Go',
+      light: 'light',
       '1': '1 connection',
       n: 'N connections',
     }
     const name = known[text.toLowerCase()]
     if (name === undefined)
       throw new InvalidArgumentError(
-        'Expected typescript, native, go, 1 (one connection) or n (one connection per request in flight)',
+        'Expected typescript, native, go, light, 1 (one connection) or n (one connection per request in flight)',
       )
     return name
   }),

@@ -16,6 +16,8 @@ export interface LoadPlan {
   readonly row: OverloadRow['name']
   /** client-go always uses keyspace 0. */
   readonly keyspace: number
+  /** Makes the Go program send the light load to this leader, whose gRPC address is then `address`. */
+  readonly route?: { readonly clusterId: string } & Readonly<Record<'regionId' | 'confVer' | 'version' | 'peerId' | 'storeId', number>>
   readonly records: number
   readonly valueBytes: number
   readonly scanRows: number
@@ -46,6 +48,8 @@ export interface Account {
   failedMs: number
   /** The longest that an operation was started after it was due. */
   lagMs: number
+  /** The ServerIsBusy responses that came in time. Only the light load counts them. */
+  readonly refusals?: number
 }
 
 const typescriptProgram = fileURLToPath(new URL('./load-main.js', import.meta.url))

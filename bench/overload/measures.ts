@@ -21,7 +21,15 @@ export const required = {
   neighbour: 0.99,
 }
 
-export type ClientName = keyof typeof required.goodput
+export const requiredOfLight = { get: 0.6, put: 0.5, neighbour: 0.95 }
+
+export type ClientName = keyof typeof required.goodput | 'light'
+
+export interface Capacity {
+  readonly perSecond: number
+  /** The CPU seconds a second of an uncapped leader. */
+  readonly cores?: number
+}
 
 export interface Round {
   /** Operations a second in the closed loops before and after the open loop. */
@@ -29,6 +37,9 @@ export interface Round {
   /** The capacity that the rates were multiples of. */
   readonly plannedCapacity: number
   readonly overloadSeconds: number
+  /** Of an uncapped leader: its CPU seconds a second in the two closed loops, and during the overload. */
+  readonly capacityCores?: readonly [number, number] | undefined
+  readonly overloadCores?: number
   readonly flood: Account
   readonly neighbour: Account
   readonly elections: number
@@ -73,12 +84,13 @@ function recoveryOf({ due, succeeded }: Account, from: number): number {
   return 0
 }
 
-export function measuresOf({ capacities, overloadSeconds, flood, neighbour }: Round): Measures {
+export function measuresOf(round: Round): Measures {
+  const { capacities, overloadSeconds, flood, neighbour, capacityCores = [1, 1], overloadCores = 1 } = round
   // A store that is still compiling its code gets faster during the round. The higher capacity keeps that out of the ratio.
-  const capacity = Math.max(...capacities)
+  const capacity = Math.max(capacities[0] / capacityCores[0], capacities[1] / capacityCores[1])
   return {
     capacity,
-    goodput: rateOf(flood, 0, overloadSeconds) / capacity,
+    goodput: rateOf(flood, 0, overloadSeconds) / overloadCores / capacity,
     recoverySeconds: recoveryOf(flood, overloadSeconds),
     undetermined: (flood.failures['undetermined'] ?? 0) / sum(flood.due, 0, overloadSeconds * slotsPerSecond),
     neighbour: sum(neighbour.succeeded) / sum(neighbour.due),
@@ -114,10 +126,12 @@ export function summaryOf(result: RowResult): Record<keyof Measures, Ratio> {
 /** The measures whose median misses its required value. */
 export function missesOf(result: RowResult): string[] {
   const { goodput, recoverySeconds, undetermined, neighbour } = summaryOf(result)
+  const { client, row } = result
+  const goodputMin = client === 'light' ? requiredOfLight[row === 'put' ? 'put' : 'get'] : required.goodput[client]
   return Object.entries({
-    'in time': goodput.median >= required.goodput[result.client],
+    'in time': goodput.median >= goodputMin,
     recovery: recoverySeconds.median <= required.recoverySeconds,
     undetermined: result.row !== 'txn' || undetermined.median <= required.undetermined,
-    'second keyspace': neighbour.median >= required.neighbour,
+    'second keyspace': neighbour.median >= (client === 'light' ? requiredOfLight : required).neighbour,
   }).flatMap(([name, isMet]) => (isMet ? [] : [name]))
 }

@@ -1,7 +1,8 @@
 /** The table of the open loop. */
+import { median } from '../harness/figures.js'
 import type { Ratio } from '../harness/paired.js'
 import type { Section } from '../harness/section.js'
-import { flawOf, lagMsMax, lagOf, measuresOf, missesOf, required, sum, summaryOf, validRounds } from './measures.js'
+import { factors, flawOf, lagMsMax, lagOf, measuresOf, missesOf, rateOf, required, requiredOfLight, sum, summaryOf, validRounds } from './measures.js'
 import type { Measures, Round, RowResult } from './measures.js'
 
 const percent = (share: number): string => (100 * share).toFixed(2)
@@ -61,11 +62,23 @@ function failuresOf(rounds: readonly Round[]): string {
   return `${[...counts].map(([name, count]) => `${count} ${name}`).join(', ')}; a failure took ${meanMs.toFixed(0)} ms on average`
 }
 
+/** What a ratio for each CPU second leaves out. */
+function loadOf(rounds: readonly Round[]): string {
+  const of = (figure: (round: Round) => number): number => median(rounds.map(figure))
+  return (
+    `${of(round => factors.overload * round.plannedCapacity).toFixed(0)} calls a second were due, and ` +
+    `${of(round => rateOf(round.flood, 0, round.overloadSeconds)).toFixed(0)} finished in time; ` +
+    `a round had ${of(round => round.flood.refusals ?? 0).toFixed(0)} refusals; ` +
+    `the leader used ${of(round => round.overloadCores ?? 0).toFixed(2)} cores`
+  )
+}
+
 function notesOf(result: RowResult): string[] {
   const valid = validRounds(result)
   const idle = Math.min(...valid.map(({ machineIdle }) => machineIdle))
   return [
     ...(valid.length === 0 ? [] : [`${failuresOf(valid)}; the machine was at least ${(100 * idle).toFixed(0)} % idle`]),
+    ...(valid.length > 0 && result.client === 'light' ? [loadOf(valid)] : []),
     ...result.rounds.flatMap((round, at) => {
       const flaw = flawOf(round)
       return flaw === undefined ? [] : [`round ${at + 1} is invalid and not counted: ${flaw}`]
@@ -91,7 +104,10 @@ export function sectionOf(results: readonly RowResult[], wanted: number, method:
   const notes = [
     method,
     `medians of the valid rounds, with 95 % intervals; lag is the longest that a call started late, and may be ${lagMsMax} ms`,
-    `required: ${goodput.TypeScript} in time (Go: ${goodput.Go}), recovery in ${recoverySeconds} s, ` +
+    results.some(({ client }) => client === 'light')
+      ? `required: ${requiredOfLight.get} of gets and ${requiredOfLight.put} of puts in time, recovery in ${recoverySeconds} s, ` +
+        `${100 * requiredOfLight.neighbour} % success in the second keyspace`
+      : `required: ${goodput.TypeScript} in time (Go: ${goodput.Go}), recovery in ${recoverySeconds} s, ` +
       `${100 * undetermined} % of transactions undetermined, ${100 * neighbour} % success in the second keyspace`,
     ...(results.some(({ client }) => client === 'Go')
       ? ["Go's late calls are cancelled; these rows do not hold for a program whose contexts have deadlines"]

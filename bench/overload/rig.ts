@@ -10,7 +10,7 @@ import { patientElections, type ScaleOutOptions } from '../scale-out/run.js'
 import { KarstCluster } from '../systems/karst-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
 import { Loader, type Account } from './loader.js'
-import { factors, rateOf, slotMs, timeoutMs, type ClientName, type Round } from './measures.js'
+import { factors, rateOf, slotMs, timeoutMs, type Capacity, type ClientName, type Round } from './measures.js'
 import type { OverloadRow } from './rows.js'
 
 /** The longest recovery that passes, and two seconds that show it. */
@@ -73,18 +73,7 @@ export class Rig {
 
   /** Starts the processes. Call `prepare` next, and `close` in any case. */
   static async open(plan: RigPlan): Promise<Rig> {
-    const { set = [], vs, dir } = plan.options
-    const grpcAddress = `127.0.0.1:${(await freePorts(1))[0]}`
-    // Splitting and moving hot regions would change the capacity during a round.
-    const settings = [patientElections, 'split.qps-threshold=100000000', ...set]
-    const cluster = await KarstCluster.open({
-      pd: [],
-      folder: join(resolve(dir), `karst-${process.pid}-${plan.row.name}`),
-      keyspace: 0,
-      program: vs === undefined ? undefined : programOf(vs),
-      flags: ['--grpc-addr', '127.0.0.1:0', ...settings.flatMap(setting => ['--set', setting])],
-      pdFlags: ['--grpc-addr', grpcAddress],
-    })
+    const { cluster, grpcAddress } = await openCluster(plan.row, plan.options)
     return new Rig(plan, cluster, grpcAddress)
   }
 
@@ -136,7 +125,7 @@ export class Rig {
   }
 
   /** @returns the operations a second that a closed loop finishes in time */
-  async capacity(client: ClientName, isCold: boolean): Promise<number> {
+  async capacity(client: ClientName, isCold: boolean): Promise<Capacity> {
     const from = isCold ? capacitySeconds.coldLeadIn : capacitySeconds.leadIn
     const seconds = from + capacitySeconds.measured
     const { row, options } = this.#plan
@@ -149,30 +138,12 @@ export class Rig {
     }
     const account = await closed(seconds)
     this.#usedAtMs = performance.now()
-    return rateOf(account, from, seconds)
+    return { perSecond: rateOf(account, from, seconds) }
   }
 
   async overload(client: ClientName, capacity: number, seconds: number): Promise<Omit<Round, 'capacities'>> {
-    const loader = this.#floods.get(client)!
-    const [ticksBefore, cpuBefore] = [machineTicks(), loader.cpuSeconds]
-    const phases = [
-      { perSecond: factors.overload * capacity, seconds },
-      { perSecond: factors.afterwards * capacity, seconds: afterwardsSeconds },
-    ]
-    const [flood, neighbour] = await Promise.all([
-      loader.run({ kind: 'open', phases }),
-      this.#neighbour.run({ kind: 'open', phases: [{ perSecond: factors.neighbour * capacity, seconds }] }),
-    ])
-    const ticks = machineTicks()
-    return {
-      plannedCapacity: capacity,
-      overloadSeconds: seconds,
-      flood,
-      neighbour,
-      elections: await this.#newElections(),
-      loadCpuSeconds: loader.cpuSeconds - cpuBefore,
-      machineIdle: (ticks.idle - ticksBefore.idle) / (ticks.all - ticksBefore.all),
-    }
+    const offered = await offer(this.#floods.get(client)!, this.#neighbour, capacity, seconds)
+    return { ...offered, elections: await this.#newElections() }
   }
 
   /** Makes the step that is running reject. */
@@ -186,6 +157,45 @@ export class Rig {
     await this.#cluster.stop()
   }
 }
+
+/** @returns also PD's gRPC address */
+export async function openCluster(row: OverloadRow, options: ScaleOutOptions): Promise<{ cluster: KarstCluster; grpcAddress: string }> {
+    const { set = [], vs, dir } = options
+    const grpcAddress = `127.0.0.1:${(await freePorts(1))[0]}`
+    // Splitting and moving hot regions would change the capacity during a round.
+    const settings = [patientElections, 'split.qps-threshold=100000000', ...set]
+    const cluster = await KarstCluster.open({
+      pd: [],
+      folder: join(resolve(dir), `karst-${process.pid}-${row.name}`),
+      keyspace: 0,
+      program: vs === undefined ? undefined : programOf(vs),
+      flags: ['--grpc-addr', '127.0.0.1:0', ...settings.flatMap(setting => ['--set', setting])],
+      pdFlags: ['--grpc-addr', grpcAddress],
+    })
+return { cluster, grpcAddress }
+}
+
+/** Runs the open loops of a round. */
+export async function offer(loader: Loader, second: Loader, capacity: number, seconds: number): Promise<Omit<Round, 'capacities' | 'elections'>> {
+    const [ticksBefore, cpuBefore] = [machineTicks(), loader.cpuSeconds]
+    const phases = [
+      { perSecond: factors.overload * capacity, seconds },
+      { perSecond: factors.afterwards * capacity, seconds: afterwardsSeconds },
+    ]
+    const [flood, neighbour] = await Promise.all([
+      loader.run({ kind: 'open', phases }),
+      second.run({ kind: 'open', phases: [{ perSecond: factors.neighbour * capacity, seconds }] }),
+    ])
+    const ticks = machineTicks()
+    return {
+      plannedCapacity: capacity,
+      overloadSeconds: seconds,
+      flood,
+      neighbour,
+      loadCpuSeconds: loader.cpuSeconds - cpuBefore,
+      machineIdle: (ticks.idle - ticksBefore.idle) / (ticks.all - ticksBefore.all),
+    }
+  }
 
 /** A store loads its gRPC services at the first call. client-go calls a follower only under overload, when the cap makes that take 10 s. */
 async function loadGateways({ connection: { pd } }: KarstCluster): Promise<void> {

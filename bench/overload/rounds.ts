@@ -3,7 +3,7 @@
  * The rows then take turns, so that a slow spell of the machine does not hit all rounds of one row.
  */
 import { BenchError, median } from '../harness/figures.js'
-import { validRounds, type Round, type RowResult } from './measures.js'
+import { validRounds, type Capacity, type Round, type RowResult } from './measures.js'
 import type { Rig } from './rig.js'
 
 const seriesRounds = 3
@@ -57,21 +57,26 @@ async function runSeries(result: RowResult, schedule: Schedule): Promise<void> {
   const { row, client } = result
   const rig = schedule.rigOf(row)
   const goal = validRounds(result).length + seriesRounds
-  const coldCapacity = async (): Promise<number> => {
+  const coldCapacity = async (): Promise<Capacity> => {
     const capacity = await rig.capacity(client, true)
-    if (capacity === 0) throw new BenchError(`the capped stores finish no ${row} in time; raise --store-cpu`)
+    if (capacity.perSecond === 0) throw new BenchError(`the capped stores finish no ${row} in time; raise --store-cpu`)
     return capacity
   }
   if (result.rounds.length === 0 && (client === 'TypeScript' || schedule.rounds > 1))
-    await rig.overload(client, await coldCapacity(), rehearsalSeconds)
-  for (let before = 0; validRounds(result).length < goal && needsRound(result, schedule); ) {
-    if (before === 0) before = await coldCapacity()
+    await rig.overload(client, (await coldCapacity()).perSecond, rehearsalSeconds)
+  for (let before: Capacity | undefined; validRounds(result).length < goal && needsRound(result, schedule); ) {
+    if (before === undefined || before.perSecond === 0) before = await coldCapacity()
     // One stall of a store lowers a measurement, and must not make the next round an easy one.
-    const usual = median([before, ...result.rounds.map(({ capacities }) => capacities[0])])
-    const overloaded = await rig.overload(client, Math.max(before, usual), schedule.seconds)
-    const round: Round = { ...overloaded, capacities: [before, await rig.capacity(client, false)] }
+    const usual = median([before.perSecond, ...result.rounds.map(({ capacities }) => capacities[0])])
+    const overloaded = await rig.overload(client, Math.max(before.perSecond, usual), schedule.seconds)
+    const after = await rig.capacity(client, false)
+    const round: Round = {
+      ...overloaded,
+      capacities: [before.perSecond, after.perSecond],
+      ...(before.cores !== undefined && { capacityCores: [before.cores, after.cores!] }),
+    }
     result.rounds.push(round)
     schedule.onRound(result, round)
-    before = round.capacities[1]
+    before = after
   }
 }

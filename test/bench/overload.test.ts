@@ -90,7 +90,7 @@ async function rehearse(roundFor: (name: string, done: number) => Round, more: P
       async capacity() {
         await step(row)
         seen.capacities++
-        return 100
+        return { perSecond: 100 }
       },
       async overload(client) {
         await step(row)

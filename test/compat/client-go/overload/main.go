@@ -19,6 +19,9 @@ import (
 type plan struct {
 	Address, Row                                     string
 	Records, ValueBytes, ScanRows, TimeoutMs, SlotMs int
+	// Only the light load has a route. Its address is that of the store.
+	Route    *route
+	Keyspace uint32
 }
 
 type command struct {
@@ -35,6 +38,7 @@ type account struct {
 	Failures  map[string]int `json:"failures"`
 	FailedMs  int64          `json:"failedMs"`
 	LagMs     int64          `json:"lagMs"`
+	Refusals  int            `json:"refusals,omitempty"`
 }
 
 type run struct {
@@ -55,8 +59,8 @@ func must(err error) {
 
 func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 
-func (r *run) tally(slots *[]int, at time.Time) {
-	slot := int(at.Sub(r.started).Milliseconds()) / r.SlotMs
+func (r *run) tally(slots *[]int, at time.Duration) {
+	slot := int(at.Milliseconds()) / r.SlotMs
 	for len(*slots) <= slot {
 		*slots = append(*slots, 0)
 	}
@@ -79,11 +83,11 @@ func (r *run) one(due time.Time) {
 	r.guard.Lock()
 	defer r.guard.Unlock()
 	r.account.LagMs = max(r.account.LagMs, lag.Milliseconds())
-	r.tally(&r.account.Due, due)
+	r.tally(&r.account.Due, due.Sub(r.started))
 	switch {
 	case err == nil && now.Before(deadline):
-		r.tally(&r.account.Succeeded, due)
-		r.tally(&r.account.Ended, now)
+		r.tally(&r.account.Succeeded, due.Sub(r.started))
+		r.tally(&r.account.Ended, now.Sub(r.started))
 		return
 	case err == nil:
 		r.account.Failures["late"]++
@@ -138,13 +142,21 @@ func main() {
 	log.ReplaceGlobals(logger, properties)
 	var p plan
 	must(json.Unmarshal([]byte(os.Args[1]), &p))
-	work := open(p)
+	var work workload
+	obey := (*run).obey
+	if p.Route == nil {
+		work = open(p)
+	} else {
+		// It has no such stacks, and is faster if it reuses its memory.
+		debug.SetGCPercent(100)
+		obey = openLight(p).obey
+	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var c command
 		must(json.Unmarshal(lines.Bytes(), &c))
 		r := run{plan: p, work: work, started: time.Now()}
 		r.account = account{Due: []int{}, Succeeded: []int{}, Ended: []int{}, Failures: map[string]int{}}
-		r.obey(c)
+		obey(&r, c)
 		must(json.NewEncoder(os.Stdout).Encode(r.account))
 	}
 }
