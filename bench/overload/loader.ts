@@ -17,7 +17,9 @@ export interface LoadPlan {
   /** client-go always uses keyspace 0. */
   readonly keyspace: number
   /** Makes the Go program send the light load to this leader, whose gRPC address is then `address`. */
-  readonly route?: { readonly clusterId: string } & Readonly<Record<'regionId' | 'confVer' | 'version' | 'peerId' | 'storeId', number>>
+  readonly route?: { readonly clusterId: string } & Readonly<
+    Record<'regionId' | 'confVer' | 'version' | 'peerId' | 'storeId', number>
+  >
   readonly records: number
   readonly valueBytes: number
   readonly scanRows: number

@@ -2,7 +2,20 @@
 import { median } from '../harness/figures.js'
 import type { Ratio } from '../harness/paired.js'
 import type { Section } from '../harness/section.js'
-import { factors, flawOf, lagMsMax, lagOf, measuresOf, missesOf, rateOf, required, requiredOfLight, sum, summaryOf, validRounds } from './measures.js'
+import {
+  factors,
+  flawOf,
+  lagMsMax,
+  lagOf,
+  measuresOf,
+  missesOf,
+  rateOf,
+  required,
+  requiredOfLight,
+  sum,
+  summaryOf,
+  validRounds,
+} from './measures.js'
 import type { Measures, Round, RowResult } from './measures.js'
 
 const percent = (share: number): string => (100 * share).toFixed(2)
@@ -108,7 +121,7 @@ export function sectionOf(results: readonly RowResult[], wanted: number, method:
       ? `required: ${requiredOfLight.get} of gets and ${requiredOfLight.put} of puts in time, recovery in ${recoverySeconds} s, ` +
         `${100 * requiredOfLight.neighbour} % success in the second keyspace`
       : `required: ${goodput.TypeScript} in time (Go: ${goodput.Go}), recovery in ${recoverySeconds} s, ` +
-      `${100 * undetermined} % of transactions undetermined, ${100 * neighbour} % success in the second keyspace`,
+        `${100 * undetermined} % of transactions undetermined, ${100 * neighbour} % success in the second keyspace`,
     ...(results.some(({ client }) => client === 'Go')
       ? ["Go's late calls are cancelled; these rows do not hold for a program whose contexts have deadlines"]
       : []),

@@ -159,43 +159,51 @@ export class Rig {
 }
 
 /** @returns also PD's gRPC address */
-export async function openCluster(row: OverloadRow, options: ScaleOutOptions): Promise<{ cluster: KarstCluster; grpcAddress: string }> {
-    const { set = [], vs, dir } = options
-    const grpcAddress = `127.0.0.1:${(await freePorts(1))[0]}`
-    // Splitting and moving hot regions would change the capacity during a round.
-    const settings = [patientElections, 'split.qps-threshold=100000000', ...set]
-    const cluster = await KarstCluster.open({
-      pd: [],
-      folder: join(resolve(dir), `karst-${process.pid}-${row.name}`),
-      keyspace: 0,
-      program: vs === undefined ? undefined : programOf(vs),
-      flags: ['--grpc-addr', '127.0.0.1:0', ...settings.flatMap(setting => ['--set', setting])],
-      pdFlags: ['--grpc-addr', grpcAddress],
-    })
-return { cluster, grpcAddress }
+export async function openCluster(
+  row: OverloadRow,
+  options: ScaleOutOptions,
+): Promise<{ cluster: KarstCluster; grpcAddress: string }> {
+  const { set = [], vs, dir } = options
+  const grpcAddress = `127.0.0.1:${(await freePorts(1))[0]}`
+  // Splitting and moving hot regions would change the capacity during a round.
+  const settings = [patientElections, 'split.qps-threshold=100000000', ...set]
+  const cluster = await KarstCluster.open({
+    pd: [],
+    folder: join(resolve(dir), `karst-${process.pid}-${row.name}`),
+    keyspace: 0,
+    program: vs === undefined ? undefined : programOf(vs),
+    flags: ['--grpc-addr', '127.0.0.1:0', ...settings.flatMap(setting => ['--set', setting])],
+    pdFlags: ['--grpc-addr', grpcAddress],
+  })
+  return { cluster, grpcAddress }
 }
 
 /** Runs the open loops of a round. */
-export async function offer(loader: Loader, second: Loader, capacity: number, seconds: number): Promise<Omit<Round, 'capacities' | 'elections'>> {
-    const [ticksBefore, cpuBefore] = [machineTicks(), loader.cpuSeconds]
-    const phases = [
-      { perSecond: factors.overload * capacity, seconds },
-      { perSecond: factors.afterwards * capacity, seconds: afterwardsSeconds },
-    ]
-    const [flood, neighbour] = await Promise.all([
-      loader.run({ kind: 'open', phases }),
-      second.run({ kind: 'open', phases: [{ perSecond: factors.neighbour * capacity, seconds }] }),
-    ])
-    const ticks = machineTicks()
-    return {
-      plannedCapacity: capacity,
-      overloadSeconds: seconds,
-      flood,
-      neighbour,
-      loadCpuSeconds: loader.cpuSeconds - cpuBefore,
-      machineIdle: (ticks.idle - ticksBefore.idle) / (ticks.all - ticksBefore.all),
-    }
+export async function offer(
+  loader: Loader,
+  second: Loader,
+  capacity: number,
+  seconds: number,
+): Promise<Omit<Round, 'capacities' | 'elections'>> {
+  const [ticksBefore, cpuBefore] = [machineTicks(), loader.cpuSeconds]
+  const phases = [
+    { perSecond: factors.overload * capacity, seconds },
+    { perSecond: factors.afterwards * capacity, seconds: afterwardsSeconds },
+  ]
+  const [flood, neighbour] = await Promise.all([
+    loader.run({ kind: 'open', phases }),
+    second.run({ kind: 'open', phases: [{ perSecond: factors.neighbour * capacity, seconds }] }),
+  ])
+  const ticks = machineTicks()
+  return {
+    plannedCapacity: capacity,
+    overloadSeconds: seconds,
+    flood,
+    neighbour,
+    loadCpuSeconds: loader.cpuSeconds - cpuBefore,
+    machineIdle: (ticks.idle - ticksBefore.idle) / (ticks.all - ticksBefore.all),
   }
+}
 
 /** A store loads its gRPC services at the first call. client-go calls a follower only under overload, when the cap makes that take 10 s. */
 async function loadGateways({ connection: { pd } }: KarstCluster): Promise<void> {

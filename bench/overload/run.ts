@@ -28,16 +28,20 @@ export async function runOpenLoop(
   const { signal } = context
   if (records < Math.max(3, scanRows))
     throw new BenchError(`--records must be at least ${Math.max(3, scanRows)}, not ${records}`)
-  const clients = (['TypeScript', 'Go', 'light'] as const).filter(
-    name => given.client.length === 0 ? name !== 'light' : given.client.includes(name),
+  const clients = (['TypeScript', 'Go', 'light'] as const).filter(name =>
+    given.client.length === 0 ? name !== 'light' : given.client.includes(name),
   )
   const facts = describe(machineFacts(resolve(options.dir)))
   const goProgram = isLight || clients.includes('Go') ? await buildGoProgram('overload', signal) : undefined
   const shares = rows.map(row => options.storeCpu ?? row.storeCpu)
-  const caps = isLight ? undefined : openCpuCaps(Math.min(...shares), given.capWith === 'none' ? undefined : given.capWith)
-  const method = caps === undefined ? "the stores have no cap; the capacity and the calls in time are for each CPU second of the leader's process" :
-    `each store's share of a core: ${rows.map(({ name }, at) => `${name} ${shares[at]}`).join(', ')} (${caps.method}); ` +
-    `rows at once: ${Math.min(parallel, rows.length)}`
+  const caps = isLight
+    ? undefined
+    : openCpuCaps(Math.min(...shares), given.capWith === 'none' ? undefined : given.capWith)
+  const method =
+    caps === undefined
+      ? "the stores have no cap; the capacity and the calls in time are for each CPU second of the leader's process"
+      : `each store's share of a core: ${rows.map(({ name }, at) => `${name} ${shares[at]}`).join(', ')} (${caps.method}); ` +
+        `rows at once: ${Math.min(parallel, rows.length)}`
   const results = clients.flatMap(client => rows.map(({ name }): RowResult => ({ row: name, client, rounds: [] })))
   const section = (): Section => sectionOf(results, rounds, method)
   const rigs = new Map<string, Rig | LightRig>()
@@ -49,7 +53,10 @@ export async function runOpenLoop(
     // A warm-up uses whole cores, so all of them end before the first round.
     for (const [firstCore, row] of rows.entries()) {
       const fromMs = performance.now()
-      const rig = caps === undefined ? await LightRig.open(row, options, goProgram!) : await Rig.open({ row, clients, options, caps, goProgram, firstCore })
+      const rig =
+        caps === undefined
+          ? await LightRig.open(row, options, goProgram!)
+          : await Rig.open({ row, clients, options, caps, goProgram, firstCore })
       rigs.set(row.name, rig)
       signal.throwIfAborted()
       await rig.prepare()

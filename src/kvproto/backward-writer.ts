@@ -51,6 +51,13 @@ export class BackwardWriter {
     this.#bytes.set(fields, (this.at -= fields.length))
   }
 
+  /** Like `encoded`, that many times. */
+  repeated(fields: Uint8Array, count: number): void {
+    const length = count * fields.length
+    this.at -= length
+    Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset + this.at, length).fill(fields)
+  }
+
   /** Makes a nested message, or a packed field, of all that was written since `at` was `end`. */
   wrap(field: number, end: number): void {
     this.#varint(end - this.at, 0)

@@ -52,6 +52,13 @@ t.test('each client has its own required rate, and only transactions a limit on 
   t.same(missesOf({ row: 'put', client: 'Go', rounds }), ['recovery', 'second keyspace'])
 })
 
+t.test("the light load's rates are for each CPU second of the leader", async t => {
+  const round: Round = { ...roundOf(0), capacityCores: [0.4, 1], overloadCores: 0.55 }
+  t.equal(measuresOf(round).capacity, 200)
+  t.strictSame(missesOf({ row: 'put', client: 'light', rounds: [round] }), [])
+  t.strictSame(missesOf({ row: 'get', client: 'light', rounds: [round] }), ['in time'])
+})
+
 const lagging = (round: Round): Round => ({ ...round, flood: { ...round.flood, lagMs: 1_001 } })
 
 t.test('a round that did not offer its load is named, and is not counted', async t => {

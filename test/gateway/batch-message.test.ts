@@ -2,11 +2,47 @@ import t from 'tap'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import type { CallError } from '../../src/gateway/grpc/call.js'
-import { commandsOf, encodeResponses } from '../../src/gateway/kv/batch-message.js'
+import { encodeResponses, visitCommands } from '../../src/gateway/kv/batch-message.js'
+import type { UnparsedCommand } from '../../src/gateway/kv/batch-message.js'
+import { RefusalBatch } from '../../src/gateway/kv/refusal-batch.js'
+import { earlyRefusalOf } from '../../src/gateway/kv/refusal-responses.js'
+import { batchedCommands } from '../../src/gateway/methods.js'
 import { rawRead, rawWritten } from '../../src/gateway/kv/fast-responses.js'
 
 const requests = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest')
 const responses = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse')
+
+/** The message lies between other bytes, as in a chunk of input. */
+function commandsOf(message: Uint8Array, arrivedAtMs: number): UnparsedCommand[] {
+  const commands: UnparsedCommand[] = []
+  visitCommands(Uint8Array.of(1, ...message, 1), 1, 1 + message.length, {
+    onCommand: (bytes, start, end, id) => commands.push({ id, arrivedAtMs, bytes: bytes.subarray(start, end) }),
+  })
+  return commands
+}
+
+t.test('a batch of refusals gives each id the response of its own kind', async t => {
+  const batch = new RefusalBatch()
+  const expected = Array.from({ length: 2_000 }, (_, at) => {
+    const name = at % 3 === 0 ? 'RawPut' : 'Coprocessor'
+    const id = Math.abs(2 ** (at % 54) - 1 - Math.floor(at / 54))
+    batch.add(id, earlyRefusalOf(batchedCommands[name]))
+    return `${id} ${name}`
+  })
+  const sent = responses.decode(batch.take())
+  t.strictSame(sent.requestIds.map((id, at) => `${id} ${sent.responses[at]!.cmd!}`).sort(), expected.sort())
+})
+
+t.test('a message of more commands than the fast splitter takes is split whole', async t => {
+  for (const length of [1_024, 1_025]) {
+    const ids = Array.from({ length }, (_, at) => at)
+    const message = requests.encode({ requests: ids.map(() => ({})), requestIds: ids.map(BigInt) })
+    t.strictSame(
+      commandsOf(message, 0).map(({ id }) => id),
+      ids,
+    )
+  }
+})
 
 t.test('an id of any width comes back with its response, also at the end of a message', async t => {
   const ids = [0n, ...Array.from({ length: 64 }, (_, bit) => [1n << BigInt(bit), (2n << BigInt(bit)) - 1n]).flat()]
@@ -23,7 +59,7 @@ t.test('an id of any width comes back with its response, also at the end of a me
 t.test('a message in the usual layout is split like one in any other, whole or damaged', async t => {
   const usual = requests.encode({
     requests: [{ Empty: { testId: 1n } }, {}, { RawGet: { key: new Uint8Array(200).fill(1) } }],
-    requestIds: [5n, 1n << 30n, 1n << 63n],
+    requestIds: [5n, 1n << 30n, 1n << 48n],
   })
   // An unknown field in front leaves the message to the general parser.
   const unknownField = Uint8Array.of(0x78, 0)

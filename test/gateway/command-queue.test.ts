@@ -2,13 +2,12 @@
 import protobuf from 'protobufjs'
 import t from 'tap'
 import type { Test } from 'tap'
-import type { WaitingRequest } from '../../src/common/flow/waiting-request.js'
+import type { EarlyAdmission, WaitingRequest } from '../../src/common/flow/waiting-request.js'
 import { storeId } from '../../src/common/ids.js'
 import { err, ok } from '../../src/common/result.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { StoreGrpcOptions } from '../../src/gateway/kv/store-services.js'
 import { batchCommands } from '../../src/gateway/kv/batch-commands.js'
-import { CommandQueue } from '../../src/gateway/kv/command-queue.js'
 import { CommandHints } from '../../src/gateway/kv/load-hints.js'
 import { RunningRequests } from '../../src/gateway/kv/running-requests.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
@@ -31,7 +30,11 @@ const queued = {
   RawPut: { context, key: rawKey, value: key, ttl: 9n },
   RawDelete: { context, key: rawKey },
   RawBatchDelete: { context, keys: [rawKey] },
+  RawBatchPut: { context, pairs: [{ key: rawKey, value: key }] },
+  RawScan: { context, startKey: rawKey, limit: 1 },
   Get: { context, key, version },
+  Scan: { context, startKey: key, limit: 1, version },
+  Prewrite: { context, mutations: [{ key }], primaryLock: key, startVersion: version },
   BatchGet: { context, keys: [key, key], version },
   Coprocessor: { context: { ...context, keyspaceId: 5 }, tp: 103n, startTs: version, ranges: [{ start: key }] },
 }
@@ -47,6 +50,19 @@ const batchOf = (commands: readonly object[]): Buffer =>
     codecOf<object>('tikvpb.BatchCommandsRequest').encode({ requestIds: commands.map((_command, at) => BigInt(at)) }),
   ])
 
+/** It has a backlog, and leads region 7. */
+const admissionOf = (enqueue: (request: WaitingRequest) => void, overloadedKeyspace = -1): EarlyAdmission => ({
+  isBacklogged: () => true,
+  leads: regionId => regionId === 7,
+  isOld: () => false,
+  isOverloaded: ({ share }) => share === overloadedKeyspace,
+  report: () => undefined,
+  enqueue: (request, isScan) => {
+    enqueue(request)
+    return { share: request.keyspace, priority: request.priority, isScan }
+  },
+})
+
 interface Outcome {
   readonly waited: WaitingRequest[]
   /** For each put that reached the store: whether it had been admitted. */
@@ -59,23 +75,21 @@ async function send(
   t: Test,
   commands: readonly object[],
   decide: (request: WaitingRequest) => void,
-  options: Partial<StoreGrpcOptions> = {},
+  options: Partial<StoreGrpcOptions> & { overloadedKeyspace?: number } = {},
 ): Promise<Outcome> {
   const outcome: Outcome = { waited: [], puts: [], responses: [] }
   const RawPut: RpcHandler<'RawPut'> = (_request, respond, { hints }) => {
     outcome.puts.push(hints?.isAdmitted)
     respond(ok({}))
   }
-  const enqueue = (request: WaitingRequest): boolean => {
-    if (request.regionId !== 7) return false
+  const enqueue = (request: WaitingRequest): void => {
     outcome.waited.push(request)
     setImmediate(decide, request)
-    return true
   }
   const server = storeServices({
     env: testEnv().env,
     handlers: { RawPut },
-    admission: { isBacklogged: () => true, refusalOnArrival: () => undefined, enqueue },
+    admission: admissionOf(enqueue, options.overloadedKeyspace),
     storeId: () => storeId(1),
     clusterId: () => 5n,
     destroyRange: () => Promise.resolve(),
@@ -98,7 +112,7 @@ t.test('each kind of command waits in its keyspace, and its refusal has its own 
   t.same(puts, [])
   for (const [at, name] of (Object.keys(queued) as (keyof typeof queued)[]).entries()) {
     const { keyspace, writes, startMs, timeoutMs } = waited[at]!
-    const expected = [5, /Put|Delete/.test(name), name.startsWith('Raw') ? 0 : 1_234, 30_000]
+    const expected = [5, /Put|Delete|Prewrite/.test(name), name.startsWith('Raw') ? 0 : 1_234, 30_000]
     t.same([keyspace, writes, startMs, timeoutMs], expected, name)
     t.match(responses[at]?.[name]?.regionError?.serverIsBusy, { backoffMs: 250n, estimatedWaitMs: 300 }, name)
   }
@@ -114,12 +128,12 @@ t.test('an admitted command runs once, without a second wait, and is still check
   )
 })
 
-t.test('commits, and commands whose priority or share needs all their fields, are not queued here', async t => {
+t.test('commits, locks, misrouted commands and those without a single share are not queued here', async t => {
   const commands = [
     { Commit: { context, keys: [key], startVersion: 5n, commitVersion: 6n } },
-    { RawPut: { ...put.RawPut, context: { ...context, priority: 1 } } },
+    { RawPut: { ...put.RawPut, value: Buffer.alloc(1 << 20) } },
     { RawPut: { ...put.RawPut, context: { ...context, regionId: 9n } } },
-    { Get: { ...queued.Get, context: { ...context, replicaRead: true } } },
+    { PessimisticLock: queued.Prewrite },
     { Coprocessor: { ...queued.Coprocessor, tasks: [{ regionId: 9n }] } },
     { RawGet: { key: rawKey } },
   ]
@@ -127,39 +141,40 @@ t.test('commits, and commands whose priority or share needs all their fields, ar
   t.same([waited.length, puts, responses.filter(({ cmd }) => cmd !== undefined).length], [0, [false, false], 6])
 })
 
+t.test('a replica read waits on a follower, and a command keeps its hints', async t => {
+  const commands = [
+    { regionId: 9n, replicaRead: true },
+    { priority: 1 },
+    { isRetryRequest: true },
+    { busyThresholdMs: 70 },
+  ].map(fields => ({
+    Get: { ...queued.Get, context: { ...context, ...fields } },
+  }))
+  const { waited } = await send(t, commands, refuse)
+  t.match(
+    waited.map(({ hints }) => hints!.read(false)),
+    [{ isRetry: false }, { urgency: 'low' }, { isRetry: true }, { busyThresholdMs: 70 }],
+  )
+})
+
 t.test(
-  'raw commands of a keyspace without room are refused on arrival, and the rest of their message is served',
+  'an overloaded keyspace has the excess of each kind refused on arrival, and the rest of the message is served',
   async t => {
-    const admission = {
-      isBacklogged: () => true,
-      refusalOnArrival: (keyspace: number) => (keyspace === 5 ? ({ ok: false, error: busy } as const) : undefined),
-      enqueue: () => false,
+    for (const name of Object.keys(queued) as (keyof typeof queued)[]) {
+      const flood = Array<object>(40).fill({ [name]: queued[name] })
+      const { waited, puts, responses } = await send(
+        t,
+        [...flood, put],
+        request => (request.keyspace === 5 ? refuse : admit)(request),
+        { overloadedKeyspace: 5 },
+      )
+      const early = responses.filter(response => response[name]?.regionError?.serverIsBusy?.estimatedWaitMs === 250)
+      t.strictSame([waited.length, early.length, puts], [17, 24, [true]], name)
     }
-    const large = { RawPut: { ...queued.RawPut, value: Buffer.alloc(20_000) } }
-    const commands = [...Object.entries(queued).map(([name, command]) => ({ [name]: command })), put, large, {}]
-    const { puts, responses } = await send(t, commands, admit, { admission })
-    const refused = responses.filter(({ cmd }, at) => {
-      const response = cmd && (responses[at]![cmd] as BatchedResponse['RawGet'])
-      return response?.regionError?.serverIsBusy !== undefined
-    })
-    t.same([responses.length, puts.length], [commands.length, 1])
-    t.same(
-      refused.map(({ cmd }) => cmd),
-      ['RawGet', 'RawBatchGet', 'RawPut', 'RawDelete', 'RawBatchDelete', 'RawPut'],
-    )
   },
 )
 
 t.test('a command that a later field replaces is neither refused nor queued as what it seems to be', async t => {
-  const waited: WaitingRequest[] = []
-  const admission = {
-    isBacklogged: () => true,
-    refusalOnArrival: () => ({ ok: false, error: busy }) as const,
-    enqueue: (request: WaitingRequest) => {
-      waited.push(request)
-      return false
-    },
-  }
   const commit = encoded({ Commit: { context, keys: [key], startVersion: 5n, commitVersion: 6n } })
   // If the unknown fixed32 were skipped as a varint, its other bytes would begin a field that covers the second context.
   const get = codecOf<object>('kvrpcpb.GetRequest')
@@ -169,12 +184,13 @@ t.test('a command that a later field replaces is neither refused nor queued as w
     Buffer.concat([encoded({ RawGet: queued.RawGet }), commit]),
     field(0x0a, get.encode(queued.Get), fixed32, second),
   ]
-  const { responses } = await send(t, commands, admit, { admission })
+  const flood = Array<object>(20).fill({ RawGet: queued.RawGet })
+  const { waited, responses } = await send(t, [...flood, ...commands], admit, { overloadedKeyspace: 5 })
   t.same(
-    responses.map(({ cmd }) => cmd),
+    responses.slice(flood.length).map(({ cmd }) => cmd),
     ['Commit', 'Get'],
   )
-  t.equal(waited.length, 0)
+  t.equal(waited.length, 16, 'only those of the flood')
 })
 
 t.test('a truncated or damaged command gets one response, and does not end its stream', async t => {
@@ -202,34 +218,51 @@ t.test('an admitted write that a busy store has refused is not repeated after it
 
 t.test('waiting commands count against the memory for requests', async t => {
   const memory = { requestBytesMax: 64 << 10, responseBytesMax: 64 << 20 }
-  const { waited, responses } = await send(t, Array<object>(100).fill(put), refuse, { memory })
-  t.ok(waited.length > 0 && waited.length < 16, `${waited.length} have waited`)
-  t.equal(responses.filter(({ RawPut }) => RawPut?.regionError?.serverIsBusy !== undefined).length, 100)
+  const { puts } = await send(t, Array<object>(100).fill(put), admit, { memory })
+  t.equal(puts.length, 100, 'those that do not fit are held')
+  const { waited } = openStream(100, new RunningRequests(memory.requestBytesMax))
+  t.ok(waited.length > 0 && waited.length < 16, `${waited.length} are in the admission queue`)
 })
 
-t.test('the waiting commands of a stream that has ended do not run, and free their memory', async t => {
+/** Sends that many puts. None leaves the queue. */
+function openStream(
+  count: number,
+  running: RunningRequests,
+  identity?: object,
+): { waited: WaitingRequest[]; ran: unknown[]; end: () => void } {
   const waited: WaitingRequest[] = []
-  const running = new RunningRequests(64 << 10)
-  const admission = {
-    isBacklogged: () => true,
-    refusalOnArrival: () => undefined,
-    enqueue: (request: WaitingRequest) => waited.push(request) > 0,
-  }
+  const ran: unknown[] = []
   const ignore = (): void => {}
   const receivers: MessageReceiver[] = []
   const stream = {
-    ...{ remote: 'a', isEnded: false, release: ignore, setPaused: ignore, retain: ignore },
+    ...{ remote: 'a', identity, isEnded: false, release: ignore, setPaused: ignore, retain: ignore, claim: ignore },
     receive: (receiver: MessageReceiver) => receivers.push(receiver),
-    claim: () => t.fail('a command has started'),
   }
-  const queue = new CommandQueue(admission, running, undefined)
-  batchCommands(testEnv().env, {} as never, undefined, queue).serve(stream as unknown as MessageStream)
-  receivers[0]!.onMessage(batchOf([put, put]))
-  const large = { remote: 'a', arrivedAtMs: 0, bytes: 44 << 10 }
-  const fitsBefore = running.enter(large)
-  stream.isEnded = true
+  const ports = { admission: admissionOf(request => waited.push(request)), running, v1Keyspace: undefined }
+  const fastPath = { run: (bytes: unknown) => ran.push(bytes) }
+  batchCommands(testEnv().env, {} as never, fastPath as never, ports).serve(stream as unknown as MessageStream)
+  receivers[0]!.onMessage(batchOf(Array<object>(count).fill(put)))
+  const end = (): void => {
+    stream.isEnded = true
+    receivers[0]!.onClose()
+  }
+  return { waited, ran, end }
+}
+
+t.test('the waiting commands of a stream that has ended do not run, and free their memory', async t => {
+  const running = new RunningRequests(64 << 10)
+  const { waited, ran, end } = openStream(100, running)
+  t.ok(running.heldFraction > 0.5)
+  end()
   waited.forEach(admit)
-  t.same([waited.length, fitsBefore, running.enter(large)], [2, false, true])
+  t.strictSame([ran.length, running.heldFraction], [0, 0])
+})
+
+t.test("a tenant's commands wait only in its own keyspaces", async t => {
+  const waitedWith = (keyspace: number): number =>
+    openStream(1, new RunningRequests(1 << 20), { allows: () => false, tenant: { keyspaces: new Set([keyspace]) } })
+      .waited.length
+  t.strictSame([waitedWith(0), waitedWith(5)], [1, 0])
 })
 
 t.test(

@@ -15,7 +15,7 @@ import { knob, knobValues } from '../knobs.js'
 import type { KnobValues } from '../knobs.js'
 import { backgroundClaim, urgencyWeights } from './claim.js'
 import type { Priority } from './priority.js'
-import type { Refusal } from './waiting-request.js'
+import type { BacklogCounts, Placement, Refusal } from './waiting-request.js'
 import { WaitingShare } from './waiting-share.js'
 import type { Ticket } from './waiting-share.js'
 import { WorkClock } from './work-clock.js'
@@ -55,6 +55,11 @@ const slowBatchMs = 0.5
  * with another cause, such as a slow disk, leaves the iterations short, and so delays no request here.
  */
 const saturated = { iterationMs: 50, requests: 4 } as const
+/**
+ * Reading a flood can make iterations long, and a fixed slice would then leave next to nothing for any share. So the slice grows to this
+ * part of the time since the last one. Of that time, no more counts than the flood's requests can have taken.
+ */
+const floodSlice = { fraction: 1 / 3, readMsMax: 0.01, msMax: 25 } as const
 
 export const expired: Refusal = { ok: false, error: { kind: 'DeadlineExceeded' } }
 
@@ -72,6 +77,9 @@ export class AdmissionQueue {
   #timer: Timer | undefined
   #drainedAtMs = -Infinity
   #isSaturated = false
+  /** The working time at the end of the last slice, and the requests that have been held or refused early since. */
+  #sliceEndMs = 0
+  #flooded = 0
   /** Working time that the running batch is charged in advance. */
   #advanceMs = 0
   #sweptAtMs = 0
@@ -165,11 +173,21 @@ export class AdmissionQueue {
     this.#timer = this.#env.setTimer(admissionLimits.sweepMs, this.#onTimer)
   }
 
-  /** For a new request, before it is parsed. @returns its refusal, if the share is overloaded and has enough of that client's requests */
-  refusalOnArrival(share: string | number, client: string): Refusal | undefined {
-    if (this.#shares.get(share)?.refusesOnArrival(client) !== true) return undefined
-    this.refused.new++
-    return this.#busy(admissionLimits.overloadedWaitMs.new)
+  /** Whether the requests of that share may wait only briefly. Background work gives way to an overload of any share. */
+  hasOverload(key: Ticket['share']): boolean {
+    if (!this.isOverloaded || key === backgroundClaim.share) return this.isOverloaded
+    const share = this.#existing(key)
+    return share !== undefined && (share.isOverloaded || this.#parentOf(share)?.isOverloaded === true)
+  }
+
+  report({ share, priority }: Placement, counts: BacklogCounts): void {
+    this.#existing(share)?.report(counts)
+    this.refused[priority] += counts.refused
+    this.#flooded += Math.max(0, counts.heldChange + counts.refused)
+  }
+
+  #existing(key: Ticket['share']): WaitingShare | undefined {
+    return this.#shares.get(key) ?? this.#shares.get(overflowShare)
   }
 
   /** Runs waiting requests at the end of this event-loop iteration. Without this call, a blocked queue is checked at each sweep. */
@@ -195,8 +213,12 @@ export class AdmissionQueue {
     this.#drainedAtMs = nowMs
     if (nowMs - this.#sweptAtMs >= admissionLimits.sweepMs) this.#sweep()
     let [atMs, spentMs, batch] = [this.#work.now(), 0, 1]
+    const readMs = Math.min(atMs - this.#sliceEndMs, this.#flooded * floodSlice.readMsMax)
+    const sliceMs = Math.max(this.#knobs.sliceUs / 2_000, Math.min(floodSlice.fraction * readMs, floodSlice.msMax))
+    this.#flooded = 0
     // A request that finds no capacity after all is added again. It must wait for the next check.
-    for (let left = this.#length; left > 0 && this.#length > 0 && this.#isBlocked?.() !== true; ) {
+    let left = this.#isBlocked === undefined ? Infinity : this.#length
+    while (left > 0 && this.#length > 0 && this.#isBlocked?.() !== true) {
       const share = this.#nextShare()
       const count = this.#runBatch(share, Math.min(batch, left), clock.monotonicMs())
       const endMs = this.#work.now()
@@ -206,10 +228,10 @@ export class AdmissionQueue {
       // In front of another resource, the time of a handler says nothing about what its request takes of that.
       share.usedMs += (this.#isBlocked === undefined ? tookMs : count) / this.#weightOf(share)
       left -= count
-      atMs = endMs
+      atMs = this.#sliceEndMs = endMs
       spentMs += tookMs
       batch = tookMs < slowBatchMs ? this.#knobs.batchRequests : 1
-      if (2_000 * spentMs >= this.#knobs.sliceUs) return this.wake()
+      if (spentMs >= sliceMs) return this.wake()
     }
   }
 
@@ -270,16 +292,13 @@ export class AdmissionQueue {
     this.isOverloaded = [...this.#shares.values()].some(share => share.isOverloaded)
   }
 
-  /** Refuses the requests that have waited too long. Background work gives way to an overload of any share. */
+  /** Refuses the requests that have waited too long. */
   #sweep(): void {
     const nowMs = (this.#sweptAtMs = this.#env.clock.monotonicMs())
     const { overloadedWaitMs } = admissionLimits
     let longestMs = 0
     for (const [key, share] of [...this.#shares]) {
-      const isOverloaded =
-        key === backgroundClaim.share
-          ? this.isOverloaded
-          : share.isOverloaded || this.#parentOf(share)?.isOverloaded === true
+      const isOverloaded = this.hasOverload(key)
       const removed = share.remove(nowMs, ticket => {
         const waitMs = nowMs - ticket.arrivedAtMs
         if (ticket.priority !== 'background') longestMs = Math.max(longestMs, waitMs)

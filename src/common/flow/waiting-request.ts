@@ -38,6 +38,8 @@ export interface WaitingRequest {
   readonly remote: string
   readonly identity: Identity | undefined
   readonly isKvproto: boolean
+  /** Only for `EarlyAdmission`: whether its transaction has been served before. That is decided on arrival, before it is held. */
+  readonly isStarted?: boolean
   readonly hints: { read(withGroup: boolean): ReadHints } | undefined
   readonly run: () => void
   readonly refuse: (refusal: Refusal) => void
@@ -47,12 +49,32 @@ export interface WaitingRequest {
 export const transactionMsOf = (ts: Ts | undefined): number =>
   ts === undefined || ts >= 1n << 62n ? 0 : physicalOf(ts)
 
-/** Admission for a protocol that queues a request before it has parsed it. */
+/** The facts that show the age of a request's transaction. */
+export type DatedRequest = Pick<WaitingRequest, 'keyspace' | 'startMs' | 'arrivedAtMs' | 'remote' | 'identity'>
+
+/** Where a request waits. */
+export interface Placement {
+  readonly share: string | number
+  readonly priority: Priority
+  /** It also needs a push-down worker. */
+  readonly isScan: boolean
+}
+
+/** What has happened to requests that belong to a share's queue, but are not in it. */
+export interface BacklogCounts {
+  /** The change of the number that their protocol holds. */
+  readonly heldChange: number
+  readonly refused: number
+}
+
+/** Admission for a protocol that queues requests before it has parsed them, and itself holds those behind the first few. */
 export interface EarlyAdmission {
-  /** Whether requests are waiting, so that a new one would wait too. @param isScan  it also needs a push-down worker */
+  /** Whether requests are waiting or some share is overloaded, so that a new one has to be enqueued. */
   isBacklogged(isScan: boolean): boolean
-  /** See `AdmissionQueue.refusalOnArrival`. */
-  refusalOnArrival(keyspace: number, remote: string): Refusal | undefined
-  /** @returns false: the store does not lead the region, so the request should get its redirection at once */
-  enqueue(request: WaitingRequest, isScan: boolean): boolean
+  leads(regionId: RegionId): boolean
+  /** Records the request's timestamp. @returns whether its transaction is clearly older than others */
+  isOld(request: DatedRequest): boolean
+  enqueue(request: WaitingRequest, isScan: boolean): Placement
+  isOverloaded(placement: Placement): boolean
+  report(placement: Placement, counts: BacklogCounts): void
 }

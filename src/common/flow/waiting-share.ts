@@ -1,5 +1,5 @@
 import type { Priority } from './priority.js'
-import type { Refusal } from './waiting-request.js'
+import type { BacklogCounts, Refusal } from './waiting-request.js'
 
 /** A request that waits to be admitted. Exactly one of `run` and `refuse` is called. */
 export interface Ticket {
@@ -26,6 +26,8 @@ export interface Ticket {
   readonly addsToBacklog?: (() => boolean) | undefined
   /** It is repeated after a long back-off, so its caller may give up before the further requests have finished. */
   readonly isLateRetry?: boolean
+  /** The requests behind it on its connection are reported as `BacklogCounts`, so none waits unseen. */
+  readonly reportsBacklog?: boolean
   readonly run: () => void
   readonly refuse: (refusal: Refusal) => void
   /** The next request of the same connection. Only the queue uses it. */
@@ -35,7 +37,6 @@ export interface Ticket {
 interface Line {
   first: Ticket
   last: Ticket
-  length: number
 }
 
 /** Requests of one priority. Connections take turns, and the requests of each keep their order. */
@@ -53,18 +54,11 @@ class Lines {
     return this.#byClient.get(client)?.first
   }
 
-  /** Whether the connection has its even part of that many requests. */
-  hasPartOf(client: string, requests: number): boolean {
-    return (this.#byClient.get(client)?.length ?? 0) * this.#byClient.size >= requests
-  }
-
   push(ticket: Ticket): void {
     const line = this.#byClient.get(ticket.client)
-    if (line !== undefined) {
-      line.last = line.last.next = ticket
-      line.length++
-    } else {
-      const fresh = { first: ticket, last: ticket, length: 1 }
+    if (line !== undefined) line.last = line.last.next = ticket
+    else {
+      const fresh = { first: ticket, last: ticket }
       this.#byClient.set(ticket.client, fresh)
       this.#turns.push(fresh)
     }
@@ -102,7 +96,6 @@ class Lines {
     const { next } = first
     // A request that has reached the old generation would otherwise keep all later ones alive.
     first.next = undefined
-    line.length--
     if (next === undefined) this.#byClient.delete(first.client)
     else line.first = next
     return next !== undefined
@@ -130,12 +123,16 @@ const calmPeriodsMin = 4
 const relapse = { periods: 20, patienceMs: 500 } as const
 /** After a period with refusals, an overloaded share has no room for late retries for this many periods: one back-off of client-go. */
 const fullPeriods = 8
-/** A queue grows if arrivals exceed the requests that ran by this factor. That of a closed loop does not. */
-const growthFactor = 1.2
-/** A longer queue may have filled its clients' windows, so that it grows where the server cannot see it. */
+/** A queue grows if arrivals exceed the requests that ran by one of these factors. That of a closed loop does not. */
+const growthFactor = {
+  short: 1.2,
+  /** Large counts vary less. */
+  long: 1.02,
+  /** A long queue may have filled its clients' windows, so that it grows where the server cannot see it. */
+  hidden: 1 / 1.2,
+} as const
+/** A queue is long from this length on, or if some of its requests are held. */
 const longQueue = 2_048
-/** An overloaded share has room for this part of the requests that it runs in a period, so that few wait too long. */
-const room = { ofPeriod: 0.75, least: 16 } as const
 
 /** The waiting requests of one keyspace or resource group, and the verdict on whether it sends more than its share can serve. */
 export class WaitingShare {
@@ -155,25 +152,25 @@ export class WaitingShare {
   #ran = 0
   #refused = 0
   #refusedEarly = 0
+  #heldChange = 0
+  #hasHeld = false
+  #reporting = 0
   #wasImpatient = false
   #badPeriods = 0
   #calmPeriods = 0
   #relapsePeriodsLeft = 0
   #fullPeriodsLeft = 0
-  /** The number of new requests that may wait during an overload. It shrinks only if some have waited too long. */
-  #room: number = room.least
 
   /** The oldest request of the same connection and priority. */
   aheadOf(ticket: Ticket): Ticket | undefined {
     return this.#linesOf(ticket).firstOf(ticket.client)
   }
 
-  /** Whether a new request of that connection would only wait to be refused. If so, it counts as refused. */
-  refusesOnArrival(client: string): boolean {
-    if (!this.isOverloaded || !this.#fresh.hasPartOf(client, this.#room)) return false
-    this.#arrived++
-    this.#refusedEarly++
-    return true
+  report({ heldChange, refused }: BacklogCounts): void {
+    this.#heldChange += heldChange
+    this.#hasHeld ||= heldChange !== 0
+    this.#arrived += refused
+    this.#refusedEarly += refused
   }
 
   /**
@@ -196,6 +193,7 @@ export class WaitingShare {
   push(ticket: Ticket): void {
     this.length++
     this.#arrived++
+    if (ticket.reportsBacklog === true) this.#reporting++
     this.weight = ticket.weight
     this.yieldsTo = ticket.yieldsTo
     this.#linesOf(ticket).push(ticket)
@@ -235,10 +233,10 @@ export class WaitingShare {
 
   /** @returns false if the share is idle, and can be forgotten */
   endPeriod(): boolean {
-    const isGrowing = this.#arrived > (this.length >= longQueue ? 1 / growthFactor : growthFactor) * this.#ran
-    const isBad = this.#wasImpatient && (isGrowing || (this.#refused > 0 && this.#arrived > this.#ran))
+    const arrived = this.#arrived + this.#heldChange
+    const isGrowing = arrived > growthFactor[this.#queueKind] * this.#ran
+    const isBad = this.#wasImpatient && (isGrowing || (this.#refused > 0 && arrived > this.#ran))
     this.#badPeriods = isBad ? this.#badPeriods + 1 : 0
-    this.#room = Math.max(room.least, room.ofPeriod * this.#ran, this.#refused > 0 ? this.#room / 2 : this.#room)
     const hasRefused = this.#refused + this.#refusedEarly > 0
     this.#calmPeriods = hasRefused || isBad ? 0 : this.#calmPeriods + 1
     this.#fullPeriodsLeft = hasRefused ? fullPeriods : Math.max(0, this.#fullPeriodsLeft - 1)
@@ -246,9 +244,14 @@ export class WaitingShare {
     if (this.#calmPeriods >= calmPeriodsMin) this.isOverloaded = false
     this.#relapsePeriodsLeft = this.isOverloaded ? relapse.periods : Math.max(0, this.#relapsePeriodsLeft - 1)
     const isActive = this.#relapsePeriodsLeft + this.length + this.#arrived > 0
-    this.#arrived = this.#ran = this.#refused = this.#refusedEarly = 0
-    this.#wasImpatient = false
+    this.#arrived = this.#ran = this.#refused = this.#refusedEarly = this.#heldChange = this.#reporting = 0
+    this.#wasImpatient = this.#hasHeld = false
     return isActive
+  }
+
+  get #queueKind(): keyof typeof growthFactor {
+    if (this.length < longQueue) return this.#hasHeld ? 'long' : 'short'
+    return 2 * this.#reporting > this.#arrived ? 'long' : 'hidden'
   }
 
   #linesOf({ priority }: Ticket): Lines {

@@ -93,6 +93,8 @@ export interface MessageReceiver {
   /** The handler does nothing until the client half-closes. */
   readonly needsEnd?: boolean
   onMessage(message: Buffer): void
+  /** If present, it receives the messages that lie within one chunk of input, which saves a view for each. */
+  onMessageIn?(chunk: Buffer, start: number, end: number): void
   /** The client has half-closed. */
   onEnd(): void
   /** The call has ended, for any reason. Nothing is delivered afterwards. */

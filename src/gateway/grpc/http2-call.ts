@@ -117,6 +117,10 @@ export class Http2Call implements MessageStream, StreamListener {
   deliver(message: Buffer): void {
     this.#receiver?.onMessage(message)
   }
+  deliverIn(chunk: Buffer, start: number, end: number): void {
+    if (this.#receiver?.onMessageIn === undefined) this.deliver(chunk.subarray(start, end))
+    else this.#receiver.onMessageIn(chunk, start, end)
+  }
   receive(receiver: MessageReceiver): void {
     this.#receiver = receiver
   }

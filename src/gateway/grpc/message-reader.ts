@@ -20,6 +20,7 @@ export interface ReadingCall extends BudgetedCall {
   readonly isEnded: boolean
   metadata(name: string): string | undefined
   deliver(message: Buffer): void
+  deliverIn(chunk: Buffer, start: number, end: number): void
   /** Pauses or resumes input. While it is paused, the reader gets neither bytes nor the end of the request. */
   holdInput(isHeld: boolean): void
 }
@@ -91,7 +92,8 @@ export class MessageReader {
       this.#length = length
       return start
     }
-    this.#deliver(chunk.subarray(start, start + length))
+    if (this.#isCompressed) this.#deliver(chunk.subarray(start, start + length))
+    else this.#call.deliverIn(chunk, start, start + length)
     return start + length
   }
 

@@ -1,7 +1,8 @@
-import type { Env } from '../../common/env.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
+import type { Env, Timer } from '../../common/env.js'
 import { limits } from '../../common/flow/limits.js'
-import { commandsOf, encodeResponses, undeclaredResponse } from './batch-message.js'
-import type { CommandId, CommandResponse, UnparsedCommand } from './batch-message.js'
+import { encodeResponses, undeclaredResponse, visitCommands } from './batch-message.js'
+import type { CommandId, CommandResponse, CommandVisitor, UnparsedCommand } from './batch-message.js'
 import type { BatchedRequest, TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
 import { decoded, messageOverheadBytes, Status, statusOf } from '../grpc/call.js'
@@ -12,9 +13,12 @@ import { batchedCommands } from '../methods.js'
 import type { Command } from '../methods.js'
 import { methodDenial } from '../tenant-rules.js'
 import { requestBytesMaxOf } from './large-requests.js'
-import type { CommandOwner, CommandQueue } from './command-queue.js'
+import type { CommandLane } from './command-lane.js'
+import { CommandQueue } from './command-queue.js'
+import type { CommandOwner, QueuePorts } from './command-queue.js'
 import type { FastPath } from './fast-path.js'
 import { CommandHints } from './load-hints.js'
+import { RefusalBatch } from './refusal-batch.js'
 import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
@@ -26,9 +30,11 @@ export const batchBytesMax = 128 * (limits.entryBytesMax + (64 << 10))
 /** Responses share a message up to this size, half of what gRPC clients accept by default. A larger response travels alone. */
 const responseBytesMax = 2 << 20
 
-/** Limits on the commands that one stream runs at a time. Further commands wait. */
+/** The size of a `Window`. */
 const commandsMax = 4_096
 const requestBytesMax = 32 << 20
+/** Early refusals are sent after this time, or when there are this many. client-go then sleeps for a second or more anyway. */
+const refusalBatch = { ms: 50, commands: 512 } as const
 /** The size of the buffer in which the addon delivers input. */
 const chunkBytesMax = 128 << 10
 
@@ -39,7 +45,7 @@ export const batchCommands = (
   env: Env,
   commands: Commands,
   fastPath?: FastPath,
-  queue?: CommandQueue,
+  queue?: QueuePorts,
 ): EncodedHandler => ({
   messageBytesMax: batchBytesMax,
   serve: stream => {
@@ -47,7 +53,26 @@ export const batchCommands = (
   },
 })
 
+/** Commands in progress. Each counts until its response is sent, and its bytes until that is ready. */
+class Window {
+  commands = 0
+  bytes = 0
+
+  get isFull(): boolean {
+    return this.commands >= commandsMax || this.bytes >= requestBytesMax
+  }
+  get isBusy(): boolean {
+    return 4 * this.commands >= commandsMax || 4 * this.bytes >= requestBytesMax
+  }
+
+  enter({ bytes }: UnparsedCommand): void {
+    this.commands++
+    this.bytes += countedBytes(bytes)
+  }
+}
+
 interface Completed {
+  readonly window: Window
   readonly id: CommandId
   readonly response: CommandResponse
   readonly claim: Pick<ResponseClaim, 'bytes' | 'end'>
@@ -59,16 +84,23 @@ const noClaim: Completed['claim'] = { bytes: 0, end: () => {} }
 /**
  * One BatchCommands stream. Responses that become ready during a write share the next message. The store stops reading from a client
  * that is not consuming its responses.
+ *
+ * Commands that come through the queue (command-queue.ts) have their own window. Commits never do, so a flood cannot keep them out.
  */
-class BatchStream implements MessageReceiver, CommandOwner {
+class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
   readonly #env: Env
   readonly #commands: Commands
   readonly #fastPath: FastPath | undefined
   readonly #queue: CommandQueue | undefined
   readonly #stream: MessageStream
-  /** Commands whose response has not been sent. */
-  #running = 0
-  #requestBytes = 0
+  readonly #direct = new Window()
+  readonly admitted = new Window()
+  readonly #refusals = new RefusalBatch()
+  #refusalTimer: Timer | undefined
+  /** The input that is being delivered, and the same as a plain array, whose views are much cheaper than those of a Buffer. */
+  #chunk: Uint8Array | undefined
+  #plain: Uint8Array = emptyBytes
+  #arrivedAtMs = 0
   /** Received commands, of which the first `#started` have been started. */
   #waiting: UnparsedCommand[] = []
   #started = 0
@@ -81,20 +113,39 @@ class BatchStream implements MessageReceiver, CommandOwner {
     env: Env,
     commands: Commands,
     fastPath: FastPath | undefined,
-    queue: CommandQueue | undefined,
+    queue: QueuePorts | undefined,
     stream: MessageStream,
   ) {
     this.#env = env
     this.#commands = commands
     this.#fastPath = fastPath
-    this.#queue = queue
+    this.#queue = queue && new CommandQueue(env.clock, queue, stream, this)
     this.#stream = stream
   }
 
   onMessage(message: Uint8Array): void {
-    const refuse = this.#queue?.refuseFor(this.#stream.remote)
-    for (const command of commandsOf(message, this.#env.clock.monotonicMs(), refuse)) this.#waiting.push(command)
-    this.#goOn()
+    this.onMessageIn(message, 0, message.length)
+  }
+
+  /** client-go may send a message for every command or two, so what can be done once for a chunk is done with its first or last. */
+  // Hot path: measure changes with client-go raw get.
+  onMessageIn(chunk: Uint8Array, start: number, end: number): void {
+    if (chunk !== this.#chunk) {
+      this.#chunk = chunk
+      this.#plain = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)
+      this.#arrivedAtMs = this.#env.clock.monotonicMs()
+    }
+    visitCommands(this.#plain, start, end, this)
+    if (end === chunk.length || this.#isFull()) this.#goOn()
+    else this.#flushSoon()
+  }
+
+  onCommand(bytes: Uint8Array, start: number, end: number, id: CommandId): void {
+    if (typeof id === 'number' && !this.isCongested && this.#queue?.refusesAgain(bytes, start, end, id) === true) return
+    const arrivedAtMs = this.#arrivedAtMs
+    if (this.#waiting.length > 0 || this.#isFull())
+      this.#waiting.push({ id, arrivedAtMs, bytes: bytes.subarray(start, end) })
+    else if (!this.#isOver()) this.#start(bytes, start, end, id, arrivedAtMs)
   }
 
   onEnd(): void {
@@ -104,13 +155,23 @@ class BatchStream implements MessageReceiver, CommandOwner {
 
   onClose(): void {
     for (const { claim } of this.#completed.splice(0)) claim.end()
+    this.#queue?.close()
+    this.#refusalTimer?.cancel()
   }
 
-  get #isOver(): boolean {
+  #isOver(): boolean {
     return this.#stream.isEnded
   }
-  get #isFull(): boolean {
-    return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax
+  #isFull(): boolean {
+    return this.#direct.isFull || this.isCongested || this.#queue?.isFull === true
+  }
+  get isCongested(): boolean {
+    return this.#completed.length + this.#refusals.length >= commandsMax
+  }
+  get #isIdle(): boolean {
+    return (
+      this.#direct.commands + this.admitted.commands + this.#refusals.length === 0 && this.#queue?.isHolding !== true
+    )
   }
 
   /** The memory of waiting commands, including the input chunk that they are views of, and of responses queued behind an unread one. */
@@ -121,36 +182,59 @@ class BatchStream implements MessageReceiver, CommandOwner {
 
   /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
   #goOn(): void {
-    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length)
-      this.#start(this.#waiting[this.#started++]!)
+    this.#chunk = undefined
+    this.#plain = emptyBytes
+    this.#queue?.advance()
+    while (!this.#isOver() && !this.#isFull() && this.#started < this.#waiting.length) {
+      const { bytes, id, arrivedAtMs } = this.#waiting[this.#started++]!
+      this.#start(bytes, 0, bytes.length, id, arrivedAtMs)
+    }
     if (this.#started === this.#waiting.length) {
       if (this.#started > 0) this.#waiting = []
       this.#started = 0
       this.#stream.release()
     }
-    this.#stream.setPaused(this.#isFull)
+    this.#stream.setPaused(this.#isFull())
     this.#stream.retain(this.#waitingBytes)
-    if (this.#isHalfClosed && this.#running === 0) this.#stream.finish()
+    if (this.#isHalfClosed && this.#isIdle) this.#stream.finish()
   }
 
-  #start(command: UnparsedCommand): void {
-    this.#running++
-    if (command.refusal !== undefined) return this.onRefused(command, command.refusal)
-    this.#requestBytes += countedBytes(command.bytes)
-    if (this.#queue?.add(command, this.#stream, this) !== true) this.#run(command, false)
+  #start(bytes: Uint8Array, start: number, end: number, id: CommandId, arrivedAtMs: number): void {
+    if (typeof id === 'number' && this.#queue?.add(bytes, start, end, id, arrivedAtMs, this.#direct.isBusy) === true)
+      return
+    const command = { id, arrivedAtMs, bytes: bytes.subarray(start, end) }
+    this.#direct.enter(command)
+    this.#run(command, undefined)
   }
 
-  onAdmitted(command: UnparsedCommand): void {
-    if (!this.#isOver) this.#run(command, true)
+  onQueued(command: UnparsedCommand): void {
+    this.admitted.enter(command)
+  }
+
+  onAdmitted(command: UnparsedCommand, lane: CommandLane): void {
+    if (!this.#isOver()) this.#run(command, lane)
   }
 
   onRefused({ id, bytes }: UnparsedCommand, response: Uint8Array): void {
-    this.#requestBytes -= countedBytes(bytes)
-    this.#complete({ id, response, claim: noClaim })
+    this.admitted.bytes -= countedBytes(bytes)
+    this.#complete({ window: this.admitted, id, response, claim: noClaim })
+  }
+
+  onRefusedEarly(id: number, response: Uint8Array): void {
+    const refusals = this.#refusals
+    refusals.add(id, response)
+    if (refusals.length === 1) this.#refusalTimer ??= this.#env.setTimer(refusalBatch.ms, this.#onRefusalsDue)
+    if (refusals.length >= refusalBatch.commands) this.#flushSoon()
+  }
+
+  readonly #onRefusalsDue = (): void => {
+    this.#refusalTimer = undefined
+    this.#flush()
   }
 
   // Hot path: measure changes with client-go raw get.
-  #run({ id, bytes, arrivedAtMs }: UnparsedCommand, isAdmitted: boolean): void {
+  #run({ id, bytes, arrivedAtMs }: UnparsedCommand, lane: CommandLane | undefined): void {
+    const window = lane === undefined ? this.#direct : this.admitted
     const call = this.#stream
     const claim = call.claim()
     const caller = {
@@ -161,15 +245,16 @@ class BatchStream implements MessageReceiver, CommandOwner {
       call,
       hints: new CommandHints(bytes),
     }
-    caller.hints.isAdmitted = isAdmitted
+    caller.hints.isAdmitted = lane !== undefined
     const done = (response: CommandResponse | undefined): void => {
       if (response === undefined) {
         return void this.#respond(bytes, caller).then(done, (error: unknown) => {
           done(this.#failure(bytes, error))
         })
       }
-      this.#requestBytes -= countedBytes(bytes)
-      this.#complete({ id, response, claim })
+      lane?.onFinished()
+      window.bytes -= countedBytes(bytes)
+      this.#complete({ window, id, response, claim })
     }
     if (this.#fastPath === undefined || bytes.length > limits.frameBytesMax) done(undefined)
     else this.#fastPath.run(bytes, caller, done)
@@ -205,9 +290,13 @@ class BatchStream implements MessageReceiver, CommandOwner {
   }
 
   #complete(completed: Completed): void {
-    if (this.#isOver) return completed.claim.end()
+    if (this.#isOver()) return completed.claim.end()
     this.#completed.push(completed)
-    // Writing at once would cost more system calls than it saves: a client's messages often arrive together.
+    this.#flushSoon()
+  }
+
+  /** Writing at once would cost more system calls than it saves: a client's messages often arrive together. */
+  #flushSoon(): void {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
     this.#stream.defer(this.#onFlushDue)
@@ -224,13 +313,18 @@ class BatchStream implements MessageReceiver, CommandOwner {
   }
 
   #flush(): void {
-    while (!this.#isOver && !this.#isWriting && this.#completed.length > 0) {
+    while (!this.#isOver() && !this.#isWriting && this.#completed.length > 0) {
       const completed = this.#takeCompleted()
       const bytes = encodeResponses(completed)
-      for (const { claim } of completed) claim.end()
-      this.#running -= completed.length
+      for (const { claim, window } of completed) {
+        claim.end()
+        window.commands--
+      }
       this.#isWriting = !this.#stream.writeNow(bytes, this.#onWritten)
     }
+    const refusalsMin = this.#refusalTimer === undefined ? 1 : refusalBatch.commands
+    if (!this.#isOver() && !this.#isWriting && this.#refusals.length >= refusalsMin)
+      this.#isWriting = !this.#stream.writeNow(this.#refusals.take(), this.#onWritten)
     this.#goOn()
   }
 

@@ -1,11 +1,10 @@
-import { emptyBytes } from '../../common/encoding/bytes.js'
 import * as fields from '../../kvproto/generated/field-numbers.js'
 import type { BatchCommandsResponse, BatchedResponse, UnsupportedResponse } from '../../kvproto/generated/tikvpb.js'
 import { BackwardWriter } from '../../kvproto/backward-writer.js'
 import { CallError, decoded, Status } from '../grpc/call.js'
 import { codecOf, WideReader } from '../../kvproto/proto-codec.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { delimited, FastReader, unusual, varint } from './fast-reader.js'
+import { delimited, varint } from './fast-reader.js'
 import { inRegionError } from './store-calls.js'
 
 /** Commands in one BatchCommands message. client-go sends at most `max-batch-size`, 128 by default. */
@@ -18,12 +17,12 @@ export interface UnparsedCommand {
   readonly arrivedAtMs: number
   /** A tikvpb.BatchedRequest; shares the memory of the message. */
   readonly bytes: Uint8Array
-  /** Its response, if it has been refused on arrival. `bytes` is then empty. */
-  readonly refusal: Uint8Array | undefined
 }
 
-/** @returns the response to the command between these positions of a message, if it is refused on arrival */
-export type Refuse = (message: Uint8Array, start: number, end: number) => Uint8Array | undefined
+export interface CommandVisitor {
+  /** Receives a tikvpb.BatchedRequest, as two positions in `bytes`. */
+  onCommand(bytes: Uint8Array, start: number, end: number, id: CommandId): void
+}
 
 /** The tags of a message's `requests`, and of its `request_ids` packed and unpacked. */
 const tags = {
@@ -35,14 +34,15 @@ const tags = {
 /**
  * Splits a BatchCommandsRequest into its commands without parsing them. A message can be far larger than any command, and parsing
  * all of it at once would take heap in proportion.
- * @throws CallError
+ * @param bytes  has the message between `start` and `end`
+ * @throws CallError, before any command has been visited
  */
-export function commandsOf(message: Uint8Array, arrivedAtMs: number, refuse?: Refuse): UnparsedCommand[] {
-  // Views of a plain array are much cheaper than those of a Buffer.
-  const plain = new Uint8Array(message.buffer, message.byteOffset, message.length)
-  const usualCount = usualCountOf(plain)
-  if (usualCount > 0) return usualCommandsOf(plain, usualCount, arrivedAtMs, refuse)
-  const { bounds, ids } = decoded(splitter, plain)
+export function visitCommands(bytes: Uint8Array, start: number, end: number, visitor: CommandVisitor): void {
+  const usualCount = splitUsual(bytes, start, end)
+  for (let at = 0; at < usualCount; at++)
+    visitor.onCommand(bytes, usualBounds[2 * at]!, usualBounds[2 * at + 1]!, usualIds[at]!)
+  if (usualCount > 0) return
+  const { bounds, ids } = decoded(splitter, bytes.subarray(start, end))
   const count = bounds.length / 2
   if (count > messageCommandsMax || ids.length > messageCommandsMax) {
     throw new CallError(
@@ -53,51 +53,59 @@ export function commandsOf(message: Uint8Array, arrivedAtMs: number, refuse?: Re
   if (count !== ids.length) {
     throw new CallError(Status.INVALID_ARGUMENT, `${ids.length} request_ids for ${count} requests: send one for each`)
   }
-  return ids.map((id, at) => commandAt(plain, bounds[2 * at]!, bounds[2 * at + 1]!, id, arrivedAtMs, refuse))
+  for (const [at, id] of ids.entries())
+    visitor.onCommand(
+      bytes,
+      start + bounds[2 * at]!,
+      start + bounds[2 * at + 1]!,
+      id <= Number.MAX_SAFE_INTEGER ? Number(id) : id,
+    )
 }
 
-function commandAt(
-  message: Uint8Array,
-  start: number,
-  end: number,
-  id: CommandId,
-  arrivedAtMs: number,
-  refuse: Refuse | undefined,
-): UnparsedCommand {
-  const refusal = refuse?.(message, start, end)
-  return { id, arrivedAtMs, bytes: refusal === undefined ? message.subarray(start, end) : emptyBytes, refusal }
-}
+/** The result of `splitUsual`. No visitor reads another message, so all streams share it. */
+const usualCommandsMax = 1_024
+const usualBounds = new Int32Array(2 * usualCommandsMax)
+const usualIds = new Float64Array(usualCommandsMax)
 
-/** The number of commands, if they are followed only by one packed list of as many ids, as TiKV's clients send them. Otherwise 0. */
+/**
+ * Splits a message whose commands are followed only by one packed list of as many ids, as TiKV's clients send them.
+ * @returns the number of commands; 0 for any other message
+ */
 // Hot path: measure changes with client-go raw get.
-function usualCountOf(message: Uint8Array): number {
-  const reader = new FastReader(message)
-  try {
-    let count = 0
-    let tag = reader.small()
-    for (; tag === tags.request && count < messageCommandsMax; tag = reader.small(), count++) reader.pos = reader.end()
-    if (tag !== tags.ids || reader.end() !== reader.len) return 0
-    for (let left = count; left > 0; left--) reader.id()
-    return reader.pos === reader.len ? count : 0
-  } catch (error) {
-    if (error !== unusual) throw error
-    return 0
+function splitUsual(bytes: Uint8Array, start: number, end: number): number {
+  for (let at = start, count = 0; at < end; count++) {
+    const tag = bytes[at++]!
+    let length = 0
+    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
+      if (at === end || shift > 21) return 0
+      byte = bytes[at++]!
+      length |= (byte & 0x7f) << shift
+    }
+    if (tag !== tags.request)
+      return tag === tags.ids && at + length === end && readIds(bytes, at, end) === count ? count : 0
+    if (count === usualCommandsMax) return 0
+    usualBounds[2 * count] = at
+    usualBounds[2 * count + 1] = at += length
   }
+  return 0
 }
 
-function usualCommandsOf(message: Uint8Array, count: number, arrivedAtMs: number, refuse?: Refuse): UnparsedCommand[] {
-  const requests = new FastReader(message)
-  const ids = new FastReader(message)
-  while (ids.small() === tags.request) ids.pos = ids.end()
-  ids.end()
-  const commands = new Array<UnparsedCommand>(count)
-  for (let at = 0; at < count; at++) {
-    requests.small()
-    const end = requests.end()
-    commands[at] = commandAt(message, requests.pos, end, ids.id(), arrivedAtMs, refuse)
-    requests.pos = end
+/** @returns their number; -1 if one is incomplete or has more than 49 bits */
+function readIds(bytes: Uint8Array, start: number, end: number): number {
+  let count = 0
+  for (let at = start; at < end; count++) {
+    let low = 0
+    let high = 0
+    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
+      if (at === end || shift > 42) return -1
+      byte = bytes[at++]!
+      if (shift < 28) low |= (byte & 0x7f) << shift
+      else high |= (byte & 0x7f) << (shift - 28)
+    }
+    if (count === usualCommandsMax) return -1
+    usualIds[count] = high * 2 ** 28 + low
   }
-  return commands
+  return count
 }
 
 /** Finds the start and the end of each command, and the ids. Stops as soon as there are more than `messageCommandsMax` of either. */

@@ -1,215 +1,314 @@
 /**
- * Queues the small, frequent commands of a batch for admission before they are parsed.
+ * The commands of one BatchCommands stream that wait for admission, unparsed.
  *
- * client-go has no window, so an overloaded store receives every call, and its retries. Parsing a command, reserving memory for its
- * response and passing it down to the store's handlers costs nearly as much as a cached read. A store that did so for the commands that it
- * then refuses would have no time left for the others. So while requests wait, only the few fields that admission needs are read here.
- * The command is checked and parsed when its turn comes, and a refusal is a response that has already been encoded. Raw commands
- * are so cheap that even waiting costs too much. Those for which an overloaded keyspace has no room are refused on arrival.
+ * client-go has no window, so an overloaded store receives every call, and its retries. Pausing the stream would move the queue into the
+ * client, which sends each command just before its deadline. The store would see short waits and do only useless work, and commits would
+ * wait behind it. So the store keeps reading, and both waiting and refusing have to cost far less than a cached read.
  *
- * Pausing the stream would not help. client-go would keep its requests in order and send each just before its deadline, and commits
- * and other keyspaces would wait behind them.
+ * Commands are sorted into lanes (command-lane.ts). A lane has a few commands in the admission queue, which decides whose turn it is,
+ * and holds the others as bytes. While its share is overloaded, it takes only as many as it can start in time. The others are refused
+ * on arrival, and only their ids are kept. A command is checked and parsed when its turn comes.
  */
-import { emptyBytes } from '../../common/encoding/bytes.js'
-import type { EarlyAdmission, Refusal, WaitingRequest } from '../../common/flow/waiting-request.js'
-import { transactionMsOf } from '../../common/flow/waiting-request.js'
-import type { RegionId, Ts } from '../../common/ids.js'
-import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
-import type { Identity } from '../../common/roles.js'
-import { BatchedRequest, GetRequest } from '../../kvproto/generated/field-numbers.js'
-import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
-import { keyspaceMax } from '../../rawkv/codec.js'
+import type { Clock } from '../../common/env.js'
+import type { EarlyAdmission, Refusal } from '../../common/flow/waiting-request.js'
+import type { RegionId } from '../../common/ids.js'
 import type { CallContext } from '../grpc/call.js'
-import type { V1Keys } from '../keys/v1-keys.js'
-import { batchedCommands } from '../methods.js'
-import type { Command } from '../methods.js'
-import type { Refuse, UnparsedCommand } from './batch-message.js'
-import { delimited, FastReader, giveUp, unusual, varint } from './fast-reader.js'
-import { ContextHints } from './load-hints.js'
+import type { UnparsedCommand } from './batch-message.js'
+import { CommandHead, rawKeyspaceAt } from './command-head.js'
+import { CommandLane, queuedMax } from './command-lane.js'
+import type { BlockMemory } from './held-commands.js'
+import { CommandHints, plainHints } from './load-hints.js'
 import { RefusalResponses } from './refusal-responses.js'
 import type { RunningRequests } from './running-requests.js'
 import { timeoutMsOf } from './store-calls.js'
 
-/** The stream of a queued command. One of the methods is called for it, possibly before `add` returns. */
-export interface CommandOwner {
-  onAdmitted(command: UnparsedCommand): void
-  onRefused(command: UnparsedCommand, response: Uint8Array): void
-}
-
-/** The commands whose context and keys have the field numbers of a Get, as has their timestamp if they are transactional. */
-const names = ['RawGet', 'RawBatchGet', 'RawPut', 'RawDelete', 'RawBatchDelete', 'Get', 'BatchGet'] as const
-const scanRow = batchedCommands.Coprocessor
-/** The rows of all these, by their tags in a batch. */
-const rows: (Command | undefined)[] = []
-for (const name of [...names, 'Coprocessor'] as const) rows[delimited(BatchedRequest[name])] = batchedCommands[name]
-
-const tags = {
-  context: delimited(GetRequest.context),
-  key: delimited(GetRequest.key),
-  version: varint(GetRequest.version),
-  /** Of coprocessor.Request. */
-  scanStartTs: varint(7),
-  scanTasks: delimited(11),
-}
-/** Parsing is a small part of the work of a larger command. */
-const commandBytesMax = 64 << 10
-
-export class CommandQueue {
-  readonly #admission: EarlyAdmission
-  /** All keys of a port with the V1 view count for one keyspace. */
-  readonly #v1Keyspace: number | undefined
+/** What the streams of one port share. */
+export interface QueuePorts {
+  readonly admission: EarlyAdmission
   readonly running: RunningRequests
-  readonly refusals = new RefusalResponses()
+  /** All keys of a port with the V1 view count for this keyspace. */
+  readonly v1Keyspace: number | undefined
+}
 
-  constructor(admission: EarlyAdmission, running: RunningRequests, v1Keys: V1Keys | undefined) {
-    this.#admission = admission
-    this.running = running
-    this.#v1Keyspace = v1Keys && keyspaceShareOf(v1Keys.raw(emptyBytes))
+/** The stream of the commands. */
+export interface CommandOwner {
+  /** Its commands that have entered the admission queue, and whose response has not been sent. */
+  readonly admitted: { readonly commands: number; readonly isFull: boolean }
+  /** So many responses are unsent that no more should be made. */
+  readonly isCongested: boolean
+  /** The command enters the admission queue. One of the next two methods follows, possibly at once. */
+  onQueued(command: UnparsedCommand): void
+  /** Runs the command, and then calls the lane's `onFinished`. */
+  onAdmitted(command: UnparsedCommand, lane: CommandLane): void
+  onRefused(command: UnparsedCommand, response: Uint8Array): void
+  onRefusedEarly(id: number, response: Uint8Array): void
+}
+
+/** The commands that a lane moves into the admission queue in one turn. */
+const turnCommands = 16
+/** The memory of one stream's held commands. */
+const heldBytesMax = 32 << 20
+/** From this part of a memory limit on, the stream is paused most of the time. */
+const nearlyFull = 7 / 8
+/** A command that would need a further lane, or is larger than this, is parsed before it waits. */
+const lanesMax = 256
+const commandBytesMax = 1 << 20
+/** The lanes that `refusesAgain` tries. */
+const fullLanesMax = 4
+
+// Hot path: measure changes with bench overload --open-loop --client light.
+export class CommandQueue implements BlockMemory {
+  readonly #clock: Clock
+  readonly #ports: QueuePorts
+  readonly #call: CallContext
+  readonly #owner: CommandOwner
+  readonly #refusals = new RefusalResponses()
+  readonly #lanes = new Map<number, CommandLane>()
+  /** The lanes that hold commands, in the order of their turns. */
+  readonly #holding: CommandLane[] = []
+  #heldBytes = 0
+  #isFull = false
+  #isAdvancing = false
+  readonly #head = new CommandHead()
+  /** Neighbouring commands mostly have the same lane and region. These two are known until `advance` is called. */
+  #lastLane: CommandLane | undefined
+  #ledRegionId = -1
+  #lastKey = 0
+  /** The lanes of raw commands that have refused one since then. */
+  readonly #fullLanes: { readonly tag: number; readonly keyspace: number; readonly lane: CommandLane }[] = []
+  /** Some raw command has had hints, so its keyspace does not tell its lane. client-go's never do. */
+  #hasRawHints = false
+
+  constructor(clock: Clock, ports: QueuePorts, call: CallContext, owner: CommandOwner) {
+    this.#clock = clock
+    this.#ports = ports
+    this.#call = call
+    this.#owner = owner
   }
 
-  /** @returns what refuses raw commands of that connection on arrival; undefined while no request waits */
-  refuseFor(remote: string): Refuse | undefined {
-    if (!this.#admission.isBacklogged(false)) return undefined
-    return (message, start, end) => {
-      // A tag below 256 equals its first byte. From 128 on, a byte of 1 follows.
-      const tag = message[start]!
-      const row = rows[tag]
-      if (row?.api !== 'raw' || end - start < 2 || (tag >= 0x80 && message[start + 1] !== 1)) return undefined
-      const bodyAt = soleBodyAt(message, start + (tag < 0x80 ? 1 : 2), end)
-      const keyspace = bodyAt === undefined ? undefined : (this.#v1Keyspace ?? keyspaceAt(message, bodyAt, end))
-      const refusal = keyspace === undefined ? undefined : this.#admission.refusalOnArrival(keyspace, remote)
-      return refusal && this.refusals.of(row, refusal.error)
-    }
+  get isHolding(): boolean {
+    return this.#heldBytes > 0
   }
 
-  /** @returns false: the command has not been queued, and takes the usual way */
-  // Hot path: measure changes with bench overload --open-loop --client go.
-  add(command: UnparsedCommand, call: CallContext, owner: CommandOwner): boolean {
-    if (!this.#admission.isBacklogged(true) || command.bytes.length > commandBytesMax) return false
-    let queued: QueuedCommand | undefined
-    try {
-      queued = this.#read(command, call, owner)
-    } catch (error) {
-      if (error !== unusual) throw error
+  /** Whether the stream has to pause. One that holds nothing never does, so it does not depend on other streams. */
+  get isFull(): boolean {
+    return this.#isFull
+  }
+
+  #heldFraction(): number {
+    return Math.max(this.#heldBytes / heldBytesMax, this.#ports.running.heldFraction)
+  }
+
+  takeMemory(bytes: number): boolean {
+    if (!this.#ports.running.hold(this.#call, bytes)) return false
+    this.#heldBytes += bytes
+    this.#isFull = this.#heldFraction() >= 1
+    return true
+  }
+
+  releaseMemory(bytes: number): void {
+    this.#ports.running.releaseHeld(this.#call, bytes)
+    this.#heldBytes -= bytes
+    this.#isFull = this.isHolding && this.#heldFraction() >= 1
+  }
+
+  /**
+   * A shortcut for `add`. Raw commands are so cheap that even reading their contexts would take most of a flooded store's time.
+   * @returns whether the command has been refused, because the last one of its kind and keyspace was
+   */
+  refusesAgain(bytes: Uint8Array, start: number, end: number, id: number): boolean {
+    const lanes = this.#fullLanes
+    for (let at = 0; at < lanes.length; at++) {
+      const { tag, keyspace, lane } = lanes[at]!
+      if (tag !== bytes[start] || keyspace !== rawKeyspaceAt(bytes, start, end)) continue
+      this.#refuseEarly(lane, id)
+      return true
     }
-    if (queued === undefined || !this.running.enter(queued)) return false
-    if (this.#admission.enqueue(queued, queued.row === scanRow)) return true
-    this.running.leave(queued)
     return false
   }
 
-  /** @throws `unusual` */
-  #read(command: UnparsedCommand, call: CallContext, owner: CommandOwner): QueuedCommand | undefined {
-    const reader = new FastReader(command.bytes)
-    const row = rows[reader.small()]
-    if (row === undefined || !this.#admission.isBacklogged(row === scanRow)) return undefined
-    // A tenant's keys are checked first, so that it cannot fill the share of another's keyspace.
-    if (call.identity?.allows(row.role) === false) return undefined
-    if (reader.end() !== reader.len || reader.small() !== tags.context) return undefined
-    const hints = new ContextHints(reader)
-    if (!hints.isPlain) return undefined
-    const queued = new QueuedCommand(this, owner, command, call, row, hints)
-    if (row === scanRow) readScan(reader, queued)
-    else readKeyed(reader, queued)
-    queued.keyspace = this.#v1Keyspace ?? queued.keyspace
-    return queued
-  }
-}
-
-/**
- * Where the fields of a command begin; undefined unless they reach to `end`. In protobuf, a second command would replace the first.
- * @param from  the position of the command's length
- */
-function soleBodyAt(message: Uint8Array, from: number, end: number): number | undefined {
-  let length = 0
-  for (let at = from, shift = 0; at < end && shift < 28; shift += 7) {
-    const byte = message[at++]!
-    length |= (byte & 0x7f) << shift
-    if (byte < 0x80) return at + length === end ? at : undefined
-  }
-  return undefined
-}
-
-/** The keyspace of a command's first key, if that follows a short context. @param from  where the command's fields begin */
-function keyspaceAt(message: Uint8Array, from: number, end: number): number | undefined {
-  if (from + 2 > end || message[from] !== tags.context || message[from + 1]! >= 0x80) return undefined
-  const at = from + 2 + message[from + 1]!
-  if (at + 2 > end || message[at] !== tags.key || message[at + 1]! >= 0x80) return undefined
-  return keyspaceShareOf(message, at + 2, Math.min(end, at + 2 + message[at + 1]!))
-}
-
-/** In protobuf, a field that is repeated replaces the first. Such a command is unusual, because what is admitted must be what runs. */
-function readKeyed(reader: FastReader, queued: QueuedCommand): void {
-  const { row } = queued
-  if (reader.small() !== tags.key) giveUp()
-  const keyEnd = reader.end()
-  queued.keyspace = keyspaceShareOf(reader.buf, reader.pos, keyEnd)
-  for (reader.pos = keyEnd; reader.pos < reader.len; ) {
-    const tag = reader.small()
-    if (tag === tags.context || (tag === tags.key && 'key' in row.keys)) giveUp()
-    if (tag === tags.version && row.api === 'txn') queued.startMs = transactionMsOf(reader.uint64() as Ts)
-    else reader.skip(tag)
-  }
-}
-
-/** The tasks of a batched coprocessor request are admitted one by one. */
-function readScan(reader: FastReader, queued: QueuedCommand): void {
-  queued.keyspace = queued.hints.apiVersion === APIVersion.V2 ? queued.hints.keyspaceId : 0
-  if (queued.keyspace > keyspaceMax) giveUp()
-  while (reader.pos < reader.len) {
-    const tag = reader.small()
-    if (tag === tags.context || tag === tags.scanTasks) giveUp()
-    if (tag === tags.scanStartTs) queued.startMs = transactionMsOf(reader.uint64() as Ts)
-    else reader.skip(tag)
-  }
-}
-
-class QueuedCommand implements WaitingRequest {
-  keyspace = 0
-  startMs = 0
-
-  constructor(
-    readonly queue: CommandQueue,
-    readonly owner: CommandOwner,
-    readonly command: UnparsedCommand,
-    readonly call: CallContext,
-    readonly row: Command,
-    readonly hints: ContextHints,
-  ) {}
-
-  get priority(): Command['priority'] {
-    return this.row.priority
-  }
-  get writes(): boolean {
-    return this.row.writes
-  }
-  get regionId(): RegionId {
-    return this.hints.regionId as RegionId
-  }
-  get arrivedAtMs(): number {
-    return this.command.arrivedAtMs
-  }
-  get timeoutMs(): number {
-    return timeoutMsOf(this.hints.requestedMs)
-  }
-  get bytes(): number {
-    return this.command.bytes.length
-  }
-  get remote(): string {
-    return this.call.remote
-  }
-  get identity(): Identity | undefined {
-    return this.call.identity
-  }
-  readonly isKvproto = true
-
-  readonly run = (): void => {
-    this.queue.running.leave(this)
-    this.owner.onAdmitted(this.command)
+  /**
+   * Queues or refuses the command between these positions.
+   * @param isBusy  the stream has many commands in progress, so this one should wait even if the event loop has time
+   * @returns false: it takes the usual way
+   */
+  add(bytes: Uint8Array, start: number, end: number, id: number, arrivedAtMs: number, isBusy: boolean): boolean {
+    const { admission } = this.#ports
+    const mustWait = isBusy || this.isHolding || admission.isBacklogged(false)
+    if (!(mustWait || admission.isBacklogged(true)) || end - start > commandBytesMax) return false
+    const head = this.#head
+    if (!head.read(bytes, start, end) || !(mustWait || head.isScan) || !this.#accepts(head)) return false
+    const key = this.#laneKeyOf(head, arrivedAtMs)
+    const lane = (key === this.#lastKey ? this.#lastLane : undefined) ?? this.#openLane(key, head, arrivedAtMs)
+    if (lane === undefined) return false
+    const isRaw = head.row.api === 'raw'
+    if (isRaw && head.hasHints) this.#hasRawHints = true
+    if (!lane.isOverloaded || lane.space > 0) this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
+    else {
+      this.#refuseEarly(lane, id)
+      if (isRaw && !this.#hasRawHints && !('pairs' in head.row.keys) && this.#fullLanes.length < fullLanesMax)
+        this.#fullLanes.push({ tag: bytes[start]!, keyspace: head.keyspace, lane })
+    }
+    return true
   }
 
-  readonly refuse = ({ error }: Refusal): void => {
-    this.queue.running.leave(this)
-    this.owner.onRefused(this.command, this.queue.refusals.of(this.row, error))
+  /** `#head` must be that of the command. */
+  #append(lane: CommandLane, command: UnparsedCommand & { readonly id: number }): void {
+    if (lane.held.length === 0 && lane.mayQueue && this.#mayQueue()) return this.#enqueue(lane, command)
+    if (!lane.held.push(command.id, command.arrivedAtMs, command.bytes)) return this.#refuseEarly(lane, command.id)
+    if (lane.held.length === 1) this.#holding.push(lane)
+    lane.heldChange++
+  }
+
+  /** A redirection is sent at once. A tenant waits only in its own keyspaces, so that it cannot fill the share of another. */
+  #accepts(head: CommandHead): boolean {
+    if (head.regionId !== this.#ledRegionId && head.needsLeader) {
+      if (!this.#ports.admission.leads(head.regionId as RegionId)) return false
+      this.#ledRegionId = head.regionId
+    }
+    const { identity } = this.#call
+    if (identity === undefined || identity.allows(head.row.role)) return true
+    return identity.tenant?.keyspaces.has(this.#ports.v1Keyspace ?? head.keyspace) === true
+  }
+
+  /**
+   * From the lowest bit: whether its transaction has started, its kind, and a hash of its share. Two shares whose hashes collide wait in
+   * one lane. Each of their commands still counts for its own share.
+   */
+  #laneKeyOf(head: CommandHead, arrivedAtMs: number): number {
+    const keyspace = this.#ports.v1Keyspace ?? head.keyspace
+    const key = ((keyspace ^ head.shareHash) << 6) | (head.field << 1)
+    if (head.startMs === 0) return key
+    const { remote, identity } = this.#call
+    const isOld = this.#ports.admission.isOld({ keyspace, startMs: head.startMs, arrivedAtMs, remote, identity })
+    return head.holdsLocks || (isOld && !head.isRetry) ? key | 1 : key
+  }
+
+  #openLane(key: number, { row }: CommandHead, nowMs: number): CommandLane | undefined {
+    const lanes = this.#lanes
+    let lane = lanes.get(key)
+    if (lane === undefined) {
+      if (lanes.size >= lanesMax) for (const [old, { length }] of lanes) if (length === 0) lanes.delete(old)
+      if (lanes.size >= lanesMax) return undefined
+      lanes.set(key, (lane = new CommandLane(this.#clock, this, row, (key & 1) === 1)))
+    }
+    if (this.#lastLane !== undefined) this.#report(this.#lastLane)
+    lane.measure(nowMs)
+    this.#checkOverload(lane)
+    this.#lastKey = key
+    return (this.#lastLane = lane)
+  }
+
+  #checkOverload(lane: CommandLane): void {
+    lane.isOverloaded = lane.placement !== undefined && this.#ports.admission.isOverloaded(lane.placement)
+  }
+
+  #report(lane: CommandLane): void {
+    if (lane.placement === undefined || (lane.heldChange === 0 && lane.refused === 0)) return
+    this.#ports.admission.report(lane.placement, lane)
+    lane.heldChange = lane.refused = 0
+  }
+
+  #refuseEarly(lane: CommandLane, id: number): void {
+    lane.refused++
+    this.#owner.onRefusedEarly(id, lane.refusal)
+  }
+
+  /** A running command counts for much more memory than a held one. So if that is scarce, commands stay held instead of being refused. */
+  #mayQueue(): boolean {
+    const { admitted, isCongested } = this.#owner
+    return !admitted.isFull && !isCongested && !this.#ports.running.isScarceFor(admitted.commands)
+  }
+
+  /** Moves held commands into the admission queue, from each lane in turn. Call it after input, and when the owner has capacity again. */
+  advance(): void {
+    if (this.#lastLane !== undefined) this.#report(this.#lastLane)
+    while (this.#fullLanes.length > 0) this.#report(this.#fullLanes.pop()!.lane)
+    this.#lastLane = undefined
+    this.#ledRegionId = -1
+    const holding = this.#holding
+    if (this.#isAdvancing || holding.length === 0) return
+    this.#isAdvancing = true
+    try {
+      for (let skipped = 0; skipped < holding.length && this.#mayQueue(); ) {
+        const lane = holding.shift()!
+        const before = lane.held.length
+        this.#advanceLane(lane)
+        skipped = lane.held.length < before ? 0 : skipped + 1
+        if (lane.held.length > 0) holding.push(lane)
+      }
+    } finally {
+      this.#isAdvancing = false
+    }
+  }
+
+  /** When an overload begins, the lane has far too many commands. The oldest are refused. */
+  #advanceLane(lane: CommandLane): void {
+    const { held } = lane
+    const before = held.length
+    this.#checkOverload(lane)
+    while (lane.isOverloaded && lane.space < 0 && held.length > 0 && !this.#owner.isCongested)
+      this.#refuseEarly(lane, held.drop())
+    for (let left = turnCommands; left > 0 && held.length > 0 && lane.mayQueue && this.#mayQueue(); left--) {
+      const command = held.shift()
+      this.#head.read(command.bytes, 0, command.bytes.length)
+      this.#enqueue(lane, command)
+    }
+    // While the stream is paused, its queue may grow in the client. So it does not count as shrinking here.
+    if (this.#heldFraction() < nearlyFull) lane.heldChange -= before - held.length
+    this.#report(lane)
+  }
+
+  /** `#head` must be that of the command. */
+  #enqueue(lane: CommandLane, command: UnparsedCommand): void {
+    const { admission, running, v1Keyspace } = this.#ports
+    const head = this.#head
+    const { row } = head
+    const call = this.#call
+    const request = {
+      priority: row.priority,
+      isStarted: lane.isStarted,
+      writes: row.writes,
+      keyspace: v1Keyspace ?? head.keyspace,
+      regionId: head.regionId as RegionId,
+      startMs: head.startMs,
+      arrivedAtMs: command.arrivedAtMs,
+      timeoutMs: timeoutMsOf(head.requestedMs),
+      remote: call.remote,
+      identity: call.identity,
+      isKvproto: true,
+      hints: head.hasHints ? new CommandHints(command.bytes) : head.isRetry ? plainHints.retry : plainHints.first,
+      call,
+      bytes: command.bytes.length,
+      run: (): void => {
+        running.leave(request)
+        lane.onStarted()
+        this.#owner.onAdmitted(command, lane)
+        this.#onLeft(lane)
+      },
+      refuse: ({ error }: Refusal): void => {
+        running.leave(request)
+        this.#owner.onRefused(command, this.#refusals.of(row, error))
+        this.#onLeft(lane)
+      },
+    }
+    this.#owner.onQueued(command)
+    if (!running.enter(request)) return this.#owner.onRefused(command, lane.refusal)
+    lane.queued++
+    const isFirst = lane.placement === undefined
+    lane.placement = admission.enqueue(request, head.isScan)
+    if (isFirst) this.#checkOverload(lane)
+  }
+
+  #onLeft(lane: CommandLane): void {
+    if (lane.length === 1) lane.measure(this.#clock.monotonicMs())
+    lane.queued--
+    if (lane.held.length > 0 && 2 * lane.queued <= queuedMax) this.advance()
+  }
+
+  /** Drops the held commands. */
+  close(): void {
+    for (const lane of this.#lanes.values()) lane.held.clear()
+    this.#holding.length = 0
   }
 }

@@ -252,7 +252,7 @@ export class FastPath {
 
   /**
    * Translates a client's key.
-   * @returns undefined if it is unusual: empty, in a cluster with TTL, or in another keyspace than DEFAULT
+   * @returns undefined if it is unusual: empty, or in a cluster with TTL
    * @throws Refused
    */
   #storedKey(isTxn: boolean, key: Uint8Array, apiVersion: number): Uint8Array | undefined {
@@ -266,6 +266,6 @@ export class FastPath {
     }
     if (isTxn) checkTxnKey(apiVersion, key)
     if (apiVersion !== APIVersion.V2) return isTxn ? key : undefined
-    return key.length > 4 && (key[1]! | key[2]! | key[3]!) === 0 ? key : undefined
+    return key.length > 4 ? key : undefined
   }
 }

@@ -23,10 +23,10 @@ export class FastReader {
   declare readonly len: number
   declare pos: number
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
     this.buf = bytes
-    this.len = bytes.length
-    this.pos = 0
+    this.len = end
+    this.pos = start
   }
 
   /** Reads a tag, a length, a boolean or an enum. A value of more than 28 bits, such as a negative enum, is unusual. */
@@ -44,12 +44,6 @@ export class FastReader {
   number(): number {
     const value = this.#shortVarint()
     return value < 0 ? Number(this.uint64()) : value
-  }
-
-  /** Reads a uint64 exactly, without a bigint for the usual small number. */
-  id(): number | bigint {
-    const value = this.#shortVarint()
-    return value < 0 ? this.uint64() : value
   }
 
   /** Reads the length of a delimited field. @returns the position behind the field */

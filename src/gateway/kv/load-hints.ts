@@ -16,13 +16,7 @@ type Fields = Pick<
 const tags = {
   /** The context is the first field of every command. */
   context: delimited(1),
-  regionId: varint(Context.regionId),
-  apiVersion: varint(Context.apiVersion),
-  keyspaceId: varint(Context.keyspaceId),
-  requestedMs: varint(Context.maxExecutionDurationMs),
   commandPriority: varint(Context.priority),
-  replicaRead: varint(Context.replicaRead),
-  staleRead: varint(Context.staleRead),
   isRetry: varint(Context.isRetryRequest),
   busyThresholdMs: varint(Context.busyThresholdMs),
   source: delimited(Context.requestSource),
@@ -37,6 +31,10 @@ const noHints: ReadHints = { isRetry: false, busyThresholdMs: 0, group: '', prio
 
 const urgencyOf = (priority: number | undefined): Urgency =>
   priority === CommandPri.Low ? 'low' : priority === CommandPri.High ? 'high' : 'normal'
+
+const retryHints: ReadHints = { ...noHints, isRetry: true }
+/** For a context that is known to have no hint but `is_retry_request`. */
+export const plainHints = { first: { read: (): ReadHints => noHints }, retry: { read: (): ReadHints => retryHints } }
 
 export class CommandHints implements LoadHints {
   isAdmitted = false
@@ -65,14 +63,7 @@ export class CommandHints implements LoadHints {
 }
 
 /** The hints of an encoded context. Its texts are decoded only if they are used. */
-// Hot path: measure changes with bench overload --open-loop --client go.
-export class ContextHints implements ReadHints {
-  regionId = 0
-  apiVersion = 0
-  keyspaceId = 0
-  requestedMs = 0
-  /** A request to the leader, of normal or high priority. */
-  isPlain = true
+class ContextHints implements ReadHints {
   isRetry = false
   busyThresholdMs = 0
   group = ''
@@ -90,23 +81,17 @@ export class ContextHints implements ReadHints {
     const end = reader.end()
     while (reader.pos < end) {
       const tag = reader.small()
-      if (tag === tags.regionId) this.regionId = reader.number()
-      else if (tag === tags.requestedMs) this.requestedMs = reader.number()
-      else if (tag === tags.apiVersion) this.apiVersion = reader.number()
-      else if (tag === tags.keyspaceId) this.keyspaceId = reader.number()
-      else if (tag === tags.isRetry) this.isRetry = reader.small() !== 0
+      if (tag === tags.isRetry) this.isRetry = reader.small() !== 0
       else if (tag === tags.busyThresholdMs) this.busyThresholdMs = reader.number()
       else {
         const first = reader.buf[reader.pos]
         if (tag === tags.source) this.#sourceAt = reader.pos
         else if (tag === tags.control) this.#controlAt = first === 0 ? 0 : reader.pos
         else if (tag === tags.commandPriority) this.urgency = urgencyOf(first)
-        else if (tag === tags.replicaRead || tag === tags.staleRead) this.isPlain = false
         reader.skip(tag)
       }
     }
     if (reader.pos !== end) giveUp()
-    this.isPlain &&= this.urgency !== 'low'
   }
 
   get source(): string {

@@ -1,12 +1,22 @@
 import type { ServerError } from '../../common/errors.js'
+import { admissionLimits } from '../../common/flow/admission-queue.js'
 import type { Command } from '../methods.js'
 import { encodedResponse } from './batch-message.js'
 import { lateOut, regionErrorOut } from './region-errors.js'
 
-/**
- * The responses to commands that admission has refused. An overloaded store sends more of these than of any other. Admission gives many
- * requests the same error object, so each response is encoded once.
- */
+const waitMs = admissionLimits.overloadedWaitMs.new
+/** It is short, because an overloaded store sends several of these for each command that it serves. */
+const earlyError = { serverIsBusy: { reason: 'overloaded', backoffMs: BigInt(waitMs), estimatedWaitMs: waitMs } }
+const earlyRefusals = new Map<Command, Uint8Array>()
+
+/** The response to a command that is refused before it has entered the admission queue. */
+export function earlyRefusalOf(row: Command): Uint8Array {
+  if (!earlyRefusals.has(row))
+    earlyRefusals.set(row, encodedResponse({ [row.batch as string]: { regionError: earlyError } }))
+  return earlyRefusals.get(row)!
+}
+
+/** The responses to commands that admission has refused. It gives many requests the same error object, so each is encoded once. */
 export class RefusalResponses {
   #error: ServerError | undefined
   readonly #byCommand = new Map<Command, Uint8Array>()

@@ -1,4 +1,5 @@
 import { Quota } from '../../common/flow/quota.js'
+import type { Client } from '../../common/flow/quota.js'
 import type { Caller } from '../grpc/call.js'
 
 type Sender = Omit<Caller, 'hints'>
@@ -9,6 +10,7 @@ const overheadBytes = 4 << 10
 /** The memory of the requests that a store is running, for all clients together. */
 export class RunningRequests {
   readonly #quota: Quota
+  #heldBytes = 0
 
   constructor(bytesMax: number) {
     this.#quota = new Quota(bytesMax)
@@ -23,6 +25,30 @@ export class RunningRequests {
 
   leave(caller: Sender): void {
     this.#quota.release(caller.call ?? caller, this.#bytesOf(caller))
+  }
+
+  /** Reserves memory for commands that wait as bytes (held-commands.ts). @returns false: there is none */
+  hold(client: Client, bytes: number): boolean {
+    if (this.#quota.take(client, bytes) === undefined) return false
+    this.#heldBytes += bytes
+    return true
+  }
+
+  releaseHeld(client: Client, bytes: number): void {
+    this.#quota.release(client, bytes)
+    this.#heldBytes -= bytes
+  }
+
+  /** How much of their limit the held commands use. That is half of the memory, and less while running requests need it. */
+  get heldFraction(): number {
+    const { max, total } = this.#quota
+    return Math.max(this.#heldBytes / (max / 2), total / ((3 / 4) * max))
+  }
+
+  /** Whether a stream with that many running commands should hold its others. A light stream need not, whatever the rest use. */
+  isScarceFor(commands: number): boolean {
+    const { max, total } = this.#quota
+    return total - this.#heldBytes > max / 3 && commands * overheadBytes > max / 512
   }
 
   /** TiKV's clients cannot send a smaller request, so one of any size must fit. */

@@ -1,11 +1,11 @@
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
 import type { EarlyAdmission } from '../../common/flow/waiting-request.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import { v1Commands } from '../keys/v1-calls.js'
 import { batchCommands } from './batch-commands.js'
-import { CommandQueue } from './command-queue.js'
 import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
@@ -62,7 +62,8 @@ export function addTikvService(
   const { env, imports } = options
   const schemaPuts = imports && { RawBatchPut: withSchemaPuts(checked.RawBatchPut, env, calls, imports) }
   const commands = bounded({ ...checked, ...schemaPuts }, running)
-  const queue = options.admission && new CommandQueue(options.admission, running, options.v1Keys)
+  const v1Keyspace = options.v1Keys && keyspaceShareOf(options.v1Keys.raw(emptyBytes))
+  const queue = options.admission && { admission: options.admission, running, v1Keyspace }
   const BatchCommands = batchCommands(env, commands, new FastPath(options, calls, running), queue)
   methods.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands })
 }

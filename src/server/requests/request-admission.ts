@@ -9,7 +9,14 @@ import { backgroundClaim, waitingShareOf } from '../../common/flow/claim.js'
 import type { Claim } from '../../common/flow/claim.js'
 import type { Priority } from '../../common/flow/priority.js'
 import { transactionMsOf } from '../../common/flow/waiting-request.js'
-import type { EarlyAdmission, Refusal, WaitingRequest } from '../../common/flow/waiting-request.js'
+import type {
+  BacklogCounts,
+  DatedRequest,
+  EarlyAdmission,
+  Placement,
+  Refusal,
+  WaitingRequest,
+} from '../../common/flow/waiting-request.js'
 import type { Ticket } from '../../common/flow/waiting-share.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
@@ -196,24 +203,39 @@ export class RequestAdmission implements EarlyAdmission {
   /** A redirection is as cheap as a refusal, after which the client would only come back to the wrong store. */
   #isMisrouted({ context }: Admitted): boolean {
     const needsLeader = context !== undefined && (context.extras?.readMode ?? 'leader') === 'leader'
-    return needsLeader && this.#ports.leads?.(context.regionId) === false
+    return needsLeader && !this.leads(context.regionId)
   }
 
   isBacklogged(isScan: boolean): boolean {
-    return this.#loop.length > 0 || (isScan && this.#workers.length > 0)
+    return this.#loop.length > 0 || this.#loop.isOverloaded || (isScan && this.#workers.length > 0)
   }
 
-  refusalOnArrival(keyspace: number, remote: string): Refusal | undefined {
-    return this.#loop.refusalOnArrival(keyspace, remote)
+  leads(regionId: RegionId): boolean {
+    return this.#ports.leads?.(regionId) !== false
   }
 
-  enqueue(request: WaitingRequest, isScan: boolean): boolean {
-    if (request.regionId !== undefined && this.#ports.leads?.(request.regionId) === false) return false
+  isOld(request: DatedRequest): boolean {
+    return this.#ages.isOld(request)
+  }
+
+  enqueue(request: WaitingRequest, isScan: boolean): Placement {
     const ticket = this.#ticket(request)
     if (!isScan) this.#loop.add(ticket)
-    else if (this.#loop.length === 0) this.#workers.add(ticket)
+    else if (this.#loop.length === 0 && !this.#hasFreeWorker) this.#workers.add(ticket)
     else this.#addScan(ticket)
-    return true
+    return { share: ticket.share, priority: ticket.priority, isScan }
+  }
+
+  isOverloaded({ share, isScan }: Placement): boolean {
+    return this.#loop.hasOverload(share) || (isScan && this.#workers.hasOverload(share))
+  }
+
+  /** Held scans will wait in both queues. Their refusals count for the one that is overloaded. */
+  report(placement: Placement, counts: BacklogCounts): void {
+    if (!placement.isScan) return this.#loop.report(placement, counts)
+    const refusing = this.#workers.hasOverload(placement.share) ? this.#workers : this.#loop
+    for (const queue of this.#queues)
+      queue.report(placement, queue === refusing ? counts : { heldChange: counts.heldChange, refused: 0 })
   }
 
   // Hot path: measure changes with bench overload --open-loop --client go.
@@ -223,7 +245,10 @@ export class RequestAdmission implements EarlyAdmission {
     const { priority, keyspace, regionId, timeoutMs } = request
     const claim = priority === 'background' ? backgroundClaim : claimOf(control, keyspace, hints, request.urgency)
     const isLow = claim.urgency === 'low'
-    const isStarted = (hints !== undefined && this.#ages.isOld(request) && !hints.isRetry) || claim.urgency === 'high'
+    // The lanes of a BatchCommands stream bound their own writes in progress.
+    const isFromLane = request.isStarted !== undefined
+    const wasServed = request.isStarted ?? (hints !== undefined && this.#ages.isOld(request) && !hints.isRetry)
+    const isStarted = wasServed || claim.urgency === 'high'
     const isFirst = priority === 'new' && !isStarted
     // Only requests of TiKV's clients have a `startMs`. karst's client limits its transactions itself.
     const beginsTransaction = isFirst && request.startMs !== 0
@@ -244,12 +269,15 @@ export class RequestAdmission implements EarlyAdmission {
       ),
       waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,
       isBehind:
-        isFirst && request.writes && regionId !== undefined ? () => this.#rawWrites.isSlow(regionId) : undefined,
+        isFirst && request.writes && !isFromLane && regionId !== undefined
+          ? () => this.#rawWrites.isSlow(regionId)
+          : undefined,
       addsToBacklog:
         beginsTransaction && regionId !== undefined ? () => this.#prewrites.hasBeenSlow(regionId) : undefined,
       // The other parts of a repeated prewrite may already hold locks.
       isLateRetry:
         beginsTransaction && !request.writes && hints?.isRetry === true && this.#ages.ageMsOf(request) < patientMs,
+      reportsBacklog: isFromLane,
       run: request.run,
       refuse: request.refuse,
       next: undefined,

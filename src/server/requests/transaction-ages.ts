@@ -1,4 +1,4 @@
-import type { WaitingRequest } from '../../common/flow/waiting-request.js'
+import type { DatedRequest } from '../../common/flow/waiting-request.js'
 
 /** A transaction that is this much older than the newest of its connection, or of its keyspace, has waited for some response. */
 const startedMs = { ofConnection: 100, ofKeyspace: 1_000 } as const
@@ -19,7 +19,7 @@ class Newest {
   }
 
   /** @returns by how much the request's transaction is older */
-  see({ startMs, arrivedAtMs }: WaitingRequest): number {
+  see({ startMs, arrivedAtMs }: DatedRequest): number {
     if (startMs > this.#startMs || arrivedAtMs - this.#seenAtMs > this.#keepMs) {
       this.#startMs = startMs
       this.#seenAtMs = arrivedAtMs
@@ -28,7 +28,7 @@ class Newest {
   }
 
   /** The time since the newest timestamp arrived counts too, so a transaction ages even if no other begins. */
-  ageMsOf({ startMs, arrivedAtMs }: WaitingRequest): number {
+  ageMsOf({ startMs, arrivedAtMs }: DatedRequest): number {
     return this.#startMs - startMs + Math.max(0, arrivedAtMs - this.#seenAtMs)
   }
 }
@@ -44,7 +44,7 @@ export class TransactionAges {
   readonly #byConnection = new Map<string, Newest>()
 
   /** Records the request's timestamp. @returns whether its transaction seems to have been served before */
-  isOld(request: WaitingRequest): boolean {
+  isOld(request: DatedRequest): boolean {
     if (request.startMs === 0) return false
     const { remote } = request
     const keyspace = keyspaceOf(request)
@@ -58,13 +58,13 @@ export class TransactionAges {
   }
 
   /** The least age of a transaction whose request has just been recorded. */
-  ageMsOf(request: WaitingRequest): number {
+  ageMsOf(request: DatedRequest): number {
     return this.#byKeyspace.get(keyspaceOf(request))?.reference.ageMsOf(request) ?? 0
   }
 }
 
 /** A request without keys counts for keyspace 0, which is TiDB's. So tenants have entries of their own. */
-const keyspaceOf = ({ keyspace, identity }: WaitingRequest): number =>
+const keyspaceOf = ({ keyspace, identity }: DatedRequest): number =>
   identity?.standing === 'tenant' ? -1 - keyspace : keyspace
 
 function added<Key, Value>(entries: Map<Key, Value>, key: Key, value: Value): Value {

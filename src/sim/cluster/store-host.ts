@@ -180,10 +180,12 @@ export class StoreHost {
   #chargingEarly(admission: EarlyAdmission): EarlyAdmission {
     return {
       isBacklogged: isScan => admission.isBacklogged(isScan),
-      refusalOnArrival: (keyspace, remote) => {
-        const refusal = admission.refusalOnArrival(keyspace, remote)
-        if (refusal !== undefined && this.costs !== undefined) this.node.charge(this.costs.readMs)
-        return refusal
+      leads: regionId => admission.leads(regionId),
+      isOld: request => admission.isOld(request),
+      isOverloaded: placement => admission.isOverloaded(placement),
+      report: (placement, counts) => {
+        if (this.costs !== undefined) this.node.charge(counts.refused * this.costs.readMs)
+        admission.report(placement, counts)
       },
       enqueue: (request, isScan) => {
         const refuse: WaitingRequest['refuse'] = refusal => {

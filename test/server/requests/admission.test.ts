@@ -445,32 +445,6 @@ t.test('a pessimistic rollback runs after the waiting lock requests of its trans
   t.same(order, ['first', 'second', 'rollback', 'other'])
 })
 
-t.test('refusals on arrival begin with the overload, keep the server busy, and spare light clients', async t => {
-  const server = new Server()
-  const calls: Call[] = []
-  const refusedAt = { a: [] as number[], light: [] as number[] }
-  const offer = (remote: keyof typeof refusedAt, perSecond: number, fromMs: number, toMs: number): void => {
-    for (let atMs = fromMs; atMs < toMs; atMs += 1_000 / perSecond)
-      server.scheduler.after(atMs, () => {
-        if (server.admission.refusalOnArrival(0, remote) !== undefined) refusedAt[remote].push(atMs)
-        else calls.push(server.send({ hints: {}, timeoutMs: 30_000, rpc: { remote } }))
-      })
-  }
-  offer('a', 800, 0, 8_000)
-  offer('a', 120, 8_000, 12_000)
-  offer('light', 20, 0, 12_000)
-  server.run()
-  t.ok(rateOf(calls) >= 195, `${rateOf(calls)} a second`)
-  t.ok(refusedAt.a[0]! > 1_500 && refusedAt.a.at(-1)! < 8_500, 'only during the overload')
-  t.same(refusedAt.light, [])
-  const late = failed(calls).filter(({ startMs }) => startMs > 4_000).length
-  t.ok(late < refusedAt.a.length / 10, `${late} have waited before their refusal`)
-  t.equal(
-    server.admission.metrics()['admission_refused_total{priority="new"}'],
-    refusedAt.a.length + failed(calls).length,
-  )
-})
-
 t.test('a flood that returns after its back-off is refused sooner, but not one that comes much later', async t => {
   const firstRefusalMs = (pauseMs: number): number => {
     const server = new Server()
