@@ -68,6 +68,8 @@ export interface Host {
 export interface Warning {
   readonly code: number
   readonly message: string
+  /** A field of a date is not an integer. A cast from a string reports that under another code. */
+  readonly isBadNumber?: true
 }
 
 /** The state of one task's evaluation. It decides whether a problem is ignored, a warning or an error. */

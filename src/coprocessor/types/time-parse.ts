@@ -66,7 +66,11 @@ function separateFields(text: Bytes, { fields, fraction }: DateText, rules: Date
   for (const field of fields.slice(0, 6)) {
     const flaw = !/^\d+$/.test(field) ? 'invalid syntax' : exceedsInt64(field) ? 'value out of range' : undefined
     if (flaw !== undefined)
-      return { code: unknownError, message: `strconv.Atoi: parsing ${JSON.stringify(field.slice(0, 128))}: ${flaw}` }
+      return {
+        code: unknownError,
+        message: `strconv.Atoi: parsing ${JSON.stringify(field.slice(0, 128))}: ${flaw}`,
+        isBadNumber: true,
+      }
     values.push(Number(field))
   }
   if (fields[0]!.length <= 2 && (fraction !== '' || values.some(value => value !== 0))) values[0] = fullYear(values[0]!)

@@ -9,7 +9,7 @@ import { MysqlType, isUnsigned } from '../../types/field-type.js'
 import type { FieldType } from '../../types/field-type.js'
 import { fitDecimal, fitString } from '../../types/fit.js'
 import { formatReal } from '../../types/real.js'
-import { checkTime, dateRules, reject, roundTime, unknownError, wrongValue } from '../../types/time-check.js'
+import { checkTime, dateRules, reject, roundTime, wrongValue } from '../../types/time-check.js'
 import { parseTime, timeFromInteger, timeFromNumberText } from '../../types/time-parse.js'
 import { zoneOf } from '../../types/time-zone.js'
 import { Time } from '../../types/time.js'
@@ -39,7 +39,7 @@ export function stringToTime(target: Target): (text: Bytes) => Time | null {
     if (parsed instanceof Time) {
       return accept(target, parsed.isZero && !rules.allowsZeroDate ? wrongValue('datetime', parsed.toString()) : parsed)
     }
-    if (parsed.code !== unknownError || !parsed.message.startsWith('strconv')) return accept(target, parsed)
+    if (!parsed.isBadNumber) return accept(target, parsed)
     return accept(target, { code: 8034, message: `Incorrect datetime value: '${decodeUtf8(text.slice(0, 512))}'` })
   }
 }
