@@ -11,6 +11,12 @@ const plainRules = {
   '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_', caughtErrorsIgnorePattern: '^_' }],
 }
 
+const isSentence = (/** @type {string} */ path) => `:matches([${path}.name=/^(message|reason)$/], [${path}.property.name=/^(message|reason)$/])`
+const sentenceMatches = [
+  `CallExpression[callee.property.name=/^(includes|startsWith|endsWith|match)$/][arguments.0.type=/Literal$/]${isSentence('callee.object')}`,
+  `CallExpression[callee.property.name=/^(test|exec)$/]${isSentence('arguments.0')}`,
+].map(selector => ({ selector, message: 'Decide on a code or a field. Only src/common/old-messages.ts parses the messages of karst.' }))
+
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
   {
@@ -34,6 +40,17 @@ export default tseslint.config(
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
       '@typescript-eslint/consistent-type-imports': 'error',
     },
+  },
+  {
+    files: ['src/**/*.ts'],
+    ignores: [
+      'src/common/old-messages.ts',
+      // The simulator checks messages, and reads kvproto errors that have only a text.
+      'src/sim/**',
+      // These read the messages of libraries and of the addon.
+      'src/**/{s3-client,placement-input,regexp,folder-errors,tls-errors}.ts',
+    ],
+    rules: { 'no-restricted-syntax': ['error', ...sentenceMatches] },
   },
   {
     // The page runs in a browser, and has its types.

@@ -6,6 +6,7 @@ import { openTable } from '../../src/client/table/index.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { storeId } from '../../src/common/ids.js'
+import { dialRefusalOf } from '../../src/common/old-messages.js'
 import type * as pdpb from '../../src/kvproto/generated/pdpb.js'
 import type { BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
@@ -62,12 +63,13 @@ const leaderUrl = async (): Promise<string> =>
 const pdDenied = { error: { kind: 'PermissionDenied' } }
 
 /** What `connect` waits for, without its retries. */
-async function failureAt(address: string, as: As): Promise<string> {
+async function dial(address: string, as: As): Promise<{ readonly reason: string; readonly refusal?: string }> {
   const connection = openConnection({ name: 'test', log: noLog, pdAddresses: [pd], tls: clientTls(as) })
   const answer = await connection.channel(address).call('Ping', { sentAtMs: 0 }, { timeoutMs: patienceMs })
   connection.close()
-  return answer.answered ? 'answered' : answer.failure.reason
+  return answer.answered ? { reason: 'answered' } : answer.failure
 }
+const failureAt = async (address: string, as: As): Promise<string> => (await dial(address, as)).reason
 
 t.test('every port refuses a client without a valid certificate, and names the cause', async t => {
   const earlier = of('security.refused').length
@@ -92,6 +94,19 @@ t.test('every port refuses a client without a valid certificate, and names the c
     t.match(await failureAt(port, foreign), /client's TLS certificate .*wrong CA/)
   }
   t.match(of('security.refused')[earlier], { remote: /^127\.0\.0\.1:/, reason: /plaintext/ })
+})
+
+t.test('a refused connection has a code, and the sentence that old clients parse', async t => {
+  const cases: readonly [As, string][] = [
+    [undefined, 'Tls'],
+    [foreign, 'Tls'],
+    [{ ...admin, caPath: otherCa.filesOf('admin').caPath }, 'Tls'],
+    [unlisted, 'NameRefused'],
+  ]
+  for (const [as, code] of cases) {
+    const { refusal, reason } = await dial(store.address, as)
+    t.strictSame([refusal, dialRefusalOf(undefined, reason)], [code, code])
+  }
 })
 
 t.test('the client names what is wrong with a certificate', async t => {

@@ -3,6 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { ObstacleLists } from '../../../src/common/obstacles.js'
+import type { StatusJson } from '../../../src/deploy/live-cluster.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -35,6 +37,17 @@ t.test('a store reports its configured capacity', async t => {
     stores.map(({ stats }) => [stats.capacityBytes, stats.availableBytes <= capacity]),
     [0, 1, 2].map(() => [capacity, true]),
   )
+})
+
+t.test('paused scheduling is one problem, and an obstacle that karst cluster can recognize', async t => {
+  await cluster.settled()
+  await client.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+  t.teardown(() => client.pd.changeScheduling({ action: 'resume', scheduler: 'all' }))
+  const { problems } = JSON.parse((await karst(['ctl', 'status', '--json', ...pd])).out) as StatusJson
+  t.equal(problems.filter(({ kind }) => kind === 'scheduling-paused').length, 1)
+  const refused = await karst(['ctl', 'node', 'maintenance', `store-${cluster.stores[0]!.storeId}`, '--json', ...pd])
+  const { obstacles, obstacleKinds } = (JSON.parse(refused.out) as { error: { details: ObstacleLists } }).error.details
+  t.equal(obstacleKinds?.[obstacles.indexOf('all scheduling is paused: resume it')], 'scheduling-paused')
 })
 
 t.test('ctl compact reclaims the space of deleted rows', async t => {
