@@ -21,7 +21,7 @@ export const worstOf = (verdicts: readonly Verdict[]): Verdict =>
 
 export const isViolation = (verdict: Verdict): boolean => verdict !== 'passed' && verdict !== 'not compared'
 
-/** Combines runs in real time: the median of the times, and the failures of all runs. */
+/** Combines runs of one program: the median of the times, and the failures of all runs. */
 export function combine(outcomes: readonly Outcome[]): Outcome {
   const median = (values: number[]): number => values.sort((left, right) => left - right)[values.length >> 1]!
   const failures: Record<string, number> = {}
