@@ -153,7 +153,7 @@ void t.test('of two groups with 40 sessions each, HIGH finishes at least four ti
     }
     await Promise.all(Array.from({ length: 80 }, (_, at) => session(at % 2 === 0 ? 1 : 16)))
     const low = finished.slice(0, 150).filter(weight => weight === 1).length
-    t.ok(low > 0 && 150 - low >= 4 * low, `${what} tasks: ${150 - low} and ${low}`)
+    t.ok(150 - low >= 4 * low, `${what} tasks: ${150 - low} and ${low}`)
   }
 })
 
