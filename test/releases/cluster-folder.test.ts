@@ -7,7 +7,8 @@ import type { Test } from 'tap'
 import { ClusterFolder } from '../../src/deploy/folder.js'
 import { configPathOf, hostPaths } from '../../src/deploy/layout.js'
 import { deploy, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
-import { Model, release as packageOf } from '../deploy/model.js'
+import { release as packageOf } from '../deploy/model.js'
+import { ServicesModel } from '../deploy/services-model.js'
 import { folder } from '../cli/kit.js'
 import { unpack } from './archive.js'
 import type { RecordedHosts } from './data-cluster.js'
@@ -17,6 +18,8 @@ import { currentRoot, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
 const yearMs = 365 * 86_400_000
+/** A program, which an upgrade replaces. */
+const backupJob = '/opt/karst-backup/backup-job.mjs'
 
 function unpacked(t: Test, release: ReleaseName) {
   const home = folder(t)
@@ -29,10 +32,14 @@ function deployed(t: Test, release: ReleaseName, afterMs: number) {
   const { home, recorded } = unpacked(t, release)
   setClock(t, recorded.atMs + afterMs)
   const path = join(home, 'karst-cluster')
-  const model = Object.assign(new Model(join(home, 'unused'), 1), { path })
+  const model = Object.assign(new ServicesModel(join(home, 'unused'), 1), { path })
   for (const { address, disk, services, files } of recorded.hosts) {
     const host = Object.assign(model.host(address), { version: recorded.version, disk })
     for (const [name, text] of Object.entries(files)) host.files.set(name, text)
+    if (backupJob in files) {
+      model.units.set(`karst-backup.timer ${address.split('.').at(-1)}`, '')
+      model.hasLog = true
+    }
     for (const service of services) {
       host.data.add(service)
       host.joined.add(service)
@@ -46,7 +53,7 @@ function deployed(t: Test, release: ReleaseName, afterMs: number) {
 
 /** A later release may add lines to a host's files. @returns the recorded lines that are gone, without comments */
 const lostLines = (files: Readonly<Record<string, string>>, read: (path: string) => string | undefined): string[] =>
-  Object.entries(files).flatMap(([path, text]) => {
+  Object.entries(without(files, backupJob)).flatMap(([path, text]) => {
     const lines = new Set(read(path)?.split('\n'))
     return text.split('\n').flatMap(line => (line.startsWith('#') || lines.has(line) ? [] : `${path}: ${line}`))
   })
@@ -111,8 +118,14 @@ for (const release of releasesSince('30611a33')) {
     t.has(await runCli(currentRoot, home, ['cluster', 'render', 'out'], { KARST_CLUSTER: '' }), { code: 0 })
     for (const { address, files } of recorded.hosts) {
       const read = (path: string): string => readFileSync(join(home, 'out', address, path), 'utf8')
+      // Only `deploy` writes the backup job, and the hosts' copies of the cluster's folder.
+      const unrendered = Object.keys(files).filter(path => /karst-backup|cluster-copy/.test(path))
       // The command has the real clock, and replaces certificates that have expired by it.
-      t.same(lostLines(without(files, hostPaths.serial, hostPaths.cert, hostPaths.key), read), [], address)
+      t.same(
+        lostLines(without(files, hostPaths.serial, hostPaths.cert, hostPaths.key, ...unrendered), read),
+        [],
+        address,
+      )
       t.ok(isIssuedBy(read(hostPaths.cert), files[hostPaths.ca]!))
     }
   })

@@ -1,13 +1,14 @@
 /** A folder of `karst cluster`. The release's own commands write it, while they deploy to the release's model of hosts. */
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as folders from '../../src/deploy/folder.js'
 import type { Service } from '../../src/deploy/layout.js'
 import type * as operations from '../../src/deploy/operations.js'
 import type * as models from '../deploy/model.js'
+import type * as servicesModels from '../deploy/services-model.js'
 import { pack } from './archive.js'
-import { manifestOf } from './releases.js'
+import { isSince, manifestOf } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
 /** hosts.json: what the deployment left on the hosts. */
@@ -31,10 +32,16 @@ const withAllKeys = (template: string): string =>
 
 export async function recordClusterFolder(release: ReleaseName, root: string, home: string): Promise<void> {
   const load = async <T>(path: string): Promise<T> => (await import(pathToFileURL(join(root, 'dist', path)).href)) as T
-  const { Model, release: packageOf } = await load<typeof models>('test/cli/cluster/model.js')
-  const { ClusterFolder } = await load<typeof folders>('src/cli/cluster/folder.js')
-  const { deploy } = await load<typeof operations>('src/cli/cluster/operations.js')
-  const [model, version] = [new Model(join(home, 'karst-cluster'), 3, true), `${manifestOf(root).version}-1`]
+  // Releases up to 0.6.0 have this module inside the command line's.
+  const module = existsSync(join(root, 'src/deploy')) ? 'deploy' : 'cli/cluster'
+  const { Model, release: packageOf } = await load<typeof models>(`test/${module}/model.js`)
+  // From 0.6.0 on, the template has a backup job, whose units only this model has.
+  const Hosts = isSince(release, '41f8f037')
+    ? (await load<typeof servicesModels>(`test/${module}/services-model.js`)).ServicesModel
+    : Model
+  const { ClusterFolder } = await load<typeof folders>(`src/${module}/folder.js`)
+  const { deploy } = await load<typeof operations>(`src/${module}/operations.js`)
+  const [model, version] = [new Hosts(join(home, 'karst-cluster'), 3, true), `${manifestOf(root).version}-1`]
   const run = (): Promise<boolean> =>
     deploy({ ...model.session, folder: new ClusterFolder(model.path) }, packageOf(version), [])
   model.edit(withAllKeys)

@@ -16,7 +16,7 @@ import type { LoggedKind, Point, RecordedLog } from './data-logged.js'
 import { ingestStagedFile, readStagedRows, stagedRows } from './data-staged.js'
 import { encryptionSettings, masterKeyPath, writeMasterKey } from './nodes.js'
 import { setClock } from './recorded-time.js'
-import { currentRoot, releasesSince } from './releases.js'
+import { currentRoot, isSince, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { asBackedUp, contentsOf } from './stored-contents.js'
 
@@ -128,6 +128,10 @@ for (const release of releasesSince('30611a33')) {
         }
       }
       t.equal(new Set([...points, last].map(({ contents }) => contents.txn.join())).size, 5, 'all points differ')
+      const depths = readdirSync(join('backups', log), { recursive: true, encoding: 'utf8' })
+        .filter(path => /\.(log|meta)$/.test(path))
+        .map(path => path.split('/').length)
+      t.strictSame([...new Set(depths)], [isSince(release, '41f8f037') ? 3 : 2], 'group folders, from 0.6.0 on')
       t.match(await backup('verify'), { name: base, logs: [{ name: log }] })
       for (const point of points) await restores(point)
 

@@ -8,6 +8,7 @@ import { sleep } from '../../src/verify/waiting.js'
 import { recordClusterFolder } from './data-cluster.js'
 import { recordDataFolders } from './data-folders.js'
 import { loggedKinds, recordLoggedCluster } from './data-logged.js'
+import { recordTenants } from './data-tenants.js'
 import { buildRelease, currentRoot, isSince, recordedFolder, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { transient } from './superseded.js'
@@ -59,6 +60,9 @@ const recordersOf = (release: ReleaseName): [string, (root: string, home: string
         loggedKinds.map(kind => [kind, (root: string, home: string) => recordLoggedCluster(kind, release, root, home)]),
       ),
       cluster: (root: string, home: string) => recordClusterFolder(release, root, home),
+    }),
+    ...(isSince(release, '41f8f037') && {
+      tenants: (root: string, home: string) => recordTenants(release, root, home),
     }),
   })
 

@@ -7,7 +7,7 @@ import { packageRoot } from '#package'
 import type * as karst from '../../src/index.js'
 
 /** Commit ids, oldest first. README.md has their versions. */
-export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09', '30611a33'] as const
+export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09', '30611a33', '41f8f037'] as const
 export type ReleaseName = (typeof releases)[number]
 
 export const isSince = (release: ReleaseName, first: ReleaseName): boolean =>

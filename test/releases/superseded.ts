@@ -27,4 +27,9 @@ export const transient: readonly RegExp[] = [
   /^json ctl region split .*\.(heard|leader|leaderStore)[.:]/,
   /^json sim .* \$\.(faults|logged)\./,
   /^metric \w+ karst_(request_errors|txn_errors|slow_requests|pd_store_progress)/,
+  /\.stats\.conditions\b/,
+  /^json ctl status \$\.health\.problems\[\]/,
+  /^json backup create .* \$\.warnings\[\]/,
+  /^json ctl gc \$\.ageMs/,
+  /^metric pd karst_pd_condition\b/,
 ]

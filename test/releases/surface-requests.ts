@@ -53,6 +53,13 @@ export const clusterCommands: readonly string[] = ['init 192.0.2.1', 'render ren
 /** Of `karst ctl`. Runs once. */
 export const splitCommand = 'region split --key m'
 
+/** Each runs once. The paths are requested between `create` and `remove`. */
+export const keyspaceRequests = {
+  create: ['keyspace create shop', 'keyspace', 'keyspace list', 'keyspace enable shop', 'grant', 'grant list'],
+  pd: ['', '/shop', '/id/1', '/shop/config'].map(path => `/pd/api/v2/keyspaces${path}`),
+  remove: ['keyspace disable shop', 'keyspace remove shop --confirm shop'],
+} as const
+
 /** Each may be repeated. */
 export const ctlCommands: readonly string[] = [
   'status',

@@ -34,6 +34,8 @@ class TypeWalker {
   walk(path: string, type: ts.Type, depth: number, isRoot: boolean): void {
     const checker = this.#checker
     if (this.#paths?.has(path) === false) return
+    // The type of a JSON value is an array of itself.
+    if (path.endsWith('[][][]')) return
     // A program that names a generic type without arguments gets their defaults.
     const fallback = (type.flags & ts.TypeFlags.TypeParameter) === 0 ? undefined : type.getDefault()
     if (fallback !== undefined) return this.walk(path, fallback, depth, isRoot)

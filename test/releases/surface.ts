@@ -18,6 +18,7 @@ import {
   clusterCommands,
   continuousRequests,
   ctlCommands,
+  keyspaceRequests,
   kvCommands,
   nodeRequests,
   pdPaths,
@@ -273,9 +274,16 @@ export class SurfaceProbe {
       for (const path of nodeRequests.pd) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
       for (const path of nodeRequests.node) await this.#http('node', nodes.stores[0]!.statusAddress, path)
       if (this.#hasContinuousBackup) await this.#commands('backup', continuousRequests.restore, nodes.pdAddresses)
+      if (this.found.has('cli karst ctl keyspace')) await this.#keyspaces(nodes)
     } finally {
       await nodes.kill()
     }
+  }
+
+  async #keyspaces({ pd, pdAddresses }: Nodes): Promise<void> {
+    await this.#commands('ctl', keyspaceRequests.create, pdAddresses)
+    for (const path of keyspaceRequests.pd) await this.#http('pd', pd[0]!.statusAddress, path)
+    await this.#commands('ctl', keyspaceRequests.remove, pdAddresses)
   }
 
   async #grpc(pd: Record<string, unknown>, store: Record<string, unknown>): Promise<void> {

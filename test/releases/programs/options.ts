@@ -41,7 +41,7 @@ export function parseOptions(args: string[]): Options {
     allowPositionals: true,
     options: { subject: { type: 'string' }, verbose: { type: 'boolean' } },
   })
-  const all = [...new Set([...releasesSince('30611a33'), '41f8f037' as ReleaseName])]
+  const all = releasesSince('30611a33')
   const at = values.subject === undefined ? all.length : all.findIndex(name => name === values.subject)
   if (at < 1) throw new Error(`--subject must be one of ${all.slice(1).join(', ')}, not "${values.subject}"`)
   return {
