@@ -47,7 +47,7 @@ export const withKeyOptions = (
     .option('--keyspace <name|id>', 'keyspace of the keys; keyspaces are isolated from each other', keyspaceOption, 0)
     .option('--hex', hexHelp)
 
-/** Replaces the name in `--keyspace` by its number. It connects to PD, so it must run after the TLS flags and `--cluster` have been applied. */
+/** Replaces the name in `--keyspace` by its number. It connects to PD, so the TLS flags and `--cluster` must be applied first. */
 export async function resolveKeyspace(own: Command, action: Command): Promise<void> {
   const { mode, keyspace, pd, timeout } = action.optsWithGlobals<KeyOptions & { pd: string[]; timeout: number }>()
   if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn')

@@ -74,7 +74,7 @@ const bytesOf = ({ spec }: PoolTask, { max }: Quota): number =>
 const insider: Client = { remote: '', role: 'store' }
 const claimOf = ({ spec }: PoolTask): Claim => spec.claim ?? usualClaim
 
-/** TiDB sends all its work over the same connections. Each flow has its own quota there, so that one cannot fill the pool for the others. */
+/** TiDB sends all its work over the same connections. Each flow has its own quota, so that none can fill the pool for the others. */
 function quotaClientOf(task: PoolTask): Client {
   const { client } = task
   if (client === undefined) return insider
