@@ -89,6 +89,8 @@ export function tlsProblem(error: Error): string | undefined {
     return 'the server responded in plaintext to a TLS handshake: turn TLS on there, or connect without a certificate'
   }
   if (code.startsWith('ERR_SSL')) return handshakeFailure(code)
+  // The server closed the connection during the handshake. Node adds `host` only to this kind of reset.
+  if (code === 'ECONNRESET' && 'host' in error) return error.message
   return code in certificateProblems || /CERT|INVALID_PURPOSE/.test(code)
     ? certificateProblem('server', code)
     : undefined
