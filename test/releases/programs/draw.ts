@@ -69,10 +69,13 @@ function drawLoad(random: SimRandom, site: Site, share: number, limitMs: number 
 
 /** One call that writes up to 30 MB. */
 function drawBulkLoad(random: SimRandom): Activity {
-  const valueBytes = pick(random, [10_000, 100_000])
+  const rawValueBytes = pick(random, [10_000, 100_000])
+  const name = pick<CallName>(random, ['rawBatchPut', 'rawBatchPut', 'txnBatchPut'])
+  // A transaction of thousands of large values costs many times a seed's budget.
+  const valueBytes = name === 'txnBatchPut' ? 100_000 : rawValueBytes
   return {
     pace: { kind: 'burst', count: 1 },
-    calls: [pick<CallName>(random, ['rawBatchPut', 'rawBatchPut', 'txnBatchPut'])],
+    calls: [name],
     valueBytes,
     batchKeys: pick(random, [5e6, 15e6, 30e6]) / valueBytes,
     limitMs: 60_000,

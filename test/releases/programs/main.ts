@@ -14,9 +14,8 @@ import type { Verdict } from './verdict.js'
 import { runInVirtualTime } from './virtual-time.js'
 
 const realRounds = 3
-/** A few random disk reads decide the time of a program that is this short on a release. It runs on several clusters, whatever its verdict. */
-const short = { ms: 150, clusters: 5 }
-const seedStride = 1e9
+/** A few random disk reads can decide the time of a program that is this short on a release. It runs on fast disks instead. */
+const shortMs = 300
 const calibrationTolerance = 0.03
 
 interface Comparison {
@@ -32,18 +31,14 @@ async function compareInVirtualTime(options: Options, whole: Program): Promise<C
   const comparisons: Comparison[] = []
   const ofSubject = new Map<string, Outcome>()
   for (const name of options.releases) {
-    const program = withoutCalls(whole, name === '30611a33' ? ['add'] : [])
-    if (program === undefined) continue
-    const length = (await simulate(name, program)).tookMs < short.ms ? short.clusters : 1
-    const release: Outcome[] = []
-    const subject: Outcome[] = []
-    for (const run of Array.from({ length }, (_, at) => ({ ...program, seed: program.seed + at * seedStride }))) {
-      const key = JSON.stringify(run)
-      if (!ofSubject.has(key)) ofSubject.set(key, await simulate(options.subject, run))
-      subject.push(ofSubject.get(key)!)
-      release.push(await simulate(name, run))
-    }
-    comparisons.push({ name, release: combine(release), subject: combine(subject) })
+    const drawn = withoutCalls(whole, name === '30611a33' ? ['add'] : [])
+    if (drawn === undefined) continue
+    const isShort = (await simulate(name, drawn)).tookMs < shortMs
+    const program = isShort ? { ...drawn, site: { ...drawn.site, hasFastDisks: true } } : drawn
+    const key = JSON.stringify(program)
+    const subject = ofSubject.get(key) ?? (await simulate(options.subject, program))
+    ofSubject.set(key, subject)
+    comparisons.push({ name, subject, release: await simulate(name, program) })
   }
   return comparisons
 }

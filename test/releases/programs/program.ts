@@ -29,6 +29,8 @@ export interface Site {
   readonly requestMs: number
   /** Whether the keys are spread over six regions, instead of one. */
   readonly isSplit?: boolean
+  /** Whether a cache miss takes about 0.1 ms. Default: a random time with a mean of 4 ms. */
+  readonly hasFastDisks?: boolean
   /** The path from the client to the cluster. Default: they are in one zone. */
   readonly clientPath?: PathQuality
   /** The path between any two stores. PD and the leaders are in the first store's zone. Default: one zone. */

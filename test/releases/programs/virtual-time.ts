@@ -63,6 +63,8 @@ async function prepareHost(simulator: Simulator, world: ClusterWorld, site: Site
   await placeRegions(world, local, inspector, site)
   for (const host of world.storeHosts)
     host.costs = { readMs: readShare * site.requestMs, runMs: (1 - readShare) * site.requestMs }
+  if (site.hasFastDisks === true)
+    for (const { disk } of world.storeHosts) disk.quality = { ...disk.quality, flushMeanMs: 0.05 }
   const env = world.addGuest('application', site.clientPath ? 'client' : 'a').boot()
   const client = connect(env)
   await client.warmUp()
