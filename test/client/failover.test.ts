@@ -36,7 +36,7 @@ if (isLong)
     t.same(failures, [])
   })
 
-for (const regions of [1, 100]) {
+for (const regions of [1, rounds(30, 100)]) {
   test(`the leader of ${regions} regions is killed: the first write within ${firstWriteMsMax} ms, all within twice that`, async t => {
     const names = Array.from({ length: regions }, (_, at) => `failover/${String(at).padStart(3, '0')}`)
     for (const name of names.slice(1)) await wire.split(name)
@@ -50,7 +50,7 @@ for (const regions of [1, 100]) {
         }),
       )
     const runs: number[][] = []
-    for (const index of [0, 1, 2, 0, 1].slice(0, rounds(regions > 1 ? 1 : 5, 5))) {
+    for (const index of [0, 1, 2, 0, 1].slice(0, rounds(regions > 1 ? 1 : 3, 5))) {
       await Promise.all(names.map(name => wire.lead(name, storeId(cluster.stores[index]!.storeId))))
       await writeAll(cluster.nowMs)
       cluster.killStore(index)

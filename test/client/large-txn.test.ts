@@ -6,6 +6,7 @@ import { TxnEndedError, WriteConflictError } from '../../src/client/txn/errors.j
 import type { LargeTransaction } from '../../src/client/txn/large-transaction.js'
 import { seededRandom } from '../raft/random.js'
 import { TxnWorld } from './txn-kit.js'
+import { rounds } from '../long.js'
 
 const world = await TxnWorld.start()
 const { cluster } = world
@@ -62,7 +63,7 @@ test('it reads its own writes, flushed or not, over its snapshot, like a plain m
   const txn = client.beginLarge({ flushBytes })
   const sorted = (): string[] =>
     [...model].sort(([left], [right]) => (left < right ? -1 : 1)).map(([key, value]) => `${key}=${value}`)
-  for (let step = 0; step < 600; step++) {
+  for (let step = 0; step < rounds(200, 600); step++) {
     const key = name('map', random.below(60))
     if (random.below(3) === 0) {
       await txn.delete(key)

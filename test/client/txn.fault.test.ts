@@ -6,6 +6,7 @@ import type { TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { TxnWorld } from './txn-kit.js'
 import type { Fate } from './txn-kit.js'
+import { rounds } from '../long.js'
 
 const world = await TxnWorld.start()
 const { cluster } = world
@@ -187,7 +188,7 @@ test('bank: the total is constant and reported outcomes are true, while response
       const values = await healthy.snapshot().batchGet(accounts, { timeoutMs: 60_000 })
       const total = values.reduce((sum, value) => sum + Number(text(value)), 0)
       if (total !== accounts.length * opening) t.fail(`the total is ${total}`)
-      await pause(5)
+      await pause(rounds(25, 5))
     }
   })()
   await Promise.all(clients).finally(() => {

@@ -14,6 +14,7 @@ import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
 import { buildShim } from '../../bench/harness/fault-io.js'
 import { median, operationMsMax, pauseLeaderSchedulers, readyMsMax, startLoad, untilWhole } from './kit.js'
+import { rounds } from '../long.js'
 
 interface Audited {
   readonly cluster: ProcessCluster
@@ -70,7 +71,7 @@ t.test('an acknowledged put was synced in at least two logs before; slow syncs m
   const { cluster, connection, syncs, control } = audited
   const { raw } = connection.client
   const counts: number[] = []
-  for (let at = 0; at < 100; at++) {
+  for (let at = 0; at < rounds(30, 100); at++) {
     const before = cluster.stores.map(syncs)
     await raw.put(`audit/${at}`, 'value')
     const after = cluster.stores.map(syncs)
@@ -85,7 +86,7 @@ t.test('an acknowledged put was synced in at least two logs before; slow syncs m
 
   const latencies = async (): Promise<number[]> => {
     const times: number[] = []
-    for (let at = 0; at < 40; at++) {
+    for (let at = 0; at < rounds(10, 40); at++) {
       const startMs = performance.now()
       await raw.put('audit/slow', String(at))
       times.push(performance.now() - startMs)
@@ -97,7 +98,7 @@ t.test('an acknowledged put was synced in at least two logs before; slow syncs m
   const slow = await latencies()
   for (const node of cluster.stores) control(node, '')
   // Each put waits for a sync that begins after it came. That holds on any machine; how much slower the median got does not.
-  t.ok(Math.min(...slow) >= 20, `fastest of 40 puts with syncs slowed by 20 ms: ${Math.min(...slow).toFixed(1)} ms`)
+  t.ok(Math.min(...slow) >= 20, `fastest put with syncs slowed by 20 ms: ${Math.min(...slow).toFixed(1)} ms`)
   t.comment(`median put ${median(quick).toFixed(1)} ms, with slow syncs ${median(slow).toFixed(1)} ms`)
 
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'audit/0'))

@@ -36,7 +36,7 @@ t.test('garbage on every port', async t => {
   await Promise.all(addresses.map(address => send(address, Buffer.concat([request, Buffer.alloc(70_000, 'x')]))))
   await Promise.all(addresses.map(address => send(address, request.subarray(0, 40))))
   // Behind a good upgrade: noise as WebSocket frames, as karst frames, and as bodies.
-  for (let round = 0; round < 20; round++) {
+  for (let round = 0; round < rounds(6, 20); round++) {
     await Promise.all(
       endpoints.map(async address => {
         const noise = await PageSocket.open(address)

@@ -14,7 +14,7 @@ import { temporaryFolder, text } from './helpers.js'
 import { dataOf, entriesOf, keysFor, lastOf, regionCount } from './log-child.js'
 import { seededRandom } from '../raft/random.js'
 
-const kills = rounds(15, 300)
+const kills = rounds(12, 300)
 const kinds = ['plain', 'plain', 'encrypted']
 const lanes = kinds.length
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))

@@ -104,7 +104,7 @@ testBoth('a tail cut or garbled at any byte costs at most its batch', async t =>
   t.equal(last.records, 4)
   let lost = 0
   let places = 0
-  for (let at = 0; at < last.bytes; at += rounds(5, 1), places++) {
+  for (let at = 0; at < last.bytes; at += rounds(13, 1), places++) {
     for (const harm of ['cut', 'zero', 'garble'] as const) {
       copyLog(dir, copy)
       change(copy, last.file, bytes => {

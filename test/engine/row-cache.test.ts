@@ -8,6 +8,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { flushed, ingested, key, nextTurn, submitted, temporaryFolder, text } from './helpers.js'
+import { rounds } from '../long.js'
 
 const names = Array.from({ length: 300 }, (_, i) => `row${String(i).padStart(4, '0')}`)
 const keys = PackedKeys.of(names.map(key))
@@ -147,7 +148,7 @@ t.test('the cache returns correct rows of all lengths, also beyond its capacity'
   for (let i = 0; i < count; i++)
     engine.write(new BatchWriter().put(Cf.Default, nameOf(i), new Uint8Array(lengthOf(i)).fill(i)).finish())
   let wrong = 0
-  for (let round = 0; round < 20_000; round++) {
+  for (let round = 0; round < rounds(6_000, 20_000); round++) {
     // Some come again soon, others after all the rest.
     const i = round % 3 === 0 ? round % 50 : (round * 31) % count
     const value = engine.tryGet(Cf.Default, nameOf(i))

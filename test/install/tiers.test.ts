@@ -52,7 +52,7 @@ t.test('npm test has the files that show the whole product working', async t => 
   for (const [name, what] of [
     ['sim/clean', 'seeds of the simulator'],
     ['engine/engine-contract', 'the real engine'],
-    ['docs/guide-examples', "the README's example"],
+    ['docs/readme-example', "the README's example"],
     ['e2e/kills', 'real processes that lose a store'],
   ] as const) {
     t.ok(quick.includes(name), what)

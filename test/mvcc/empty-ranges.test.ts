@@ -22,6 +22,7 @@ import { seededRandom } from '../raft/random.js'
 import { holdManyLocks } from './changing-keys.js'
 import { scanColumns } from './column-scan.js'
 import type { RocksSnapshot } from './column-scan.js'
+import { rounds } from '../long.js'
 
 const records = {
   put: encodeWrite(newWrite(WriteType.Put, ts(1n), utf8('job'), unknownChange, 0n)),
@@ -137,12 +138,13 @@ function atMost(t: Test, steps: number, stepsMax: number, what: string): void {
   t.ok(steps <= stepsMax, `${what}: ${Math.round(steps)} steps, at most ${Math.round(stepsMax)}`)
 }
 
-void t.test('a queue behind 100,000 deleted rows costs what it does on a new table', async t => {
+void t.test('a queue behind many deleted rows costs what it does on a new table', async t => {
+  const count = rounds(20_000, 100_000)
   const engine = engineFor(t)
   const [forward, reverse] = [0, 1].map(at => new Queue(engine, forms[at]!))
   for (const old of [forward!, reverse!]) {
-    old.append(100_000, 'put', 'delete')
-    t.ok(old.round() > 200_000, 'the first scan walks through all records')
+    old.append(count, 'put', 'delete')
+    t.ok(old.round() > 2 * count, 'the first scan walks through all records')
     // What one scanner has found also serves the other.
     for (const form of forms.filter(({ isReverse }) => isReverse === old.form.isReverse)) {
       Object.assign(old, { form })

@@ -65,9 +65,9 @@ t.test('commands round-trip, and a state from a snapshot behaves like a replayed
       const up = [...replayed.stores.values()].filter(one => one.state === 'up').map(one => one.address)
       if (new Set(up).size !== up.length) throw new Error('two stores at one address')
     }),
-    { numRuns: 500 },
+    { numRuns: rounds(150, 500) },
   )
-  t.pass('500 histories')
+  t.pass('all histories')
 })
 
 t.test('malformed bytes are reported as corruption', async t => {
@@ -148,7 +148,7 @@ t.test('a late report does not bring a merged region back into the hole of a lat
 t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lookups, scans, counts', async t => {
   let accepted = 0
   let stale = 0
-  const seeds = rounds(6, 30)
+  const seeds = rounds(2, 30)
   for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const below = (bound: number): number => Math.floor(random() * bound)

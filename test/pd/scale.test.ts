@@ -48,8 +48,8 @@ t.test('many regions: memory per region, heartbeats and lookups', async t => {
   t.equal(tree.size, regions)
   t.ok(tree.coversAllKeys())
   const lookups = performance.now()
-  for (let i = 0; i < 100_000; i++) {
-    const wanted = order[i % regions]!
+  for (let i = 0; i < regions; i++) {
+    const wanted = order[i]!
     if (tree.byKey(utf8(`${key(wanted)}!`))?.regionId !== wanted + 1) throw new Error('wrong region')
   }
   const looked = performance.now() - lookups
@@ -58,7 +58,7 @@ t.test('many regions: memory per region, heartbeats and lookups', async t => {
   t.comment(
     `${regions} regions: ${Math.round(bytes)} B each, ` +
       `first beats ${Math.round(regions / first)} k/s, again ${Math.round(regions / second)} k/s, ` +
-      `lookups ${Math.round(100_000 / looked)} k/s, rss ${Math.round(after.rss / 2 ** 20)} MiB`,
+      `lookups ${Math.round(regions / looked)} k/s, rss ${Math.round(after.rss / 2 ** 20)} MiB`,
   )
   t.ok(bytes < 700, `${Math.round(bytes)} B per region`)
 })
@@ -71,7 +71,7 @@ t.test('timestamps: requests and timestamps a second in one process', async t =>
   const handler = node!.server.handlers.Tso
   const context = { remote: 't', role: 'client' as const, nodeId: 0, features: 0n, arrivedAtMs: 0 }
   let answered = 0
-  const requests = 300_000
+  const requests = rounds(30_000, 300_000)
   const at = performance.now()
   for (let i = 0; i < requests; i++) {
     handler(

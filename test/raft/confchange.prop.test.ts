@@ -18,6 +18,7 @@ import { EntryType } from '../../src/raft/types.js'
 import type { ConfState } from '../../src/raft/types.js'
 import { fc } from '../fast-check.js'
 import { describeMember } from './replay/confchange-cases.js'
+import { rounds } from '../long.js'
 
 const limits = { maxInflightMessages: 10, maxInflightBytes: 0 }
 const kinds = ['addNode', 'addLearner', 'removeNode', 'updateNode'] as const
@@ -76,7 +77,7 @@ t.test('changes one by one and the same changes through a joint state end in one
           .join()}`
       return roles(simple) === roles(joint)
     }),
-    { numRuns: 3_000 },
+    { numRuns: rounds(500, 3_000) },
   )
   t.pass()
 })
@@ -109,9 +110,9 @@ t.test('the invariants hold after every change, accepted or refused, and a refus
       }
       return true
     }),
-    { numRuns: 2_000 },
+    { numRuns: rounds(500, 2_000) },
   )
-  t.ok(accepted > 2_000, `${accepted} changes were accepted`)
+  t.ok(accepted > rounds(500, 2_000), `${accepted} changes were accepted`)
 })
 
 t.test('what is restored from a ConfState gives that ConfState', async t => {
@@ -126,7 +127,7 @@ t.test('what is restored from a ConfState gives that ConfState', async t => {
         describeTrackerConfig(restored.config) === describeTrackerConfig(membership.config)
       )
     }),
-    { numRuns: 3_000 },
+    { numRuns: rounds(500, 3_000) },
   )
   t.pass()
 })
@@ -138,7 +139,7 @@ t.test('a simple change never touches two voters', async t => {
       const result = changer(from).simple(list)
       return !result.ok || from.config.incoming.differenceSize(result.value.config.incoming) <= 1
     }),
-    { numRuns: 3_000 },
+    { numRuns: rounds(500, 3_000) },
   )
   t.pass()
 })
@@ -169,7 +170,7 @@ t.test('bytes that nobody encoded decode to nothing or to a change, and never th
       const decoded = decodeConfChange(kind, data)
       return decoded === undefined || decoded.changes.every(one => Number.isSafeInteger(one.nodeId))
     }),
-    { numRuns: 5_000 },
+    { numRuns: rounds(1_000, 5_000) },
   )
   t.pass()
 })

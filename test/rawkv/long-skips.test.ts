@@ -16,7 +16,7 @@ import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
-const count = rounds(40_000, 700_000)
+const count = rounds(20_000, 700_000)
 const wire = (key: string): Uint8Array => wireKey(0, utf8(key))
 const textOf = (key: Uint8Array): string => Buffer.from(key).toString()
 

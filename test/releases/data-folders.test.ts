@@ -25,6 +25,7 @@ import { currentRoot, isSince, releases, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { asBackedUp, contentsOf, karstContentsOf, rowsOfScan } from './stored-contents.js'
 import type { Contents } from './stored-contents.js'
+import { isLong } from '../long.js'
 
 async function unpacked(t: Test, release: ReleaseName): Promise<{ home: string; nodes: Nodes }> {
   const home = folder(t)
@@ -142,8 +143,9 @@ async function checkBackups(t: Test, home: string, source: Cluster, { first, sec
       await target.close()
     }
   }
-  await restores('its full backup', first.backup, first.contents)
-  await restores('its incremental backup', second.backup, second.contents)
+  // The last restore reads the files of both too.
+  if (isLong) await restores('its full backup', first.backup, first.contents)
+  if (isLong) await restores('its incremental backup', second.backup, second.contents)
   const third = await backup('create', 'backups', '--incremental', '--pd', source.pdAddresses.join())
   t.equal(third.base, second.backup)
   await restores(

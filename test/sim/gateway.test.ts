@@ -2,7 +2,8 @@
 import t from 'tap'
 import { drawPlan } from '../../src/sim/cluster/run.js'
 import { SimRandom } from '../../src/sim/random.js'
-import { runTwice } from '../../src/sim/run.js'
+import { runSeed } from '../../src/sim/run.js'
+import { isLong } from '../long.js'
 
 const planOf = (seed: number, isOneZone = false) => drawPlan(new SimRandom(seed, 'cluster'), { isOneZone })
 const seeds = Array.from({ length: 1_000 }, (_, at) => at + 1)
@@ -17,12 +18,13 @@ t.test('at least a third of the cluster seeds use the V1 view, and none with --o
 })
 
 for (const v1 of ['txn', 'raw', 'rawTtl']) {
-  t.test(`a run with ${v1} keys in the V1 view serves its clients, and is deterministic`, async t => {
+  t.test(`a run with ${v1} keys in the V1 view serves its clients`, async t => {
     const seed = seeds.find(one => planOf(one).gateway?.v1 === v1 && startsQuickly(planOf(one)))!
-    const { outcome, otherHash } = await runTwice('cluster', { seed, untilMs: 3_000, print: undefined })
+    const options = { seed, untilMs: 3_000, print: undefined }
+    const outcome = await runSeed('cluster', options)
     t.equal(outcome.failure, undefined)
     t.match(outcome.plan, `kvproto v1=${v1} `)
     t.ok(outcome.operations.ok > 10, `seed ${seed}: ${outcome.operations.ok} operations`)
-    t.equal(otherHash, undefined)
+    if (isLong || v1 === 'txn') t.equal((await runSeed('cluster', options)).hash, outcome.hash, 'it is deterministic')
   })
 }

@@ -14,7 +14,7 @@ const { faults, jobQueueScenario } = (await import(new URL('job-queue-scenario.m
 }
 
 void t.test('each job of the example queue takes effect exactly once', async t => {
-  const report = await simulate({ seeds: rounds(2, 30), stores: 3, faults, faultsMs: 2_000 }, jobQueueScenario)
+  const report = await simulate({ seeds: rounds(1, 30), stores: 3, faults, faultsMs: 2_000 }, jobQueueScenario)
   t.ok(Object.keys(report.faults).length > 0)
   t.ok(readFileSync(new URL('job-queue.mjs', examples), 'utf8').trimEnd().split('\n').length <= 60)
 })

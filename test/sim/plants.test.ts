@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { isLong } from '../long.js'
+import { isLong, longOnly } from '../long.js'
 
 const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
 const plants = fileURLToPath(new URL('../../../test/plants', import.meta.url))
@@ -32,7 +32,7 @@ function hunt(...words: readonly string[]): readonly Hunted[] {
 }
 
 t.test('raft level: each is found by the rule that its file names, and its seed passes without it', async t => {
-  const names = ['P1', 'P5', 'P8', ...(isLong ? ['P2', 'P4', 'P9', 'P48', 'forgetful'] : [])]
+  const names = ['P5', ...longOnly('P1', 'P2', 'P4', 'P8', 'P9', 'P48', 'forgetful')]
   const all = hunt(...names, '--level', 'raft', '--seeds', '60')
   t.equal(all.length, names.length)
   for (const { name, what, oracle, rule, cleanRule } of all) {

@@ -210,7 +210,7 @@ class Chaos {
 }
 
 const first = Number(flag('seed') ?? 1)
-const count = Number(flag('seeds') ?? rounds(4, 25))
+const count = Number(flag('seeds') ?? rounds(1, 25))
 /**
  * Seeds that once failed. 1127, 1381: a leader deposed and elected again proposed below what it had proposed before, and
  * told a write that went through that it had not. 5105: the engine had flushed a split before its child's log was synced.

@@ -12,7 +12,7 @@ t.test('random steps leave every read equal to the model', async t => {
   const runner = new Runner()
   t.teardown(() => runner.close())
   const first = testSeed * seedsPerSetup
-  for (let seed = first; seed < first + rounds(5, 200); seed++) {
+  for (let seed = first; seed < first + rounds(2, 200); seed++) {
     const plan = planOf(seed)
     const failure = await runner.run(plan)
     if (failure === undefined) t.pass(`seed ${seed}`)

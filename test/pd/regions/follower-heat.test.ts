@@ -1,9 +1,10 @@
 /** Hot-region statistics count each read once, whichever replica serves it. */
 import t from 'tap'
 import { play } from '../cluster-kit.js'
+import { longOnly } from '../../long.js'
 
 for (const readFrom of ['leader', 'follower'] as const) {
-  for (const isStale of [false, true]) {
+  for (const isStale of readFrom === 'follower' ? [false, true] : [false, ...longOnly(true)]) {
     t.test(`${isStale ? 'stale' : 'current'} reads from the ${readFrom}`, t =>
       play(t, { members: 1, stores: 3 }, async c => {
         const client = c.client()

@@ -154,7 +154,7 @@ t.test('new leaders of PD with stores slow to report: what is not known moves no
   model.setRules(['voter', 1, 'a'], ['voter', 1, 'b'], ['voter', 1, 'c'])
   model.fill(60, evenly(model.first))
   const rules = model.pd.leadership.placement.describe()
-  for (let count = 0; count < rounds(6, 20); count++) {
+  for (let count = 0; count < rounds(2, 20); count++) {
     const late = model.first[count % 6]!
     model.pd.changeLeader()
     late.isMute = true

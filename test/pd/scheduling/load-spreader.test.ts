@@ -4,7 +4,7 @@ import { ModelLoad } from '../../../src/sim/pd-model/model-load.js'
 import type { ModelClients } from '../../../src/sim/pd-model/model-load.js'
 import { keysEnd } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
-import { isLong, rounds } from '../../long.js'
+import { isLong, longOnly, rounds } from '../../long.js'
 import { mib, minute, Model, rangeOf } from '../model-kit.js'
 
 const uniform =
@@ -169,7 +169,7 @@ function fluctuate({ model, load }: ReturnType<typeof cluster>, swing: number): 
   load.capacityOf = store => 3_000 * speed * (store === slowest ? 0.9 : 1)
 }
 
-for (const swing of [0.4, 0.8]) {
+for (const swing of [...longOnly(0.4), 0.8]) {
   t.test(
     `an even load stays in place while its rate swings by ${swing}, although the stores report at different times`,
     async t => {

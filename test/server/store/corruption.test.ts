@@ -12,6 +12,7 @@ import type { Connection } from '../../../src/client/connect/connection.js'
 import { waitFor } from '../../../src/verify/waiting.js'
 import type { RegionRoute } from '../../../src/wire/messages.js'
 import { useSteadyClock } from '../../steady-clock.js'
+import { rounds } from '../../long.js'
 
 useSteadyClock()
 
@@ -116,7 +117,7 @@ function busy(
       if (found === undefined || fromUtf8(found) !== value(group, i))
         result.wrong.push(`${name(group, i)} is ${found && fromUtf8(found)}`)
       result.count++
-      await new Promise(resolve => setTimeout(resolve, 5))
+      await new Promise(resolve => setTimeout(resolve, rounds(50, 5)))
     }
   }
   const running = groups.map(work)

@@ -16,6 +16,7 @@ import type { OracleFailure } from '../../../src/sim/failure.js'
 import type { Machine } from '../kit.js'
 import { StoreCluster } from '../kit.js'
 import { seededRandom } from '../../raft/random.js'
+import { rounds } from '../../long.js'
 
 // Rows that outlive their time to live go by deletes in the log: from every replica, and never one that lives.
 
@@ -295,7 +296,7 @@ t.test(
   'after any mix of writes, splits, transfers, crashes and sweeps, live rows exist and replicas are equal',
   async t => {
     let swept = 0
-    for (let seed = 1; seed <= 6; seed++) {
+    for (let seed = 1; seed <= rounds(2, 6); seed++) {
       const { below } = seededRandom(seed)
       const cluster = startWith(t, { ...quick, ttlCheckMs: 300, idleFlushMs: 500 }, seed)
       const edges = new Set<string>()
@@ -349,6 +350,6 @@ t.test(
         )
       for (const machine of cluster.machines) t.equal(rowsOf(machine), rowsOf(cluster.machines[0]!), `seed ${seed}`)
     }
-    t.ok(swept > 200, `${swept} rows were swept`)
+    t.ok(swept > rounds(67, 200), `${swept} rows were swept`)
   },
 )

@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Test } from 'tap'
 import { defaultStoreConfig } from '../../../src/store/config.js'
-import { rounds } from '../../long.js'
+import { isLong, longOnly, rounds } from '../../long.js'
 import { engineKey, play, refusalOf } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
 
@@ -62,7 +62,8 @@ const faults: Record<string, { event: string; msMax: number; strike: (c: Cluster
 }
 
 for (const [what, { event, msMax, strike }] of Object.entries(faults)) {
-  for (const hasPd of [true, false]) {
+  // PD sees only that a disk is full or slow, so two faults show its part.
+  for (const hasPd of isLong || /reserve|800 ms/.test(what) ? [true, false] : [false]) {
     t.test(`a store whose disk ${what} gives its leaders away ${hasPd ? 'for good' : 'without PD'}`, t =>
       play(t, shape, async c => {
         await c.split('h', 'p', 't')
@@ -109,7 +110,7 @@ t.test('hibernating leaders move without PD, and without a write to the full dis
   }),
 )
 
-for (const syncDelayMs of [600, 3_600]) {
+for (const syncDelayMs of [...longOnly(600), 3_600]) {
   t.test(`leaders stay if every disk takes ${syncDelayMs} ms for a sync, and when all recover`, t =>
     play(t, shape, async c => {
       const { raw } = c.client()
@@ -199,7 +200,7 @@ t.test('a full store gets no leader by request or by election, and gets them aga
 )
 
 for (const count of [2, 3]) {
-  for (const hasPd of [true, false]) {
+  for (const hasPd of [count === 2, ...longOnly(count !== 2)]) {
     t.test(`with ${count} of 3 disks full, ${hasPd ? 'with' : 'without'} PD: DiskFull, deletes, stable leaders`, t =>
       play(t, shape, async c => {
         const { raw } = c.client()

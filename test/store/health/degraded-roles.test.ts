@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
 import type { RegionRoute } from '../../../src/wire/messages.js'
-import { rounds } from '../../long.js'
+import { isLong, rounds } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster } from '../../pd/cluster-kit.js'
 
@@ -74,8 +74,9 @@ const roles: Record<string, (c: Cluster) => Promise<string>> = {
   "a merge's follower": async c => c.nameOf(followerOf(await freezeForMerge(c)).storeId),
 }
 
-for (const [role, prepare] of Object.entries(roles)) {
-  for (const [fault, strike] of Object.entries(faults)) {
+for (const [at, [role, prepare]] of Object.entries(roles).entries()) {
+  // The roles take the faults in turn, and the long run has every pair.
+  for (const [fault, strike] of Object.entries(faults).filter((_, nth, all) => isLong || nth === at % all.length)) {
     t.test(`the disk of ${role} ${fault}`, t =>
       play(t, { members: 1, stores: 4, hasDiskSpace: true, store: { regionHeartbeatMs: 1_000 } }, async c => {
         const { raw } = c.client()

@@ -7,11 +7,12 @@ import type { Operator } from '../../../src/wire/messages.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import { StoreCluster } from '../kit.js'
 import type { Machine } from '../kit.js'
+import { rounds } from '../../long.js'
 
 const onStore = (region: Region, store: number): PeerRef => region.peers.find(one => one.storeId === store)!
 
 t.test('a removed peer is notified only once the remaining peers have made its removal durable', t => {
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= rounds(2, 5); seed++) {
     const cluster = new StoreCluster(2, seed)
     cluster.bootstrap(2)
     cluster.mustPut('k', 'v')
@@ -37,7 +38,7 @@ t.test('a removed peer is notified only once the remaining peers have made its r
 })
 
 t.test('no voter is removed just after another has died: the remaining voters must respond first', t => {
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= rounds(2, 5); seed++) {
     const cluster = new StoreCluster(3, seed)
     cluster.bootstrap(3)
     cluster.mustPut('k', 'v')
@@ -185,7 +186,7 @@ t.test('a demoted leader first transfers to a remaining voter, or to an incoming
 t.test(
   'a leader that is lost between the two sets is followed by one that leaves them, also after a restart of all',
   t => {
-    for (let seed = 1; seed <= 8; seed++) {
+    for (let seed = 1; seed <= rounds(3, 8); seed++) {
       const cluster = withLearners(5, 3, seed)
       const leader = cluster.elect()
       const others = cluster.machines.filter(one => one !== leader && one.id <= 3).map(one => one.id)

@@ -7,6 +7,7 @@ import type { StoreConfig } from '../../../src/store/api.js'
 import { defaultStoreConfig } from '../../../src/store/config.js'
 import type { RaftEnvelope } from '../../../src/wire/messages.js'
 import { names, Stores } from '../situation-kit.js'
+import { isLong, longOnly, rounds } from '../../long.js'
 
 type Timing = Pick<StoreConfig, 'tickMs' | 'heartbeatTicks' | 'electionTicksMin' | 'leaseTicks' | 'leaseMs'>
 const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = defaultStoreConfig
@@ -209,7 +210,7 @@ t.test('stores of an older release, which report no timing, still grant leases',
 
 for (const [leaderName, leader] of Object.entries(timings)) {
   for (const [followerName, follower] of Object.entries(timings)) {
-    if (leader === follower) continue
+    if (leader === follower || !(isLong || leader === usual || follower === usual)) continue
     t.test(`a leader with ${leaderName} timing keeps followers with ${followerName} timing`, async t => {
       const stores = mixed([leader, follower, follower])
       const term = stores.term(stores.on(1))
@@ -258,7 +259,7 @@ function delayEventLoop(stores: Stores, store: number, nextMs: (dueMs: number) =
   }
 }
 
-for (const iterationMs of [150, 300]) {
+for (const iterationMs of [...longOnly(150), 300]) {
   t.test(`a store whose event-loop iterations take ${iterationMs} ms causes no election`, async t => {
     const stores = new Stores(3)
     for (const key of names('k', 9)) stores.splitOff(key)
@@ -290,7 +291,7 @@ for (const iterationMs of [150, 300]) {
 
 t.test('a paused follower reads its input before its election timer expires', async t => {
   // The follower pauses at every phase of its timer, while the leader's heartbeats are delayed by almost a timeout.
-  for (let silentMs = 0; silentMs <= 900; silentMs += 50) {
+  for (let silentMs = 0; silentMs <= 900; silentMs += rounds(300, 50)) {
     const stores = new Stores(3, {}, 1 + silentMs)
     let campaigns = 0
     stores.onSend = ({ message }) => {

@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Test } from 'tap'
 import { storeId } from '../../../src/common/ids.js'
-import { isLong, rounds } from '../../long.js'
+import { isLong, longOnly, rounds } from '../../long.js'
 import { Pair, append, incompressible } from './kit.js'
 import { Mesh } from './mesh.js'
 import type { Measured } from './mesh.js'
@@ -23,7 +23,7 @@ function isSettled(t: Test, measured: Measured, utilizationMin = 0.85): void {
 
 for (const [name, size, hasLabels, bytes, utilizationMin] of [
   ['8 stores in a zone', 8, true, 100e3, 0.85],
-  ['16 stores in a zone', 16, true, 100e3, 0.6],
+  ...longOnly(['16 stores in a zone', 16, true, 100e3, 0.6]),
   ['stores without labels', 8, false, 100e3, 0.85],
   ['entries that are small enough to be urgent', 8, true, 10e3, 0.85],
 ] as const) {

@@ -1,0 +1,3 @@
+import { testExamplesOf } from './page-program.js'
+
+testExamplesOf('README.md')
