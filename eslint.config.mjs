@@ -17,6 +17,15 @@ const sentenceMatches = [
   `CallExpression[callee.property.name=/^(test|exec)$/]${isSentence('arguments.0')}`,
 ].map(selector => ({ selector, message: 'Decide on a code or a field. Only src/common/old-messages.ts parses the messages of karst.' }))
 
+/** Assertions whose second argument is a pattern. */
+const matchers = 'CallExpression[callee.property.name=/^(match|matchStrict|has|hasStrict|resolveMatch|rejects|throws)$/]'
+const emptyList = 'ArrayExpression[elements.length=0]'
+const pattern = `${matchers} > :matches(ObjectExpression, ArrayExpression):nth-child(2)`
+const emptyListInPattern = {
+  selector: `${pattern}[elements.length=0], ${pattern} > ${emptyList}, ${pattern} :matches(Property, ArrayExpression) > ${emptyList}`,
+  message: 'In tap, [] in a pattern matches any list. Write { length: 0 }, or use t.strictSame.',
+}
+
 export default tseslint.config(
   { ignores: ['dist/**', 'build/**', 'node_modules/**', 'entry/built/**', 'entry/generated/**', ...exempt] },
   {
@@ -64,8 +73,11 @@ export default tseslint.config(
     linterOptions: { reportUnusedDisableDirectives: 'off' },
   },
   {
-    // tap waits for its own subtests; a top-level t.test(...) needs no await.
     files: ['test/**/*.ts'],
-    rules: { '@typescript-eslint/no-floating-promises': 'off' },
+    rules: {
+      // tap waits for its own subtests; a top-level t.test(...) needs no await.
+      '@typescript-eslint/no-floating-promises': 'off',
+      'no-restricted-syntax': ['error', emptyListInPattern],
+    },
   },
 )

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from './untracked-tap.js'
+import './whole-lists.js'
 
 /** Of this process and of the children that it has waited for. */
 function cpuMs(): number {

@@ -489,7 +489,7 @@ await t.test('karst backup', async t => {
   ])
 
   const chain = new DirectoryStorage(join(root, 'chain'))
-  t.has(await create(chain), { rows: 204, warnings: [] })
+  t.has(await create(chain), { rows: 204, warnings: { length: 0 } })
   t.same(
     formatsOf(await newest(chain)),
     ['put sst', 'raw gzip', 'raw sst'],
@@ -502,7 +502,7 @@ await t.test('karst backup', async t => {
     for (const key of ['key3', 'key199', 'brief']) txn.delete(key)
     txn.put('key4', long)
   })
-  t.has(await create(chain, { isIncremental: true }), { rows: 6, warnings: [] })
+  t.has(await create(chain, { isIncremental: true }), { rows: 6, warnings: { length: 0 } })
   t.same(formatsOf(await newest(chain)), ['delete sst', 'put sst', 'raw gzip', 'raw sst'])
   await client.transact(txn => {
     txn.put('key5', 'streamed')

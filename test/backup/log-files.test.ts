@@ -218,7 +218,11 @@ for (const [release, isOld] of Object.entries(releases)) {
       const { toTs, intervals } = await summaryOf(storage)
       t.ok(BigInt(intervals!.at(-1)!.fromTs) <= at(15) && toTs === String(at(40)), String(away))
     }
-    t.match(await pruneTo(whole.without(/none/), 20), { backups: [nameOf(at(5))], files: 2 + 4 * 15, warnings: [] })
+    t.match(await pruneTo(whole.without(/none/), 20), {
+      backups: [nameOf(at(5))],
+      files: 2 + 4 * 15,
+      warnings: { length: 0 },
+    })
   })
 }
 

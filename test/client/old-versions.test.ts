@@ -134,14 +134,14 @@ t.test('GC resolves the locks of a client that crashed during its commit', async
     },
     { timeoutMs: 5_000 },
   )
-  t.match(prewritten, { answered: true, result: { ok: true, value: { errors: [] } } })
+  t.match(prewritten, { answered: true, result: { ok: true, value: { errors: { length: 0 } } } })
   t.ok(await passed(startTs))
   const locks = await channel(store.address).call(
     'KvScanLock',
     { context, start: region.startKey, end: region.endKey, maxTs: startTs, locksMax: 10 },
     { timeoutMs: 5_000 },
   )
-  t.match(locks, { result: { ok: true, value: { locks: [], errors: [] } } })
+  t.match(locks, { result: { ok: true, value: { locks: { length: 0 }, errors: { length: 0 } } } })
 })
 
 t.test('a barrier keeps what can be read at it, for as long as it is renewed', async t => {

@@ -14,6 +14,7 @@ import { fc } from '../fast-check.js'
 import { sum } from '../pd/regions/heat-kit.js'
 import { Model } from '../pd/model-kit.js'
 import { ModelBoard } from '../../bench/dashboard/model-board.js'
+import { rounds } from '../long.js'
 
 async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
   const model = new Model(stores)
@@ -50,7 +51,7 @@ t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both v
       fc.property(heads, fc.oneof(fc.uint8Array(), texts), (head, rest) =>
         [keyLabel(concatBytes(head, rest)), borderLabel(keyText(rest))].every(({ text }) => !/\p{C}/u.test(text)),
       ),
-      { numRuns: 1_000 },
+      { numRuns: rounds(200, 1_000) },
     ),
   )
 })

@@ -292,7 +292,11 @@ t.test('edits that would lose data are refused until ctl has done its part', asy
   model.host(1).joined.clear()
   model.host(1).isReachable = false
   await redeploy(model)
-  t.match(model.warnings, [/systemctl disable --now karst-pd@pd-10\.0\.0\.1/, /karst-node@/])
+  t.match(model.warnings, [
+    /systemctl disable --now karst-pd@pd-10\.0\.0\.1/,
+    /karst-node@/,
+    /keeps the cluster secret/,
+  ])
   t.match(configOf(model, 2, 'pd'), 'initial-cluster = "pd-10.0.0.1=', 'the founders stay')
   model.edit(text => text.replace('tls = false', 'tls = true'))
   await t.rejects(redeploy(model), /tls was false at the first deployment/)
@@ -304,8 +308,8 @@ t.test('a lost host: status names it, --skip adds its replacement, and it never 
   model.host(1).running.clear()
   const { folder: cluster, world } = model.session
   t.match(await status(cluster, world), {
-    hosts: [{ services: { pd: 'unknown' } }, { isPdLeader: true }],
-    problems: [/no route/],
+    hosts: [{ services: { pd: 'unknown' } }, { isPdLeader: true }, { isPdLeader: false }],
+    problems: [/no route/, 'pd of 10.0.0.1 is down', 'node of 10.0.0.1 is down'],
   })
   addHost(model, '"node"')
   await t.rejects(redeploy(model), /nothing was changed:\n {2}10\.0\.0\.1: no route to host/)

@@ -165,7 +165,7 @@ t.test('a wrong setting is taken back from the host that it has harmed first', a
   await t.rejects(redeploy(model), /10\.0\.0\.3 is not safe to stop after 30 s: store-disk-full 20/)
   t.match(
     texts(model),
-    [/10\.0\.0\.2 has storage\.reserve-space = "900GiB"/],
+    [2, 3].map(host => `10.0.0.${host} has storage.reserve-space = "900GiB"`),
     'a halt does not keep it from the history',
   )
   set(model, 'node')
@@ -296,7 +296,10 @@ t.test('reload applies what it can without a restart, and names the rest', async
   ])
   set(model, 'pd', 'gc.life-time = "1h"')
   await reload(model.session, [])
-  t.match(model.warnings, [/10\.0\.0\.1: PD needs a restart for gc\.life-time/])
+  t.match(
+    model.warnings,
+    [1, 2, 3].map(host => `10.0.0.${host}: PD needs a restart for gc.life-time`),
+  )
   await redeploy(model)
   t.same(shortStarts(model), ['pd2', 'pd3', 'pd1'])
 

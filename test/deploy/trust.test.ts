@@ -177,7 +177,7 @@ t.test('each host has its own name, and its removal withdraws it without a resta
   }
   await interrupt(model, 5, one => deploy(one.checked, current, []), isRefused)
   await deploy(model.checked, current, [])
-  t.match(model.plan, ['cluster: withdraw the certificates of node-10.0.0.4'])
+  t.match(model.plan, ['cluster: withdraw the certificates of node-10.0.0.4', 'cluster: keep a copy of the topology'])
   model.hosts.delete('10.0.0.4')
   model.edit(() => topology)
   await deploy(model.checked, current, [])
@@ -243,7 +243,10 @@ t.test('recovery keeps reloaded settings, and names what its topology lacks', as
   // As after a deployment that has halted before it wrote the copy.
   for (const { files } of model.hosts.values()) files.set(copyPaths.content, early)
   model.host(1).files.set('/etc/karst-tidb/tidb.toml', 'store = "tikv"')
-  t.match(await model.recover(1), [/10\.0\.0\.1: the topology lacks or differs in the service tidb, node\.log\.level/])
+  t.match(await model.recover(1), [
+    /10\.0\.0\.1: the topology lacks or differs in the service tidb, node\.log\.level/,
+    ...[2, 3, 4].map(host => `10.0.0.${host}: the topology lacks or differs in node.log.level`),
+  ])
 })
 
 t.test('a tenant that leaves the topology before or after a recovery loses its grant', async t => {

@@ -1,4 +1,7 @@
+import { runInThisContext } from 'node:vm'
 import t from 'tap'
+import { rowOf } from '../../src/wire/requests.js'
+import { small } from '../../src/wire/response-sizes.js'
 import { read } from './markdown.js'
 
 t.test('every line of the examples in CONTRIBUTING.md is in the file that the example names', async t => {
@@ -13,4 +16,10 @@ t.test('every line of the examples in CONTRIBUTING.md is in the file that the ex
       path!,
     )
   }
+})
+
+t.test('the example row compiles to the real row, which the type check covers', async t => {
+  const [, code] = /^\/\/ src\/wire\/requests\.ts\n([^]*?)^```/m.exec(read('CONTRIBUTING.md'))!
+  const rows = runInThisContext(`small => ({ ${code} })`) as (response: typeof small) => { CompactRange: object }
+  t.strictSame({ name: 'CompactRange', ...rows(small).CompactRange }, rowOf('CompactRange'))
 })

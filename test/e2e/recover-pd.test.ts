@@ -87,8 +87,8 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   t.match(JSON.parse(done.out), {
     done: true,
     regions: 2,
-    lost: ['placement rules'],
-    doubts: [],
+    lost: ['placement rules', 'labels', 'schedulers', 'barriers', 'grants'],
+    doubts: { length: 0 },
     clusterId: `${before.clusterId}`,
   })
   const again = await recover(pd.dataDir, '--yes')

@@ -82,7 +82,10 @@ t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in
   writeFileSync(file, JSON.stringify(leadersIn('dc1')))
   t.match(await ctl('placement', 'set', file), { code: 0, json: { ok: true } })
   t.comment(`leaders in dc1 after ${await obeyed()} ms`)
-  t.match(await ctl('placement', 'check'), { code: 0, json: { violationCount: 0, violations: [], holes: 0 } })
+  t.match(await ctl('placement', 'check'), {
+    code: 0,
+    json: { violationCount: 0, violations: { length: 0 }, holes: 0 },
+  })
   t.same(await leadingZones(), ['dc1'])
 
   for (const zone of new Set(zones)) {

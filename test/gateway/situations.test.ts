@@ -115,9 +115,9 @@ t.test(
     const next = await timestamp()
     t.same((await prewrite(next, ['late/z'], 'theirs')).errors, [])
     const again = (): Promise<PrewriteResponse> => prewrite(startVersion, names, 'mine', { useAsyncCommit: true })
-    t.match(await again(), { errors: [], minCommitTs })
+    t.match(await again(), { errors: { length: 0 }, minCommitTs })
     t.equal(await commit(next, ['late/z'], await timestamp()), undefined)
-    t.match(await again(), { errors: [], minCommitTs })
+    t.match(await again(), { errors: { length: 0 }, minCommitTs })
     t.match((await tikv.call('MvccGetByKey', { context, key: key('late/z') })).info?.lock, undefined)
   },
 )

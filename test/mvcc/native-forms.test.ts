@@ -111,7 +111,7 @@ t.test('an uncached read reports a cache miss, and a read thread reads the state
     each(engine, 5_000, (batch, _, engineKey) => {
       batch.del(Cf.Write, versionKey(engineKey, ts(10n)))
     })
-    t.match(await got, { rows: { length: 1 }, keysRead: 2, errors: [] })
+    t.match(await got, { rows: { length: 1 }, keysRead: 2, errors: { length: 0 } })
     t.match(await scanned, { rows: { length: 10 }, resume: Uint8Array })
     t.match(now(engine, get), { rows: { length: 0 } })
   }),
@@ -126,7 +126,7 @@ t.test('a snapshot stays as it was, in all forms', t =>
     })
     const read = 'scan ts=30'
     for (const answer of [now(snapshot, read), hot(snapshot, read), await later(snapshot, read)])
-      t.match(answer, { rows: { length: 3 }, errors: [] })
+      t.match(answer, { rows: { length: 3 }, errors: { length: 0 } })
     t.match(now(engine, read), { rows: { length: 0 }, errors: { length: 3 } })
     snapshot.release()
     t.throws(() => snapshot.records, /released/)

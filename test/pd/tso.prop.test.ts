@@ -70,9 +70,9 @@ t.test('timestamps grow over clock jumps, kills and lost saves, and stay below t
       const found = fallback(seed, 400)
       if (found !== undefined) throw new Error(found)
     }),
-    { numRuns: 400 },
+    { numRuns: rounds(100, 400) },
   )
-  t.pass('400 histories')
+  t.pass('all histories')
 })
 
 class FollowsClockBack extends TsoOracle {

@@ -66,7 +66,7 @@ t.test('three nodes are listed, maintained and removed', async t => {
     t.match(await api('nodes'), {
       count: 3,
       one_voter_per_node: true,
-      nodes: [{ store_ids: [1, 2], capacity_bytes: all[0]!.capacityBytes }],
+      nodes: [{ store_ids: [1, 2], capacity_bytes: all[0]!.capacityBytes }, { store_ids: [3] }, { store_ids: [4] }],
     })
     const metrics = await (await http('metrics')).text()
     for (const line of [

@@ -77,7 +77,7 @@ t.test('what is paused or removed moves nothing, also under another leader of PD
   model.steer('limit', '', { storeId: storeId(4), limit: 2 })
   model.pd.changeLeader()
   t.same(model.movesIn(2 * minute), [])
-  t.match(model.explain('scheduler', 'balance-region').facts, ['it is paused'])
+  t.match(model.explain('scheduler', 'balance-region').facts, ['it is paused', '0 of its operators are under way'])
   model.steer('resume', 'balance-region')
   t.equal(model.movesIn(110_000).filter(move => move.of === 'replica').length, 4)
   const [latest] = model.must('GetOperators', { regionIds: [] }).operators

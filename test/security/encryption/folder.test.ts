@@ -162,7 +162,7 @@ await t.test('a rewrite leaves no spare or recycled segment with records under a
     await durable(raftLog, () => {})
     return (raftLog as NativeRaftLog).bytesByKey().size === 1 || undefined
   })
-  t.match(withOldKey(), [/^spare-/])
+  t.match(withOldKey().join(' '), /^spare-\S+( spare-\S+)*$/)
   t.match(await rewrite(storage), { keys: { length: 1 }, rewrite: { state: 'done' } })
   await storage.close()
   t.same(withOldKey(), [])

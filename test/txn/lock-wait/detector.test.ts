@@ -128,7 +128,7 @@ t.test('a store sends one report at a time, and a full one when a response is lo
   t.match(said[1], { isAll: false, began: [{ txn: 3n }], ended: [{ txn: 1n }] })
   answer(undefined)
   await env.advance(100)
-  t.match(said[2], { isAll: true, ended: [] })
+  t.match(said[2], { isAll: true, ended: { length: 0 } })
   t.same(
     said[2]!.began.map(({ txn }) => txn),
     [2n, 3n],
@@ -137,7 +137,11 @@ t.test('a store sends one report at a time, and a full one when a response is lo
   answer({ ok: true, value: { deadlocks: [{ at: 1, chain: [] }] } })
   t.same(heard, ['3'])
   await env.advance(250)
-  t.match(said[3], { isAll: false, began: [], ended: [] }, 'it says now and then that it is there')
+  t.match(
+    said[3],
+    { isAll: false, began: { length: 0 }, ended: { length: 0 } },
+    'it says now and then that it is there',
+  )
 })
 
 t.test('waits that are over cause no deadlock, even if their ends do not fit in one report', async t => {
