@@ -30,6 +30,7 @@ import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { LogMaker } from './log-kit.js'
 import { bucket, isolateProcess, S3Server } from './s3-server.js'
+import { longOnly } from '../long.js'
 
 useSteadyClock()
 isolateProcess()
@@ -177,10 +178,10 @@ await t.test('the target refuses reads before the point, and its own GC goes on'
 
 await t.test("every point equals the source's snapshot, also below the target's safe point", async t => {
   const cases = [
-    [atBase, firstBase],
     [early, firstBase],
-    [middle, firstBase],
     [late, thirdBase],
+    // The tests below restore these too.
+    ...longOnly([atBase, firstBase], [middle, firstBase]),
   ] as const
   for (const [{ ts, sum }, name] of cases) {
     await to.pd.raiseSafePoint(await to.pd.tso(1))

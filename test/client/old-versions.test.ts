@@ -9,6 +9,7 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
+import { isLong, rounds } from '../long.js'
 
 useSteadyClock()
 
@@ -53,13 +54,13 @@ const write = (prefix: string, rows: number, value: string): Promise<void> =>
   })
 
 t.test('a slow scan whose versions are collected fails, and never returns a short result', async t => {
-  const rows = 9_000
+  const rows = rounds(200, 9_000)
   await write('slow', rows, 'old')
   const from = await client.pd.tso(1)
   await write('slow', rows, 'new')
   let seen = 0
   const scan = async (): Promise<void> => {
-    for await (const { value } of client.snapshot(from).scan({ prefix: 'slow/' })) {
+    for await (const { value } of client.snapshot(from).scan({ prefix: 'slow/' }, isLong ? {} : { pageRows: 20 })) {
       if (Buffer.from(value).toString() !== 'old') throw new Error('another version')
       if (++seen === 10) t.ok(await isEnforced(from + 1n))
     }
