@@ -62,7 +62,7 @@ async function runSeries(result: RowResult, schedule: Schedule): Promise<void> {
     if (capacity.perSecond === 0) throw new BenchError(`the capped stores finish no ${row} in time; raise --store-cpu`)
     return capacity
   }
-  if (result.rounds.length === 0 && (client === 'TypeScript' || schedule.rounds > 1))
+  if (result.rounds.length === 0 && (client !== 'Go' || schedule.rounds > 1))
     await rig.overload(client, (await coldCapacity()).perSecond, rehearsalSeconds)
   for (let before: Capacity | undefined; validRounds(result).length < goal && needsRound(result, schedule); ) {
     if (before === undefined || before.perSecond === 0) before = await coldCapacity()

@@ -28,6 +28,8 @@ type route struct {
 const (
 	// The longest that client-go's standard batch policy waits for more commands.
 	batchWait = 100 * time.Microsecond
+	// client-go takes all pending commands into a message. Calls that are later than the generator's sleep explains would be pending.
+	behind = 2 * time.Millisecond
 	// client-go's back-off after ServerIsBusy doubles between these bounds. It sleeps for at least half of that.
 	busyBackoff, busyBackoffMax = 2 * time.Second, 10 * time.Second
 	// More than flow control and the store's memory limits allow to be unanswered.
@@ -285,7 +287,9 @@ func (l *light) obey(base *run, c command) {
 			for due := c.dueBy(at + batchWait); begun < due; begun++ {
 				calls = append(calls, r.begin(at))
 			}
-			if len(calls) > 0 {
+			if last := len(next.groups) - 1; last >= 0 && now-at > behind {
+				next.groups[last] = append(next.groups[last], calls...)
+			} else if len(calls) > 0 {
 				next.groups = append(next.groups, calls)
 			}
 		}
