@@ -75,6 +75,10 @@ function failuresOf(rounds: readonly Round[]): string {
   return `${[...counts].map(([name, count]) => `${count} ${name}`).join(', ')}; a failure took ${meanMs.toFixed(0)} ms on average`
 }
 
+/** It exceeds the planned multiple if the load programs take CPU time from the leader. */
+const multipleOf = (round: Round): number =>
+  (factors.overload * round.plannedCapacity) / (round.overloadCores ?? 1) / measuresOf(round).capacity
+
 /** What a ratio for each CPU second leaves out. */
 function loadOf(rounds: readonly Round[]): string {
   const of = (figure: (round: Round) => number): number => median(rounds.map(figure))
@@ -82,7 +86,8 @@ function loadOf(rounds: readonly Round[]): string {
     `${of(round => factors.overload * round.plannedCapacity).toFixed(0)} calls a second were due, and ` +
     `${of(round => rateOf(round.flood, 0, round.overloadSeconds)).toFixed(0)} finished in time; ` +
     `a round had ${of(round => round.flood.refusals ?? 0).toFixed(0)} refusals; ` +
-    `the leader used ${of(round => round.overloadCores ?? 0).toFixed(2)} cores`
+    `the leader used ${of(round => round.overloadCores ?? 0).toFixed(2)} cores, and for each CPU second got ` +
+    `${of(multipleOf).toFixed(1)} times its capacity`
   )
 }
 
