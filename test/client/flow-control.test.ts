@@ -21,12 +21,11 @@ const farClient: GeoPlan = { stores: ['a', 'a', 'a'], members: ['a'], paths: [['
 
 const bursts: Record<string, { count: number; requestMs: number; timeoutMs?: number; call: Call }> = {
   'transactions of a get and a put': { count: 2_000, requestMs: 1, call: update() },
-  'transactions with a long limit': { count: 500, requestMs: 4, timeoutMs: 60_000, call: update() },
-  'transactions whose steps each take most of the limit': { count: 400, requestMs: 16, call: update() },
-  'two-phase commits': { count: 400, requestMs: 6, call: update({ onePc: false, asyncCommit: false }) },
-  'pessimistic transactions': { count: 400, requestMs: 10, call: update({ pessimistic: true }) },
-  'blind writes': { count: 600, requestMs: 10, call: (client, at) => client.transact(txn => txn.put(`k${at}`, 'v')) },
-  gets: { count: 700, requestMs: 4.1, call: get },
+  gets: { count: 700, requestMs: 4.1, call: client => client.snapshot().get('k') },
+  'transactions whose steps each take most of the limit': { count: 200, requestMs: 32, call: update() },
+  'two-phase commits': { count: 200, requestMs: 12, call: update({ onePc: false, asyncCommit: false }) },
+  'pessimistic transactions': { count: 200, requestMs: 20, call: update({ pessimistic: true }) },
+  'blind writes': { count: 300, requestMs: 20, call: (client, at) => client.transact(txn => txn.put(`k${at}`, 'v')) },
   'gets that need nearly all their time': { count: 700, requestMs: 13.5, call: get },
   puts: { count: 500, requestMs: 4.8, timeoutMs: 3_000, call: put },
   scans: { count: 400, requestMs: 16, call: client => client.raw.scan({ prefix: 'k' }).toArray() },

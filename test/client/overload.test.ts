@@ -79,6 +79,46 @@ for (const { name, requests, call, reports } of overloads) {
   })
 }
 
+t.test('transactions keep the store useful if only their writes queue', async t => {
+  const cluster = clusterOf(0, 'write')
+  const client = cluster.client()
+  for (const store of cluster.stores) {
+    store.overtakes = name => name === 'KvGet'
+    store.costMs = name => (name === 'KvGet' ? 5 : 10)
+  }
+  const outcomes = cluster.offer(160, 0, 20_000, () => transfer(client))
+  await cluster.advance(20_000)
+  const inTime = outcomes.length - failures(outcomes).length
+  t.ok(inTime >= 0.85 * 800, `${inTime} of 800`)
+  const open = outcomes.filter(({ error }) => error?.isUndetermined === true).length
+  t.ok(open <= 0.01 * outcomes.length, `${open} are undetermined`)
+})
+
+t.test('large writes are limited by their bytes in flight, and small ones pass them', async t => {
+  const cluster = clusterOf(0)
+  const store = cluster.stores[0]
+  const { raw } = cluster.client()
+  await cluster.env.settle(raw.get('k'))
+  store.delayMs = () => 100
+  const value = new Uint8Array(4 << 20)
+  const puts = Promise.all([...Array.from({ length: 8 }, () => raw.put('k', value)), raw.delete('k')])
+  await cluster.advance(50)
+  t.strictSame([store.countOf('RawPut'), store.countOf('RawDelete')], [5, 1])
+  await t.resolves(cluster.env.settle(puts))
+})
+
+t.test('a commit sends heartbeats only once its primary key is locked', async t => {
+  const cluster = clusterOf(0)
+  const { stores } = cluster
+  stores[0].delayMs = name => (name === 'KvPrewrite' ? 2_000 : 1)
+  stores[1].delayMs = name => (name === 'KvPrewrite' ? 2_800 : 1)
+  const done = transfer(cluster.client())
+  await cluster.advance(1_900)
+  t.equal(stores[0].countOf('KvTxnHeartBeat'), 0)
+  await cluster.env.settle(done)
+  t.equal(stores[0].countOf('KvTxnHeartBeat'), 1)
+})
+
 t.test('a client that needs little is not squeezed by one that floods the store', async t => {
   const cluster = clusterOf(5)
   const [flood, modest] = [cluster.client(), cluster.client()]

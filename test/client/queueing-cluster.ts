@@ -35,6 +35,8 @@ export class QueueingServer {
   refuses: (name: RpcName) => boolean = () => false
   /** What its responses report that they have waited for. Default: nothing, like a server before 0.7.0. */
   reports: WaitCause | undefined
+  /** Such a request costs its time too, but responds without waiting for the others. */
+  overtakes: (name: RpcName) => boolean = () => false
   freeAtMs = 0
   readonly received: { readonly name: RpcName; readonly request: Requests[RpcName] }[] = []
 
@@ -70,7 +72,7 @@ export class QueueingCluster {
       server.received.push({ name, request })
       const isRefused = server.refuses(name)
       if (!isRefused) server.freeAtMs = Math.max(server.freeAtMs, env.nowMs) + server.costMs(name)
-      const tookMs = isRefused ? 1 : server.freeAtMs - env.nowMs + server.delayMs(name)
+      const tookMs = isRefused || server.overtakes(name) ? 1 : server.freeAtMs - env.nowMs + server.delayMs(name)
       const cause = server.reports
       const queued = cause && { cause, ms: cause === 'admission' ? server.freeAtMs - env.nowMs : tookMs }
       const result =

@@ -79,6 +79,7 @@ export class Flight {
     const serverMs = report?.ms ?? Math.max(0, tookMs - (channel.rttMs ?? 0))
     const hasBase = cause !== 'admission' && result.answered && error === undefined
     if (serverMs > this.#targetMs / 2) window.onSlow(lane, cause, nowMs)
+    if (!writes && window.ignoresReads(lane)) return
     lane.size.observe(nowMs, { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs })
   }
 

@@ -3,8 +3,8 @@
  * excess of an overload has to stay in the client.
  *
  * A queued call waits as long as it can still finish in time. No forecast refuses it, because a burst, a cold start and a pause look
- * like an overload at first. Only a call that was too late proves one. Until the window is mostly unused, the lane then *sheds* load: it
- * refuses a new call at once if the queue would leave it too little time.
+ * like an overload at first. Only a call that was too late proves one. Until the window is mostly unused, the lane then *sheds* load:
+ * it refuses a new call at once if the queue would leave it too little time.
  */
 import type { Env } from '../../common/env.js'
 import { CallQueue } from './call-queue.js'
@@ -22,10 +22,15 @@ const queuedRanks = [Rank.continuing, Rank.high, Rank.normal, Rank.low] as const
 const bytesMax = 20 << 20
 /** The estimates of the time that a call needs are at most these shares of its limit, so that a pause of the store fails no call. */
 const neededSharesMax = { response: 1 / 6, laterSteps: 0.6 }
-/** A store's speed varies. Calls that a forecast admits with less of their limit to spare often time out after they were sent. */
-const forecastErrorShare = 0.3
+/**
+ * A store's speed varies, so a call that is sent at the last moment often times out, and takes the place of one that would not. While
+ * new calls are being refused, a call must have these shares of its limit to spare: by the forecast, and when it is sent.
+ */
+const spareShares = { forecast: 1 / 3, sending: 0.25 }
 /** Shedding also ends when no call has failed for this long. */
 const sheddingMs = 3_000
+/** A call that follows such a gap begins a new burst, of which the failures of the last one say nothing. */
+const arrivalGapMs = 1_000
 /** How often a lane that sheds measures its window's base again. A false base would keep a long queue at the store. */
 const baseKeptMs = 10_000
 /** The time over which the rates of the queue and the duration of later steps are remembered. */
@@ -35,6 +40,8 @@ interface Shedding {
   /** The time limit of the calls that were too late. Calls with a much longer one are not shed. */
   limitMs: number
   failedAtMs: number
+  /** Whether a call has been refused on arrival. A single burst causes no such refusal. */
+  isLasting: boolean
   baseDroppedAtMs: number
 }
 
@@ -45,12 +52,16 @@ export class Lane {
   readonly #targetMsMax: number
   readonly #queue = new CallQueue()
   readonly #inFlightOf = reservedShares.map(() => 0)
+  /** Counts the requests that were sent. */
+  #turn = 0
+  readonly #lastTurnOf = reservedShares.map(() => 0)
   #bytes = 0
   /** When the store last responded, or had too few requests for its silence to matter. */
   #movedAtMs = 0
   /** Set while the store is silent: the requests that were in flight when that was noticed. */
   #stalledAt: number | undefined
   #shedding: Shedding | undefined
+  #arrivedAtMs = 0
   /** For each rank, the calls that have left the queue for the store in `#sentSpanMs`. Both decay. */
   readonly #sent = reservedShares.map(() => 0)
   #sentSpanMs = 0
@@ -91,7 +102,15 @@ export class Lane {
     const limit = Math.min(this.size.limit, this.#stalledAt ?? Infinity)
     const own = this.#inFlightOf[rank]!
     if (this.#bytes >= bytesMax) return own === 0
-    return this.inFlight < limit || own < reservedShares[rank] * limit
+    if (this.inFlight < limit) return true
+    const share = reservedShares[rank]
+    if (own >= share * limit) return false
+    // Quick requests would pass through a single place without limit, so the share also bounds their turns.
+    return (this.#turn - this.#lastTurnOf[rank]! + 1) * share >= 1 || !this.hasQueuedAbove(rank)
+  }
+
+  hasQueuedAbove(rank: Rank): boolean {
+    return queuedRanks.some(other => other > rank && this.#queue.lengthOf(other) > 0)
   }
 
   // ---- requests in flight
@@ -99,6 +118,7 @@ export class Lane {
   enter(rank: Rank, bytes: number, nowMs: number): void {
     this.inFlight++
     this.#inFlightOf[rank] = this.#inFlightOf[rank]! + 1
+    this.#lastTurnOf[rank] = ++this.#turn
     this.#bytes += bytes
     if (this.inFlight <= this.size.least) this.#movedAtMs = nowMs
     this.size.onSend(nowMs, this.inFlight >= this.size.limit || this.#queue.size > 0)
@@ -139,6 +159,10 @@ export class Lane {
   enqueue(call: QueuedCall): QueueEntry | undefined {
     const nowMs = this.#env.clock.monotonicMs()
     this.#decay(nowMs)
+    if (call.stage !== 'later') {
+      if (nowMs - this.#arrivedAtMs > arrivalGapMs) this.#shedding = undefined
+      this.#arrivedAtMs = nowMs
+    }
     if (this.#queue.size === 0 && !this.sheds(0, nowMs)) {
       this.#sent.fill(0)
       this.#sentSpanMs = 0
@@ -146,9 +170,11 @@ export class Lane {
     const length = this.#queue.lengthOf(call.rank)
     if (call.stage !== 'later' && length >= this.size.least && this.sheds(call.limitMs, nowMs)) {
       const waitMs = (length * this.#sentSpanMs) / Math.max(1, this.#sent[call.rank]!)
-      const neededMs = this.#responseMs(call) + Math.max(this.#neededMs(call, nowMs), forecastErrorShare * call.limitMs)
+      const neededMs =
+        this.#responseMs(call) + Math.max(this.#neededMs(call, nowMs), spareShares.forecast * call.limitMs)
       if (nowMs + waitMs + neededMs > call.deadlineMs) {
         this.#shedding!.failedAtMs = nowMs
+        this.#shedding!.isLasting = true
         return undefined
       }
     }
@@ -170,7 +196,7 @@ export class Lane {
     try {
       for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
         const { call } = entry
-        const isInTime = nowMs + this.#neededMs(call, nowMs) <= call.deadlineMs
+        const isInTime = this.#isInTime(call, nowMs)
         this.#queue.remove(entry)
         if (isInTime) this.#sent[call.rank] = this.#sent[call.rank]! + 1
         else this.#onTooLate(call, nowMs)
@@ -189,6 +215,13 @@ export class Lane {
     return undefined
   }
 
+  #isInTime(call: QueuedCall, nowMs: number): boolean {
+    const leftMs = call.deadlineMs - nowMs
+    if (leftMs < this.#neededMs(call, nowMs)) return false
+    if (call.stage === 'later' || !this.sheds(call.limitMs, nowMs) || !this.#shedding!.isLasting) return true
+    return leftMs >= (call.stage === 'first' ? 2 : 1) * this.#responseMs(call) + spareShares.sending * call.limitMs
+  }
+
   #responseMs({ limitMs }: QueuedCall): number {
     return Math.min(this.size.responseMs, neededSharesMax.response * limitMs)
   }
@@ -201,7 +234,8 @@ export class Lane {
   }
 
   #onTooLate({ limitMs }: QueuedCall, nowMs: number): void {
-    if (!this.sheds(0, nowMs)) this.#shedding = { limitMs, failedAtMs: nowMs, baseDroppedAtMs: nowMs - baseKeptMs }
+    if (!this.sheds(0, nowMs))
+      this.#shedding = { limitMs, failedAtMs: nowMs, isLasting: false, baseDroppedAtMs: nowMs - baseKeptMs }
     const shedding = this.#shedding!
     shedding.limitMs = Math.max(shedding.limitMs, limitMs)
     shedding.failedAtMs = nowMs

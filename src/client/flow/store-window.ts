@@ -8,6 +8,7 @@ import { givenMsOf, OverloadedError } from '../errors.js'
 import type { TimeLimit } from '../errors.js'
 import { Fifo } from './fifo.js'
 import { Lane } from './lane.js'
+import { Rank } from '../progress.js'
 import type { Progress } from '../progress.js'
 
 /** The settings of a call that choose its lane. */
@@ -73,7 +74,13 @@ export class StoreWindow {
     if (row.writes) return call.bytes === undefined ? this.#requests : this.#largeWrites
     if (!this.#areOnlyWritesSlow) return this.#requests
     // A transaction's reads are wasted if its writes then fail.
-    return call.progress !== undefined && this.#requests.sheds(givenMsOf(call), nowMs) ? this.#requests : this.#reads
+    const mayFail = this.#requests.hasQueuedAbove(Rank.high) || this.#requests.sheds(givenMsOf(call), nowMs)
+    return call.progress !== undefined && mayFail ? this.#requests : this.#reads
+  }
+
+  /** Whether the lane's window follows only its writes. Quick reads between them would hide their wait. */
+  ignoresReads(lane: Lane): boolean {
+    return this.#areOnlyWritesSlow && lane === this.#requests
   }
 
   /** Records what a slow request has waited for. */

@@ -133,6 +133,7 @@ export class RequestAdmission implements EarlyAdmission {
       const ticket = this.#ticket(
         waitingOf(row, admitted, keyOf(request), rpc, ends),
         limits.reserveMsOf(admitted.context),
+        isTransactional,
       )
       loop.add(isKeepAlive ? { ...ticket, ...heartbeats } : ticket)
     }
@@ -239,7 +240,7 @@ export class RequestAdmission implements EarlyAdmission {
   }
 
   // Hot path: measure changes with bench overload --open-loop --client go.
-  #ticket(request: WaitingRequest, reserveMs?: number): Ticket {
+  #ticket(request: WaitingRequest, reserveMs?: number, isTransactional = false): Ticket {
     const control = this.#ports.control?.() ?? noResourceControl
     const hints = trustedHints(control, request)
     const { priority, keyspace, regionId, timeoutMs } = request
@@ -252,6 +253,9 @@ export class RequestAdmission implements EarlyAdmission {
     const isFirst = priority === 'new' && !isStarted
     // Only requests of TiKV's clients have a `startMs`. karst's client limits its transactions itself.
     const beginsTransaction = isFirst && request.startMs !== 0
+    // A client that sends its call's limit narrows its window itself. Earlier ones send only an attempt's limit for a transaction's
+    // requests, and retry each refusal. For both, the store steps in only when requests are about to fail.
+    const isPatient = reserveMs !== undefined || isTransactional
     const thresholdMs = request.writes ? 0 : (hints?.busyThresholdMs ?? 0)
     return {
       priority: isLow || claim === backgroundClaim ? 'background' : isStarted ? 'continuing' : priority,
@@ -262,11 +266,9 @@ export class RequestAdmission implements EarlyAdmission {
       arrivedAtMs: request.arrivedAtMs,
       timeoutMs,
       reserveMs,
-      // A client that sends its call's limit also narrows its window, so the store steps in only when calls are about to fail.
-      patienceMs: Math.min(
-        timeoutMs * (reserveMs === undefined ? 0.25 : 0.75),
-        request.isKvproto ? kvprotoPatienceMs : Infinity,
-      ),
+      patienceMs: request.isKvproto
+        ? Math.min(timeoutMs / 4, kvprotoPatienceMs)
+        : timeoutMs * (isPatient ? 0.75 : 0.25),
       waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,
       isBehind:
         isFirst && request.writes && !isFromLane && regionId !== undefined

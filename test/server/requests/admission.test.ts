@@ -182,6 +182,13 @@ t.test("a request waits until its call's limit, and reports the wait", async t =
   t.equal(Math.round(Math.max(...waits) / 100), 30)
 })
 
+t.test("a burst of transactions from a client that sends only its attempts' limits is not refused", async t => {
+  const server = new Server()
+  const calls = server.offer(300, 4_000, { name: 'KvGet' })
+  server.run()
+  t.equal(failed(calls).length, 0)
+})
+
 t.test('heartbeats and other requests leave each other a share', async t => {
   const server = new Server()
   const heartbeats = server.offer(400, 8_000, { name: 'KvTxnHeartBeat' })
