@@ -36,6 +36,9 @@ const baseKeptMs = 10_000
 /** The time over which the rates of the queue and the duration of later steps are remembered. */
 const memoryMs = { rates: 2_000, laterSteps: 8_000 }
 
+/** A first request is followed by at least one more. */
+const responsesOf = ({ stage }: QueuedCall): number => (stage === 'first' ? 2 : 1)
+
 interface Shedding {
   /** The time limit of the calls that were too late. Calls with a much longer one are not shed. */
   limitMs: number
@@ -171,7 +174,8 @@ export class Lane {
     if (call.stage !== 'later' && length >= this.size.least && this.sheds(call.limitMs, nowMs)) {
       const waitMs = (length * this.#sentSpanMs) / Math.max(1, this.#sent[call.rank]!)
       const neededMs =
-        this.#responseMs(call) + Math.max(this.#neededMs(call, nowMs), spareShares.forecast * call.limitMs)
+        responsesOf(call) * this.#responseMs(call) +
+        Math.max(this.#neededMs(call, nowMs), spareShares.forecast * call.limitMs)
       if (nowMs + waitMs + neededMs > call.deadlineMs) {
         this.#shedding!.failedAtMs = nowMs
         this.#shedding!.isLasting = true
@@ -182,9 +186,13 @@ export class Lane {
   }
 
   /** Removes a call that has ended while it was queued. */
-  withdraw(entry: QueueEntry, hasExpired: boolean): void {
+  withdraw(entry: QueueEntry): void {
     this.#queue.remove(entry)
-    if (hasExpired && this.isLimited) this.#onTooLate(entry.call, this.#env.clock.monotonicMs())
+  }
+
+  /** Records that a call has run out of time, in the queue or after it was sent. */
+  onExpired(limitMs: number): void {
+    if (this.isLimited && this.#queue.size > 0) this.#onTooLate(limitMs, this.#env.clock.monotonicMs())
   }
 
   /** Gives the free places to queued calls. */
@@ -199,7 +207,7 @@ export class Lane {
         const isInTime = this.#isInTime(call, nowMs)
         this.#queue.remove(entry)
         if (isInTime) this.#sent[call.rank] = this.#sent[call.rank]! + 1
-        else this.#onTooLate(call, nowMs)
+        else this.#onTooLate(call.limitMs, nowMs)
         call.resume(isInTime)
       }
     } finally {
@@ -219,7 +227,7 @@ export class Lane {
     const leftMs = call.deadlineMs - nowMs
     if (leftMs < this.#neededMs(call, nowMs)) return false
     if (call.stage === 'later' || !this.sheds(call.limitMs, nowMs) || !this.#shedding!.isLasting) return true
-    return leftMs >= (call.stage === 'first' ? 2 : 1) * this.#responseMs(call) + spareShares.sending * call.limitMs
+    return leftMs >= responsesOf(call) * this.#responseMs(call) + spareShares.sending * call.limitMs
   }
 
   #responseMs({ limitMs }: QueuedCall): number {
@@ -229,11 +237,15 @@ export class Lane {
   /** The time that a call must have left when it is sent. A write has a margin, because a late response leaves its outcome unknown. */
   #neededMs(call: QueuedCall, nowMs: number): number {
     const responseMs = this.#responseMs(call)
-    if (call.stage !== 'first' || !this.sheds(call.limitMs, nowMs)) return call.writes ? 1.5 * responseMs : responseMs
+    const ownMs = call.writes ? 1.5 * responseMs : responseMs
+    if (call.stage !== 'first') return ownMs
+    // Until a call has failed, this one is given the benefit of the doubt: it may have fewer steps than the others.
+    if (!this.sheds(call.limitMs, nowMs))
+      return Math.min(ownMs + this.#laterStepsMs, spareShares.forecast * call.limitMs)
     return 1.5 * responseMs + Math.min(this.#laterStepsMs, neededSharesMax.laterSteps * call.limitMs)
   }
 
-  #onTooLate({ limitMs }: QueuedCall, nowMs: number): void {
+  #onTooLate(limitMs: number, nowMs: number): void {
     if (!this.sheds(0, nowMs))
       this.#shedding = { limitMs, failedAtMs: nowMs, isLasting: false, baseDroppedAtMs: nowMs - baseKeptMs }
     const shedding = this.#shedding!

@@ -171,6 +171,8 @@ export class RegionCall<N extends RpcName> {
   #mayHaveHappened = false
   #obstacle = noResponse
   #pdError: unknown
+  /** The lane of the last attempt. */
+  #lane: Lane | undefined
   /** Set while the call is queued in a lane. */
   #queued: { readonly lane: Lane; readonly entry: QueueEntry; readonly storeId: StoreId } | undefined
   /** Set while other requests of the same transaction or batch wait for this one. */
@@ -288,7 +290,7 @@ export class RegionCall<N extends RpcName> {
       return this.#follow(progress.first, route, peer)
     const window = this.#parts.pool.window(peer.storeId)
     const nowMs = this.#nowMs
-    const lane = window.laneOf(rowOf(this.#name), this.#settings, nowMs)
+    const lane = (this.#lane = window.laneOf(rowOf(this.#name), this.#settings, nowMs))
     const rank = this.#rankIn(lane, nowMs)
     if (lane?.admits(rank) === false) return this.#enqueue(lane, rank, route, peer)
     if (window.isFull) {
@@ -607,12 +609,11 @@ export class RegionCall<N extends RpcName> {
   }
 
   #expire(): void {
-    const queued = this.#queued
-    if (queued !== undefined) {
-      this.#queued = undefined
-      queued.lane.withdraw(queued.entry, true)
-      if (queued.lane.isLimited) return this.#overloaded(queued.storeId, queueIsLong)
+    if (this.#queued?.lane.isLimited === true) {
+      this.#refusedBy = this.#queued.storeId
+      this.#obstacle = queueIsLong
     }
+    if (this.#refusedBy !== undefined) this.#lane?.onExpired(givenMsOf(this.#settings))
     if (this.#refusedBy !== undefined) return this.#overloaded(this.#refusedBy, this.#obstacle)
     if (this.#pdError !== undefined) {
       return this.#fail(new PdUnreachableError(this.#obstacle, { cause: this.#pdError }))
@@ -627,7 +628,7 @@ export class RegionCall<N extends RpcName> {
 
   #finish(outcome: Outcome<N>): void {
     this.#isFinished = true
-    this.#queued?.lane.withdraw(this.#queued.entry, false)
+    this.#queued?.lane.withdraw(this.#queued.entry)
     this.#queued = undefined
     this.#timer?.cancel()
     this.#pause?.cancel()
