@@ -4,7 +4,7 @@ import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'
 import { LeaseOverlapWatch } from '../../src/sim/oracles/lease-overlap.js'
 
-const overlap = { rule: 'no two replicas hold a lease for the same key' }
+const overlap = { message: /./, rule: 'no two replicas hold a lease for the same key' }
 
 const region = (id: number, start: string, end: string): Region => ({
   regionId: regionId(id),

@@ -648,9 +648,7 @@ export class Transaction {
       asyncCommit,
       onePc,
       minCommitTs,
-      onPrimaryLocked: atMs => {
-        if (this.#kept === undefined) this.#keep(startTs, primary, ttlMs, committing, atMs)
-      },
+      onPrimaryLocked: atMs => this.#kept ?? this.#keep(startTs, primary, ttlMs, committing, atMs),
       checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#timestamps.readsAt(ts), deadline)))),
       forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
     }).run(deadline)
