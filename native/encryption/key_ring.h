@@ -70,7 +70,7 @@ class KeyRing {
   std::atomic<uint64_t> currentId_{kPlaintextKey};
 };
 
-/** The error text for a key that the ring lacks. src/server/data/folder-errors.ts recognises it. */
+/** The error text for a key that the ring lacks. src/runtime/files/folder-errors.ts recognises it. */
 std::string MissingKeyText(uint64_t id, const std::string& path);
 
 }  // namespace karst

@@ -71,7 +71,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
   }
 
  private:
-  /** Table files hold at most a quarter of the open-file limit. src/server/open-files.ts keeps connections out of that share. */
+  /** Table files hold at most a quarter of the open-file limit. runtime/process/open-files.ts keeps connections out of that share. */
   static constexpr uint64_t kLimitShare = 4;
 
   class HeldFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {

@@ -9,7 +9,7 @@
 
 namespace karst::ingest {
 
-/** BackupFile in src/common/files/staged-rows.ts describes the fields. */
+/** BackupFile in src/meta/files/staged-rows.ts describes the fields. */
 struct BackupFile {
   std::string keysPath;
   /** Empty if the backup has no file of long values. */

@@ -9,7 +9,7 @@
 
 namespace karst::ingest {
 
-/** TikvFile in src/common/files/tikv-file.ts describes the fields. */
+/** TikvFile in src/meta/files/tikv-file.ts describes the fields. */
 struct TikvFile {
   enum Format : uint8_t { kWrite = 0, kLongValues = 1, kRawV1 = 2, kRawV1Ttl = 3, kRawV2 = 4 };
   std::string path;

@@ -46,7 +46,7 @@ rocksdb::Status BadRow(const std::string& problem, const Slice& key) {
 
 rocksdb::Status ValueTooLarge(const Slice& key, uint64_t bytes, uint64_t bytesMax) {
   return BadRow("has a value that is too large: a value has " + std::to_string(bytes) + " bytes, at most " + std::to_string(bytesMax) +
-                    "; shorten or delete the row at the source (docs/migration.md has a query that finds such rows)",
+                    "; shorten or delete the row at the source (docs/tidb/migration.md has a query that finds such rows)",
                 key);
 }
 

@@ -8,7 +8,7 @@
 
 namespace karst::ingest {
 
-/** StagedRowRules in src/common/files/staged-rows.ts describes the fields. */
+/** StagedRowRules in src/meta/files/staged-rows.ts describes the fields. */
 struct RowRules {
   uint64_t keyBytesMax = 0;
   uint64_t valueBytesMax = 0;

@@ -142,6 +142,6 @@ await t.test('a value of up to 8 MiB is restored, and the refusal of a larger on
   t.equal((await get('f1000')).length, 8 * mib)
   t.match(
     await download('g', await writeSst('g', [Buffer.alloc(9e6)])),
-    /g\.sst: .*key 6731303030 .*9000000 bytes, at most 8388608.*docs\/migration\.md/,
+    /g\.sst: .*key 6731303030 .*9000000 bytes, at most 8388608.*docs\/tidb\/migration\.md/,
   )
 })
