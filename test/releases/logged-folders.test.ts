@@ -16,9 +16,10 @@ import type { LoggedKind, Point, RecordedLog } from './data-logged.js'
 import { ingestStagedFile, readStagedRows, stagedRows } from './data-staged.js'
 import { encryptionSettings, masterKeyPath, writeMasterKey } from './nodes.js'
 import { setClock } from './recorded-time.js'
-import { currentRoot, isSince, releasesSince } from './releases.js'
+import { currentRoot, isSince, releases, releasesSince } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { asBackedUp, contentsOf } from './stored-contents.js'
+import { isLong } from '../long.js'
 
 /** Unpacks a recording, and moves this process into its folder and its time, when the log still held GC. */
 function entered(t: Test, release: ReleaseName, kind: LoggedKind) {
@@ -107,7 +108,7 @@ for (const release of releasesSince('30611a33')) {
 
   for (const kind of loggedKinds) {
     const title = `the ${kind === 'encrypted' ? 'encrypted ' : ''}continuous backup of ${release}`
-    t.test(`${title} restores to each point, and this tree continues it`, async t => {
+    t.test(`${title} restores, and this tree continues it`, async t => {
       const { recorded, karst, open } = entered(t, release, kind)
       const { log, base, points, last } = recorded
       const backup = (command: string, ...args: string[]): Promise<Record<string, unknown>> =>
@@ -133,7 +134,9 @@ for (const release of releasesSince('30611a33')) {
         .map(path => path.split('/').length)
       t.strictSame([...new Set(depths)], [isSince(release, '41f8f037') ? 3 : 2], 'group folders, from 0.6.0 on')
       t.match(await backup('verify'), { name: base, logs: [{ name: log }] })
-      for (const point of points) await restores(point)
+      // The last restore reads the whole log too.
+      const triesEachPoint = isLong || (release === releases.at(-1) && kind !== 'encrypted')
+      for (const point of triesEachPoint ? points : []) await restores(point)
 
       const source = await open()
       const pd = ['--pd', source.pdAddresses.join()]
@@ -155,7 +158,7 @@ for (const release of releasesSince('30611a33')) {
       t.has(await karst('backup', 'stop', ...pd), { isComplete: true })
       await source.close()
       t.match(await backup('verify'), { logs: { length: 1, 0: { name: log } } })
-      await restores(last)
+      if (triesEachPoint) await restores(last)
       await restores(continued)
     })
   }
