@@ -196,7 +196,6 @@ function checkReadmes() {
   for (const room of readdirSync(join(root, 'src'), { withFileTypes: true })) {
     if (!room.isDirectory()) continue
     const readme = join(root, 'src', room.name, 'README.md')
-    if (room.name === 'common') continue
     const files = tsFiles(join(root, 'src', room.name)).map(path => relative(join(root, 'src', room.name), path))
     if (files.every(path => path === 'api.ts')) continue // a room of which only the door stands
     if (!existsSync(readme)) find(join(root, 'src', room.name), 0, 'the room has no README.md')
