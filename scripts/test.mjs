@@ -18,6 +18,7 @@ import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
 import { SetupError } from './install/setup-error.mjs'
 import { findRuntime } from './package/node-runtime.mjs'
+import { endOf } from './testing/child-end.mjs'
 import { expectedMs, failedLastTime, recordFailure, recordPass, recordTime } from './testing/earlier-runs.mjs'
 import { groupTests } from './testing/groups.mjs'
 import { machineQueue, remoteQueue } from './testing/job-queue.mjs'
@@ -110,7 +111,7 @@ function runGroup(group, report) {
     const take = line => { if (totals.output.length < 4e6) totals.output += `${line}\n` }
     createInterface(child.stdout).on('line', line => { take(line); parser.write(`${line}\n`) })
     createInterface(child.stderr).on('line', take)
-    child.on('close', (code, signal) => {
+    void endOf(child).then(({ code, signal }) => {
       clearTimeout(timer)
       parser.end()
       rmSync(temporary, { recursive: true, force: true })

@@ -2,10 +2,10 @@
 // Usage: ci.mjs [--failed] <STEPS
 // Runs the steps that .ci/run lists, and prints their times and the sum of their counts. That file explains the kinds of step.
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { endOf } from './child-end.mjs'
 import { idleMeter, machineQueue, serveQueue } from './job-queue.mjs'
 
 /**
@@ -20,6 +20,11 @@ if (process.argv.length > (isRerun ? 3 : 2)) {
   console.error('usage: .ci/run [--failed]')
   process.exit(2)
 }
+const stepSecondsMax = Number(process.env.KARST_CI_STEP_SECONDS ?? 5_400)
+if (!Number.isSafeInteger(stepSecondsMax) || stepSecondsMax <= 0) {
+  console.error(`KARST_CI_STEP_SECONDS must be a positive integer, but is "${process.env.KARST_CI_STEP_SECONDS}"`)
+  process.exit(2)
+}
 
 /** @type {Step[]} */
 const steps = readFileSync(0, 'utf8').trim().split('\n').map(line => {
@@ -28,14 +33,30 @@ const steps = readFileSync(0, 'utf8').trim().split('\n').map(line => {
   return { name, kind, command }
 })
 
-/** A rerun repeats the whole of a step that has no outcome here. @type {Record<string, 'passed' | 'filesFailed'>} */
+/** A rerun repeats the whole of a step that has no outcome here. @type {Record<string, 'passed' | 'filesFailed' | undefined>} */
 const outcomes = isRerun && existsSync(outcomesPath) ? JSON.parse(readFileSync(outcomesPath, 'utf8')) : {}
 /** @type {Result[]} */
 const results = []
 // Not os.tmpdir(), which may be too long for a socket's path.
 const folder = mkdtempSync('/tmp/karst-ci-')
 const queuePath = join(folder, 'queue')
-process.on('exit', () => { rmSync(folder, { recursive: true, force: true }) })
+/** @type {Set<import('node:child_process').ChildProcess>} */
+const running = new Set()
+process.on('exit', () => {
+  // Ctrl-C does not reach the steps' process groups. `timeout` passes this signal on to its group.
+  for (const child of running) child.kill()
+  rmSync(folder, { recursive: true, force: true })
+})
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1))
+
+/** @param {number} leaderPid */
+function killGroup(leaderPid) {
+  try {
+    process.kill(-leaderPid, 'SIGKILL')
+  } catch {
+    // The step left no process behind.
+  }
+}
 
 function saveOutcomes() {
   mkdirSync('dist', { recursive: true })
@@ -47,7 +68,13 @@ async function runStep({ name, kind, command }) {
   const startMs = performance.now()
   const words = outcomes[name] === 'filesFailed' ? `${command.includes(' -- ') ? '' : ' -- --quick'} --failed` : ''
   const env = { ...process.env, KARST_JOB_QUEUE: kind === 'tests' ? queuePath : undefined }
-  const child = spawn(command + words, { shell: true, env, stdio: ['ignore', 'pipe', 'pipe'] })
+  // `timeout` starts a process group, and kills the whole of it at the limit, even if this process has been killed.
+  const child = spawn('timeout', ['--signal=KILL', String(stepSecondsMax), 'sh', '-c', command + words], { env, stdio: ['ignore', 'pipe', 'pipe'] })
+  running.add(child)
+  child.on('exit', () => {
+    running.delete(child)
+    if (child.pid !== undefined) killGroup(child.pid)
+  })
   /** @type {number[]} */
   let counts = []
   for (const stream of [child.stdout, child.stderr]) {
@@ -56,13 +83,17 @@ async function runStep({ name, kind, command }) {
       console.log(`[${name}] ${line}`)
     })
   }
-  const [status] = await once(child, 'close')
+  const { code } = await endOf(child)
+  const ms = performance.now() - startMs
+  if (code !== 0 && ms >= 1_000 * stepSecondsMax) console.log(`[${name}] killed at the limit of ${stepSecondsMax} s, which KARST_CI_STEP_SECONDS sets`)
   const [passed = 0, failed = 0] = counts
-  const hasPassed = status === 0 && failed === 0 && (kind !== 'tests' || counts.length > 0)
+  const hasPassed = code === 0 && failed === 0 && (kind !== 'tests' || passed > 0)
   if (hasPassed) outcomes[name] = 'passed'
   else if (failed > 0) outcomes[name] = 'filesFailed'
+  else outcomes[name] = undefined
+  if (kind === 'tests' && passed + failed === 0) console.log(`[${name}] reported no assertion, so the next run repeats the whole step`)
   saveOutcomes()
-  results.push({ name, passed, failed: hasPassed ? 0 : Math.max(failed, 1), ms: performance.now() - startMs })
+  results.push({ name, passed, failed: hasPassed ? 0 : Math.max(failed, 1), ms })
 }
 
 /** @param {'passed' | 'failed'} count */

@@ -10,21 +10,24 @@ import { SharedCache } from './shared-cache.mjs'
 const failedFolder = join(packageRoot, 'dist/failed-tests')
 const times = new SharedCache('test-times')
 
-/** @param {string} name */
-const markerOf = name => join(failedFolder, encodeURIComponent(name))
+/** CI has a second marker, which only CI clears: a pass outside it may have been on another Node, or without the file's neighbours. */
+const suffixes = process.env.KARST_JOB_QUEUE ? ['', '.ci'] : ['']
 
 /** @param {string} name */
-export const failedLastTime = name => existsSync(markerOf(name))
+const markersOf = name => suffixes.map(suffix => join(failedFolder, encodeURIComponent(name) + suffix))
+
+/** @param {string} name */
+export const failedLastTime = name => markersOf(name).some(existsSync)
 
 /** @param {string} name */
 export function recordFailure(name) {
   mkdirSync(failedFolder, { recursive: true })
-  writeFileSync(markerOf(name), '')
+  for (const marker of markersOf(name)) writeFileSync(marker, '')
 }
 
 /** @param {string} name */
 export function recordPass(name) {
-  rmSync(markerOf(name), { force: true })
+  for (const marker of markersOf(name)) rmSync(marker, { force: true })
 }
 
 /** @param {string} name @param {number} ms */

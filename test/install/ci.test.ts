@@ -1,9 +1,10 @@
 /** .ci/run with a stand-in for npm, and the test runner on a checkout with stand-ins for test files. */
 import { spawnSync } from 'node:child_process'
-import { cpSync, readFileSync, symlinkSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { packageRoot } from '#package'
+import { waitFor } from '../../src/verify/waiting.js'
 import { temporaryFolder, writeFiles } from './kit.js'
 
 function checkout(t: Test) {
@@ -73,10 +74,33 @@ t.test('.ci/run --failed runs what has not passed', async t => {
   t.strictSame(ci({}, '--failed'), [0, '15 passed, 0 failed', all], 'the steps that the last run did not reach')
 })
 
-t.test("the runner takes slots of CI's queue, and --failed runs a file until the whole of it passes", async t => {
+function hasExited(pid: unknown): boolean {
+  try {
+    return readFileSync(`/proc/${Number(pid)}/stat`, 'utf8').includes(') Z ')
+  } catch {
+    return true
+  }
+}
+
+t.test('neither a stuck step nor a process that a step leaves behind holds up CI', async t => {
+  const { folder, run } = checkout(t)
+  const step = (command: string, seconds = '600') => {
+    writeFiles(folder, { steps: `one queued ${command}` })
+    return run('sh', '-c', `KARST_CI_STEP_SECONDS=${seconds} CI_PID=$$ exec node scripts/testing/ci.mjs <steps`)
+  }
+  t.strictSame(step("trap '' TERM; sleep 60; echo finished >ran", '1'), [1, '0 passed, 1 failed', ''])
+  t.strictSame(step(':', 'soon'), [2, '', ''])
+  for (const [ending, code] of Object.entries({ exit: 0, 'kill -INT $CI_PID; wait': 1 })) {
+    const [status, , pid] = step(`sleep 300 & echo $! >ran; ${ending}`)
+    t.match([status, pid], [code, /^\d+$/])
+    await waitFor('the end of the process that was left behind', 60_000, () => hasExited(pid) || undefined)
+  }
+})
+
+function runnerCheckout(t: Test) {
   const { folder, run } = checkout(t)
   writeFiles(folder, {
-    steps: 'quick tests node scripts/test.mjs\nrest tests node scripts/test.mjs --rest\n',
+    steps: 'quick tests node scripts/test.mjs\nrest tests node scripts/test.mjs -- --rest\n',
     'test/tiers.txt': 'slow\n',
     'dist/test/bad.test.js': 'not ok',
     'dist/test/good.test.js': 'ok',
@@ -86,6 +110,36 @@ t.test("the runner takes slots of CI's queue, and --failed runs a file until the
       appendFileSync('ran', basename(process.argv[2], '.test.js') + '\\n')
       console.log(readFileSync(process.argv[2]) + ' 1\\n1..1\\n# file done: 1 ms')`,
   })
+  return { folder, run }
+}
+
+t.test('the runner does not wait for a process that holds the output of a finished test', async t => {
+  const { folder, run } = runnerCheckout(t)
+  writeFiles(folder, {
+    'dist/test/run-together.js': `import { execSync } from 'node:child_process'
+      execSync('sleep 60 & echo $! >ran', { stdio: 'inherit' })
+      console.log('ok 1\\n1..1\\n# file done: 1 ms')`,
+  })
+  const [status, counts, pid] = run('node', 'scripts/test.mjs', 'good')
+  t.strictSame([status, counts], [0, '1 passed, 0 failed'])
+  if (t.notOk(hasExited(pid))) process.kill(Number(pid))
+})
+
+t.test('only a pass in CI clears a failure in CI', async t => {
+  const { folder, run } = runnerCheckout(t)
+  const ci = () => run('sh', '-c', 'grep ^rest steps | node scripts/testing/ci.mjs --failed')
+  t.strictSame(ci(), [1, '0 passed, 1 failed', 'slow'])
+  writeFiles(folder, { 'dist/test/slow.test.js': 'ok' })
+  t.strictSame(run('node', 'scripts/test.mjs', 'slow'), [0, '1 passed, 0 failed', 'slow'])
+  writeFiles(folder, { 'dist/test/slow.test.js': 'not ok' })
+  t.strictSame(ci(), [1, '0 passed, 1 failed', 'slow'])
+  rmSync(join(folder, 'dist/failed-tests'), { recursive: true })
+  t.strictSame(ci(), [1, '0 passed, 1 failed', ''], 'a rerun without a test fails')
+  t.strictSame(ci(), [1, '0 passed, 1 failed', 'slow'], 'and the next one runs the whole tier')
+})
+
+t.test("the runner takes slots of CI's queue, and --failed runs a file until the whole of it passes", async t => {
+  const { folder, run } = runnerCheckout(t)
   const rerun = (...flags: string[]) => run('node', 'scripts/test.mjs', '--failed', ...flags)
   t.strictSame(run('sh', '-c', 'node scripts/testing/ci.mjs <steps'), [1, '1 passed, 2 failed', 'bad good slow'])
   writeFiles(folder, { 'dist/test/bad.test.js': 'ok' })
