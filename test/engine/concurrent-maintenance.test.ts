@@ -11,7 +11,7 @@ const silenceMaxMs = 60_000
 for (const scenario of ['manual', 'automatic', 'mixed']) {
   t.test(`${scenario} maintenance finishes`, { timeout: 900_000 }, async t => {
     const folder = temporaryFolder()
-    const count = rounds(4, 1_000)
+    const count = rounds(scenario === 'automatic' ? 8 : 4, 1_000)
     const child = fork(
       new URL('./concurrent-maintenance-child.js', import.meta.url),
       [folder.path, scenario, String(count)],

@@ -143,9 +143,9 @@ async function checkBackups(t: Test, home: string, source: Cluster, { first, sec
       await target.close()
     }
   }
-  // The last restore reads the files of both too.
+  // The next restore reads the files of the full backup too.
   if (isLong) await restores('its full backup', first.backup, first.contents)
-  if (isLong) await restores('its incremental backup', second.backup, second.contents)
+  await restores('its incremental backup', second.backup, second.contents)
   const third = await backup('create', 'backups', '--incremental', '--pd', source.pdAddresses.join())
   t.equal(third.base, second.backup)
   await restores(

@@ -136,7 +136,8 @@ for (const release of releasesSince('30611a33')) {
       t.match(await backup('verify'), { name: base, logs: [{ name: log }] })
       // The last restore reads the whole log too.
       const triesEachPoint = isLong || (release === releases.at(-1) && kind !== 'encrypted')
-      for (const point of triesEachPoint ? points : []) await restores(point)
+      const onePoint = kind === 'encrypted' ? [] : points.slice(1, 2)
+      for (const point of triesEachPoint ? points : onePoint) await restores(point)
 
       const source = await open()
       const pd = ['--pd', source.pdAddresses.join()]

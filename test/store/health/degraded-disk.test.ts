@@ -110,7 +110,7 @@ t.test('hibernating leaders move without PD, and without a write to the full dis
   }),
 )
 
-for (const syncDelayMs of [...longOnly(600), 3_600]) {
+for (const syncDelayMs of [600, 3_600]) {
   t.test(`leaders stay if every disk takes ${syncDelayMs} ms for a sync, and when all recover`, t =>
     play(t, shape, async c => {
       const { raw } = c.client()
