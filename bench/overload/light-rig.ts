@@ -12,6 +12,8 @@ import type { OverloadRow } from './rows.js'
 /** Two full messages on each connection. With fewer, smaller batches would understate the capacity. */
 const inFlight = 1_024
 const capacitySeconds = { leadIn: 0.5, measured: 2 }
+/** At four times the capacity and a limit of 3 s, even a store without admission finishes calls in time for the first 4 s. */
+const leadInSeconds = 5
 
 export class LightRig {
   readonly #row: OverloadRow
@@ -78,10 +80,10 @@ export class LightRig {
   async overload(_client: ClientName, capacity: number, seconds: number): Promise<Omit<Round, 'capacities'>> {
     const before = await electionsOf(this.#cluster)
     const [offered, overloadCores] = await Promise.all([
-      offer(this.#loaders[0]!, this.#loaders[1]!, capacity, seconds),
-      this.#cores(0, seconds),
+      offer(this.#loaders[0]!, this.#loaders[1]!, capacity, leadInSeconds + seconds),
+      this.#cores(leadInSeconds, leadInSeconds + seconds),
     ])
-    return { ...offered, overloadCores, elections: (await electionsOf(this.#cluster)) - before }
+    return { ...offered, leadInSeconds, overloadCores, elections: (await electionsOf(this.#cluster)) - before }
   }
 
   /** Makes the step that is running reject. */

@@ -37,7 +37,9 @@ export interface Round {
   /** The capacity that the rates were multiples of. */
   readonly plannedCapacity: number
   readonly overloadSeconds: number
-  /** Of an uncapped leader: its CPU seconds a second in the two closed loops, and during the overload. */
+  /** The first part of the overload, which does not count for the rate of calls in time. */
+  readonly leadInSeconds?: number
+  /** Of an uncapped leader: its CPU seconds a second in the two closed loops, and in the overload after its lead-in. */
   readonly capacityCores?: readonly [number, number] | undefined
   readonly overloadCores?: number
   readonly flood: Account
@@ -74,6 +76,9 @@ export const sum = (slots: readonly number[], fromSlot = 0, toSlot = slots.lengt
 export const rateOf = ({ ended }: Account, from: number, to: number): number =>
   sum(ended, Math.round(from * slotsPerSecond), Math.round(to * slotsPerSecond)) / (to - from)
 
+export const inTimeRateOf = ({ flood, leadInSeconds = 0, overloadSeconds }: Round): number =>
+  rateOf(flood, leadInSeconds, overloadSeconds)
+
 /** The time after `from` from which on 99 % of the operations that were due in any one second succeeded. */
 function recoveryOf({ due, succeeded }: Account, from: number): number {
   const [first, last] = [Math.round(from * slotsPerSecond), due.length - slotsPerSecond]
@@ -90,7 +95,7 @@ export function measuresOf(round: Round): Measures {
   const capacity = Math.max(capacities[0] / capacityCores[0], capacities[1] / capacityCores[1])
   return {
     capacity,
-    goodput: rateOf(flood, 0, overloadSeconds) / overloadCores / capacity,
+    goodput: inTimeRateOf(round) / overloadCores / capacity,
     recoverySeconds: recoveryOf(flood, overloadSeconds),
     undetermined: (flood.failures['undetermined'] ?? 0) / sum(flood.due, 0, overloadSeconds * slotsPerSecond),
     neighbour: sum(neighbour.succeeded) / sum(neighbour.due),

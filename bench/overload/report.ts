@@ -5,11 +5,11 @@ import type { Section } from '../harness/section.js'
 import {
   factors,
   flawOf,
+  inTimeRateOf,
   lagMsMax,
   lagOf,
   measuresOf,
   missesOf,
-  rateOf,
   required,
   requiredOfLight,
   sum,
@@ -84,7 +84,7 @@ function loadOf(rounds: readonly Round[]): string {
   const of = (figure: (round: Round) => number): number => median(rounds.map(figure))
   return (
     `${of(round => factors.overload * round.plannedCapacity).toFixed(0)} calls a second were due, and ` +
-    `${of(round => rateOf(round.flood, 0, round.overloadSeconds)).toFixed(0)} finished in time; ` +
+    `${of(inTimeRateOf).toFixed(0)} finished in time; ` +
     `a round had ${of(round => round.flood.refusals ?? 0).toFixed(0)} refusals; ` +
     `the leader used ${of(round => round.overloadCores ?? 0).toFixed(2)} cores, and for each CPU second got ` +
     `${of(multipleOf).toFixed(1)} times its capacity`

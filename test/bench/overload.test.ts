@@ -59,6 +59,11 @@ t.test("the light load's rates are for each CPU second of the leader", async t =
   t.strictSame(missesOf({ row: 'get', client: 'light', rounds: [round] }), ['in time'])
 })
 
+t.test('calls that finish during the lead-in of an overload do not count', async t => {
+  const flood = account(slots([100, 40]), slots([40, 10], [60, 1]))
+  t.equal(measuresOf({ ...roundOf(0), flood, overloadSeconds: 10, leadInSeconds: 5 }).goodput, 0.1)
+})
+
 const lagging = (round: Round): Round => ({ ...round, flood: { ...round.flood, lagMs: 1_001 } })
 
 t.test('a round that did not offer its load is named, and is not counted', async t => {
