@@ -174,6 +174,14 @@ t.test(
   },
 )
 
+t.test('a misrouted command reaches the store, also directly after refused ones of its kind', async t => {
+  const misrouted = [9n, 7n + (1n << 7n), 7n + (1n << 32n)].map(regionId => ({
+    RawPut: { ...put.RawPut, context: { ...context, regionId } },
+  }))
+  const { puts } = await send(t, [...Array<object>(20).fill(put), ...misrouted], refuse, { overloadedKeyspace: 0 })
+  t.strictSame(puts, [false, false, false])
+})
+
 t.test('a command that a later field replaces is neither refused nor queued as what it seems to be', async t => {
   const commit = encoded({ Commit: { context, keys: [key], startVersion: 5n, commitVersion: 6n } })
   // If the unknown fixed32 were skipped as a varint, its other bytes would begin a field that covers the second context.

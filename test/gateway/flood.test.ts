@@ -18,12 +18,23 @@ import type { RpcHandler } from '../../src/transport/api.js'
 import type { RpcName } from '../../src/wire/messages.js'
 
 const requests = codecOf<object>('tikvpb.BatchCommandsRequest')
-const encoded = (command: object): Buffer => requests.encode({ requests: [command] })
+/** Each command as client-go repeats it. */
+const retries = new Map<Buffer, Buffer>()
+
+function encoded(command: Record<string, { context: object; [field: string]: unknown }>): Buffer {
+  const [name, fields] = Object.entries(command)[0]!
+  const first = requests.encode({ requests: [command] })
+  const retry = { [name]: { ...fields, context: { ...fields.context, isRetryRequest: true } } }
+  retries.set(first, requests.encode({ requests: [retry] }))
+  return first
+}
+
 const context = { regionId: 7n, regionEpoch: { version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2 }
 const rawKey = Buffer.from('r\0\0\0k')
 const key = Buffer.from('x\0\0\0k')
 const get = encoded({ RawGet: { context, key: rawKey } })
 const put = encoded({ RawPut: { context, key: rawKey, value: key } })
+const putOf = (bytes: number): Buffer => encoded({ RawPut: { context, key: rawKey, value: Buffer.alloc(bytes) } })
 const commit = encoded({ Commit: { context, keys: [key], startVersion: 5n, commitVersion: 6n } })
 const prewrite = (fields: object): Buffer =>
   encoded({ Prewrite: { context, mutations: [{ key }], primaryLock: key, startVersion: 9_000n << 18n, ...fields } })
@@ -54,16 +65,22 @@ class Store {
     'store',
   )
   readonly env = this.#node.boot()
-  readonly admission = new RequestAdmission(this.env, { control: () => ({ isEnforced: true, background: [] }) })
+  readonly admission: RequestAdmission
   service!: EncodedHandler
+  cpuMs: number
 
-  constructor({ cpuMs = 0.2, pipelineMs = 0, replicationMs = 0, memory = 256 << 20 } = {}) {
+  constructor({ cpuMs = 0.2, pipelineMs = 0, replicationMs = 0, memory = 256 << 20, startsCold = false } = {}) {
+    this.admission = new RequestAdmission(this.env, {
+      control: () => ({ isEnforced: true, background: [] }),
+      startsCold,
+    })
     const { env, admission, scheduler } = this
+    this.cpuMs = cpuMs
     const result = ok({ errors: [], minCommitTs: 0n, onePcCommitTs: 0n }) as never
     let freeAtMs = 0
     const handlerOf = (name: RpcName): RpcHandler<RpcName> =>
       admission.admitted(name, (_request, respond) => {
-        this.#node.charge(cpuMs)
+        this.#node.charge(this.cpuMs)
         if (name !== 'RawPut') return respond(result)
         freeAtMs = Math.max(freeAtMs, scheduler.now) + pipelineMs
         env.setTimer(freeAtMs - scheduler.now + replicationMs, () => respond(result))
@@ -148,9 +165,9 @@ class Client {
     const commands: Buffer[] = []
     const requestIds: bigint[] = []
     for (; commands.length < 128 && this.#sent < this.#calls.length; this.#sent++) {
-      const { command, startMs, limitMs } = this.#calls[this.#sent]!
+      const { command, startMs, limitMs, refusals } = this.#calls[this.#sent]!
       if (this.#store.scheduler.now >= startMs + limitMs) continue
-      commands.push(command)
+      commands.push(refusals === 0 ? command : retries.get(command)!)
       requestIds.push(BigInt(this.#sent))
     }
     this.#receiver.onMessage(Buffer.concat([...commands, requests.encode({ requestIds })]))
@@ -191,6 +208,16 @@ class Client {
     return this.#queue({ command, startMs: this.#store.scheduler.now, limitMs, done, endMs: Infinity, refusals: 0 })
   }
 
+  /** A closed loop of 6 s. @returns its calls, once it has run */
+  loop(command: Buffer, workers: number): Call[] {
+    const calls: Call[] = []
+    const next = (): void => {
+      if (this.#store.scheduler.now < 6_000) calls.push(this.call(command, Infinity, next))
+    }
+    for (let worker = 0; worker < workers; worker++) next()
+    return calls
+  }
+
   /** An open loop. @returns its calls, once it has run */
   offer(command: Buffer, perSecond: number, [fromMs, toMs]: [number, number], limitMs = 3_000): Call[] {
     const calls: Call[] = []
@@ -212,13 +239,14 @@ const longestMs = (calls: readonly Call[]): number =>
 
 t.test('under four times its capacity a store keeps its rate, and refuses in bulk', async t => {
   const cases = {
-    gets: { command: get, capacity: 5_000, store: {} },
+    gets: { command: get, capacity: 5_000, store: { startsCold: true } },
     'gets on a slow store': { command: get, capacity: 500, store: { cpuMs: 2 } },
+    'gets on a store that stays cold': { command: get, capacity: 500, store: { cpuMs: 2, startsCold: true } },
     prewrites: { command: prewrite({}), capacity: 1_000, store: { cpuMs: 1 } },
     'puts that the disk limits': { command: put, capacity: 4_000, store: { cpuMs: 0.01, pipelineMs: 0.25 } },
     'puts with distant replicas': { command: put, capacity: 1_000, store: { cpuMs: 1, replicationMs: 300 } },
     'puts that fill the memory': {
-      command: encoded({ RawPut: { context, key: rawKey, value: Buffer.alloc(8_000) } }),
+      command: putOf(8_000),
       capacity: 1_000,
       store: { cpuMs: 1, memory: 32 << 20 },
     },
@@ -305,16 +333,59 @@ t.test('a burst and a closed loop get no refusal, however long they wait', async
   }
   for (const connections of [1, 4, 32]) {
     const store = new Store({ cpuMs: 0.5 })
-    const calls: Call[] = []
-    for (let at = 0; at < connections; at++) {
-      const client = new Client(store, String(at))
-      const loop = (): void => {
-        if (store.scheduler.now < 6_000) calls.push(client.call(get, Infinity, loop))
-      }
-      for (let worker = 0; worker < 6_400 / connections; worker++) loop()
-    }
+    const loops = Array.from({ length: connections }, (_, at) =>
+      new Client(store, String(at)).loop(get, 6_400 / connections),
+    )
     store.run()
+    const calls = loops.flat()
     t.strictSame([refusalsOf(calls), longestMs(calls) < 4_000], [0, true], `${connections} connections`)
+  }
+})
+
+t.test('a closed loop of large writes gets no refusal', async t => {
+  const store = new Store({ cpuMs: 40 })
+  const calls = new Client(store).loop(putOf(500_000), 140)
+  store.run()
+  t.equal(refusalsOf(calls), 0)
+})
+
+t.test('a closed loop that exceeds the memory is no overload', async t => {
+  const store = new Store({ cpuMs: 10, memory: 4 << 20 })
+  const calls = new Client(store).loop(putOf(8_000), 450)
+  const beside = new Client(store, 'b').offer(get, 10_000, [5_000, 5_005], Infinity)
+  store.run()
+  t.ok(refusalsOf(calls) > 0, 'what does not fit is refused')
+  t.equal(refusalsOf(beside), 0)
+})
+
+t.test('a burst that exceeds the memory of a fast store is paused, and gets no refusal', async t => {
+  const store = new Store({ cpuMs: 2, memory: 4 << 20 })
+  const calls = new Client(store).offer(putOf(8_000), 100_000, [0, 15], Infinity)
+  store.run()
+  t.strictSame([refusalsOf(calls), longestMs(calls) < 3_100], [0, true])
+})
+
+t.test('a store that is slow while it compiles its code does not refuse a burst', async t => {
+  for (const command of [get, put]) {
+    const store = new Store({ cpuMs: 10, startsCold: true })
+    store.scheduler.at(2_500, () => (store.cpuMs = 0.3))
+    const burst = new Client(store).offer(command, 1_200, [0, 2_500], Infinity)
+    store.run()
+    t.equal(refusalsOf(burst), 0)
+  }
+})
+
+t.test('commits and another keyspace pass a flood that fills the memory', async t => {
+  const floods = { puts: putOf(8_000), prewrites: prewrite({ mutations: [{ key, value: Buffer.alloc(8_000) }] }) }
+  for (const [name, command] of Object.entries(floods)) {
+    const store = new Store({ cpuMs: 2, memory: 8 << 20 })
+    const client = new Client(store)
+    client.offer(command, 2_000, [0, 1_500], 1_000)
+    const passing = [commit, encoded({ RawGet: { context, key: Buffer.from('r\0\0\x01k') } })].map(other =>
+      client.offer(other, 20, [0, 1_500], Infinity),
+    )
+    store.run()
+    for (const calls of passing) t.ok(longestMs(calls) < 50, `${name}: ${longestMs(calls)} ms`)
   }
 })
 

@@ -65,6 +65,8 @@ export interface BacklogCounts {
   /** The change of the number that their protocol holds. */
   readonly heldChange: number
   readonly refused: number
+  /** Retries after a lack of memory. They are no new demand: a closed loop that exceeds the memory sends them too. */
+  readonly repeated: number
 }
 
 /** Admission for a protocol that queues requests before it has parsed them, and itself holds those behind the first few. */

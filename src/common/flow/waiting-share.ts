@@ -149,6 +149,7 @@ export class WaitingShare {
   #turnsInRow = 0
   /** What has happened in the current period. */
   #arrived = 0
+  #repeated = 0
   #ran = 0
   #refused = 0
   #refusedEarly = 0
@@ -166,10 +167,11 @@ export class WaitingShare {
     return this.#linesOf(ticket).firstOf(ticket.client)
   }
 
-  report({ heldChange, refused }: BacklogCounts): void {
+  report({ heldChange, refused, repeated }: BacklogCounts): void {
     this.#heldChange += heldChange
     this.#hasHeld ||= heldChange !== 0
     this.#arrived += refused
+    this.#repeated += repeated
     this.#refusedEarly += refused
   }
 
@@ -233,7 +235,7 @@ export class WaitingShare {
 
   /** @returns false if the share is idle, and can be forgotten */
   endPeriod(): boolean {
-    const arrived = this.#arrived + this.#heldChange
+    const arrived = this.#arrived + this.#heldChange - this.#repeated
     const isGrowing = arrived > growthFactor[this.#queueKind] * this.#ran
     const isBad = this.#wasImpatient && (isGrowing || (this.#refused > 0 && arrived > this.#ran))
     this.#badPeriods = isBad ? this.#badPeriods + 1 : 0
@@ -244,7 +246,8 @@ export class WaitingShare {
     if (this.#calmPeriods >= calmPeriodsMin) this.isOverloaded = false
     this.#relapsePeriodsLeft = this.isOverloaded ? relapse.periods : Math.max(0, this.#relapsePeriodsLeft - 1)
     const isActive = this.#relapsePeriodsLeft + this.length + this.#arrived > 0
-    this.#arrived = this.#ran = this.#refused = this.#refusedEarly = this.#heldChange = this.#reporting = 0
+    this.#arrived = this.#ran = this.#refused = this.#refusedEarly = 0
+    this.#heldChange = this.#repeated = this.#reporting = 0
     this.#wasImpatient = this.#hasHeld = false
     return isActive
   }

@@ -85,7 +85,7 @@ const noClaim: Completed['claim'] = { bytes: 0, end: () => {} }
  * One BatchCommands stream. Responses that become ready during a write share the next message. The store stops reading from a client
  * that is not consuming its responses.
  *
- * Commands that come through the queue (command-queue.ts) have their own window. Commits never do, so a flood cannot keep them out.
+ * Commands that come through the queue (command-queue.ts) have their own window. Commits never do, so they pass a flood of those.
  */
 class BatchStream implements MessageReceiver, CommandVisitor, CommandOwner {
   readonly #env: Env

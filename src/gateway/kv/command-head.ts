@@ -124,6 +124,32 @@ export class CommandHead {
     }
   }
 
+  /**
+   * Reads only `regionId` and `keyspace`, of a raw command.
+   * @returns false unless it is one command of less than 16 KiB, with a short context that begins with the region, and then a short key
+   */
+  readRoute(bytes: Uint8Array, start: number, end: number): boolean {
+    if (end - start < 8) return false
+    let at = start
+    // A tag below 256 equals its first byte. From 128 on, a byte of 1 follows.
+    if (bytes[at++]! >= 0x80 && bytes[at++] !== 1) return false
+    let length = bytes[at++]!
+    if (length >= 0x80) length += (bytes[at++]! - 1) << 7
+    if (at + length !== end || length >= 0x4000 || bytes[at++] !== contextTag || bytes[at]! >= 0x80) return false
+    const keyAt = at + 1 + bytes[at++]!
+    if (keyAt + 2 > end || bytes[keyAt] !== rawKeyTag || bytes[keyAt + 1]! >= 0x80 || bytes[at++] !== regionIdTag)
+      return false
+    let regionId = 0
+    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
+      if (at >= keyAt || shift > 21) return false
+      byte = bytes[at++]!
+      regionId |= (byte & 0x7f) << shift
+    }
+    this.regionId = regionId
+    this.keyspace = keyspaceShareOf(bytes, keyAt + 2, Math.min(end, keyAt + 2 + bytes[keyAt + 1]!))
+    return true
+  }
+
   #readContext(bytes: Uint8Array, start: number, end: number): boolean {
     this.regionId = this.keyspace = this.requestedMs = this.shareHash = 0
     this.isRetry = this.hasHints = false
@@ -210,23 +236,6 @@ export class CommandHead {
     }
     return giveUp()
   }
-}
-
-/**
- * The keyspace of a raw command, without reading its context.
- * @returns -1 unless it is one command of less than 16 KiB, with a short context and then a short key
- */
-export function rawKeyspaceAt(bytes: Uint8Array, start: number, end: number): number {
-  if (end - start < 8) return -1
-  let at = start
-  // A tag below 256 equals its first byte. From 128 on, a byte of 1 follows.
-  if (bytes[at++]! >= 0x80 && bytes[at++] !== 1) return -1
-  let length = bytes[at++]!
-  if (length >= 0x80) length += (bytes[at++]! - 1) << 7
-  if (at + length !== end || length >= 0x4000 || bytes[at] !== contextTag || bytes[at + 1]! >= 0x80) return -1
-  at += 2 + bytes[at + 1]!
-  if (at + 2 > end || bytes[at] !== rawKeyTag || bytes[at + 1]! >= 0x80) return -1
-  return keyspaceShareOf(bytes, at + 2, Math.min(end, at + 2 + bytes[at + 1]!))
 }
 
 /** A tag or a length of up to three bytes, in its shortest encoding. @throws `unusual` */

@@ -37,9 +37,10 @@ export class CommandLane {
   placement: Placement | undefined
   /** Whether that share was overloaded at the last check. */
   isOverloaded = false
-  /** What admission has not been told yet: the change of `held.length`, and early refusals. */
+  /** What admission has not been told yet. See `BacklogCounts`. */
   heldChange = 0
   refused = 0
+  repeated = 0
   readonly #isRawWrite: boolean
   readonly #clock: Clock
   /** A raw write is timed if no other of the lane is in progress. */

@@ -12,10 +12,12 @@
 import type { Clock } from '../../common/env.js'
 import type { EarlyAdmission, Refusal } from '../../common/flow/waiting-request.js'
 import type { RegionId } from '../../common/ids.js'
+import { BatchedRequest } from '../../kvproto/generated/field-numbers.js'
 import type { CallContext } from '../grpc/call.js'
 import type { UnparsedCommand } from './batch-message.js'
-import { CommandHead, rawKeyspaceAt } from './command-head.js'
+import { CommandHead } from './command-head.js'
 import { CommandLane, queuedMax } from './command-lane.js'
+import { delimited } from './fast-reader.js'
 import type { BlockMemory } from './held-commands.js'
 import { CommandHints, plainHints } from './load-hints.js'
 import { RefusalResponses } from './refusal-responses.js'
@@ -46,10 +48,9 @@ export interface CommandOwner {
 
 /** The commands that a lane moves into the admission queue in one turn. */
 const turnCommands = 16
-/** The memory of one stream's held commands. */
-const heldBytesMax = 32 << 20
-/** From this part of a memory limit on, the stream is paused most of the time. */
-const nearlyFull = 7 / 8
+/** While a full lane's commands wait less than this, a pause delays them less than client-go's shortest back-off would. */
+const pausedWaitMsMax = 1_000
+const commitTag = delimited(BatchedRequest.Commit)
 /** A command that would need a further lane, or is larger than this, is parsed before it waits. */
 const lanesMax = 256
 const commandBytesMax = 1 << 20
@@ -78,6 +79,7 @@ export class CommandQueue implements BlockMemory {
   readonly #fullLanes: { readonly tag: number; readonly keyspace: number; readonly lane: CommandLane }[] = []
   /** Some raw command has had hints, so its keyspace does not tell its lane. client-go's never do. */
   #hasRawHints = false
+  #hasTransactions = false
 
   constructor(clock: Clock, ports: QueuePorts, call: CallContext, owner: CommandOwner) {
     this.#clock = clock
@@ -95,21 +97,22 @@ export class CommandQueue implements BlockMemory {
     return this.#isFull
   }
 
-  #heldFraction(): number {
-    return Math.max(this.#heldBytes / heldBytesMax, this.#ports.running.heldFraction)
+  /** Lanes may soon overflow, or have just done so. */
+  get #isMemoryLow(): boolean {
+    return this.#ports.running.heldFraction > 1 / 2
   }
 
   takeMemory(bytes: number): boolean {
     if (!this.#ports.running.hold(this.#call, bytes)) return false
     this.#heldBytes += bytes
-    this.#isFull = this.#heldFraction() >= 1
+    this.#isFull = this.#ports.running.heldFraction >= 1
     return true
   }
 
   releaseMemory(bytes: number): void {
     this.#ports.running.releaseHeld(this.#call, bytes)
     this.#heldBytes -= bytes
-    this.#isFull = this.isHolding && this.#heldFraction() >= 1
+    this.#isFull = this.isHolding && this.#ports.running.heldFraction >= 1
   }
 
   /**
@@ -118,9 +121,11 @@ export class CommandQueue implements BlockMemory {
    */
   refusesAgain(bytes: Uint8Array, start: number, end: number, id: number): boolean {
     const lanes = this.#fullLanes
+    const head = this.#head
+    if (lanes.length === 0 || !head.readRoute(bytes, start, end) || !this.#leads(head.regionId)) return false
     for (let at = 0; at < lanes.length; at++) {
       const { tag, keyspace, lane } = lanes[at]!
-      if (tag !== bytes[start] || keyspace !== rawKeyspaceAt(bytes, start, end)) continue
+      if (tag !== bytes[start] || keyspace !== head.keyspace) continue
       this.#refuseEarly(lane, id)
       return true
     }
@@ -134,6 +139,7 @@ export class CommandQueue implements BlockMemory {
    */
   add(bytes: Uint8Array, start: number, end: number, id: number, arrivedAtMs: number, isBusy: boolean): boolean {
     const { admission } = this.#ports
+    if (bytes[start] === commitTag) this.#hasTransactions = true
     const mustWait = isBusy || this.isHolding || admission.isBacklogged(false)
     if (!(mustWait || admission.isBacklogged(true)) || end - start > commandBytesMax) return false
     const head = this.#head
@@ -142,14 +148,27 @@ export class CommandQueue implements BlockMemory {
     const lane = (key === this.#lastKey ? this.#lastLane : undefined) ?? this.#openLane(key, head, arrivedAtMs)
     if (lane === undefined) return false
     const isRaw = head.row.api === 'raw'
-    if (isRaw && head.hasHints) this.#hasRawHints = true
-    if (!lane.isOverloaded || lane.space > 0) this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
+    if (!isRaw) this.#hasTransactions = true
+    else if (head.hasHints) this.#hasRawHints = true
+    if (head.isRetry && !lane.isOverloaded && this.#isMemoryLow) lane.repeated++
+    if (this.#overflows(lane, arrivedAtMs)) this.#refuseEarly(lane, id)
+    else if (!lane.isOverloaded || lane.space > 0)
+      this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
     else {
       this.#refuseEarly(lane, id)
       if (isRaw && !this.#hasRawHints && !('pairs' in head.row.keys) && this.#fullLanes.length < fullLanesMax)
         this.#fullLanes.push({ tag: bytes[start]!, keyspace: head.keyspace, lane })
     }
     return true
+  }
+
+  /**
+   * Whether to refuse a command for lack of memory, before the stream has to pause. A pause would delay commits, and would hide whether
+   * the client is a closed loop or sends a flood.
+   */
+  #overflows({ held }: CommandLane, nowMs: number): boolean {
+    if (!this.#ports.running.isFullFor(held.bytes)) return false
+    return this.#hasTransactions || nowMs - held.oldestAtMs > pausedWaitMsMax
   }
 
   /** `#head` must be that of the command. */
@@ -162,13 +181,16 @@ export class CommandQueue implements BlockMemory {
 
   /** A redirection is sent at once. A tenant waits only in its own keyspaces, so that it cannot fill the share of another. */
   #accepts(head: CommandHead): boolean {
-    if (head.regionId !== this.#ledRegionId && head.needsLeader) {
-      if (!this.#ports.admission.leads(head.regionId as RegionId)) return false
-      this.#ledRegionId = head.regionId
-    }
+    if (head.needsLeader && !this.#leads(head.regionId)) return false
     const { identity } = this.#call
     if (identity === undefined || identity.allows(head.row.role)) return true
     return identity.tenant?.keyspaces.has(this.#ports.v1Keyspace ?? head.keyspace) === true
+  }
+
+  #leads(regionId: number): boolean {
+    if (regionId !== this.#ledRegionId && !this.#ports.admission.leads(regionId as RegionId)) return false
+    this.#ledRegionId = regionId
+    return true
   }
 
   /**
@@ -204,9 +226,9 @@ export class CommandQueue implements BlockMemory {
   }
 
   #report(lane: CommandLane): void {
-    if (lane.placement === undefined || (lane.heldChange === 0 && lane.refused === 0)) return
+    if (lane.placement === undefined || (lane.heldChange === 0 && lane.refused + lane.repeated === 0)) return
     this.#ports.admission.report(lane.placement, lane)
-    lane.heldChange = lane.refused = 0
+    lane.heldChange = lane.refused = lane.repeated = 0
   }
 
   #refuseEarly(lane: CommandLane, id: number): void {
@@ -254,8 +276,7 @@ export class CommandQueue implements BlockMemory {
       this.#head.read(command.bytes, 0, command.bytes.length)
       this.#enqueue(lane, command)
     }
-    // While the stream is paused, its queue may grow in the client. So it does not count as shrinking here.
-    if (this.#heldFraction() < nearlyFull) lane.heldChange -= before - held.length
+    lane.heldChange -= before - held.length
     this.#report(lane)
   }
 

@@ -33,6 +33,16 @@ export class HeldCommands {
     this.#memory = memory
   }
 
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** When the oldest command arrived, which must exist. */
+  get oldestAtMs(): number {
+    const { view, readAt } = this.#blocks[0]!
+    return view.getFloat64(readAt + offsets.arrivedAtMs, true)
+  }
+
   /** @returns false: there is no memory for it */
   push(id: number, arrivedAtMs: number, command: Uint8Array): boolean {
     const size = offsets.bytes + command.length
@@ -63,8 +73,8 @@ export class HeldCommands {
   shift(): UnparsedCommand {
     const block = this.#blocks[0]!
     const { readAt } = block
+    const arrivedAtMs = this.oldestAtMs
     const id = this.drop()
-    const arrivedAtMs = block.view.getFloat64(readAt + offsets.arrivedAtMs, true)
     return { id, arrivedAtMs, bytes: block.bytes.subarray(readAt + offsets.bytes, block.readAt) }
   }
 

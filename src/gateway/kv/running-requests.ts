@@ -45,6 +45,11 @@ export class RunningRequests {
     return Math.max(this.#heldBytes / (max / 2), total / ((3 / 4) * max))
   }
 
+  /** Whether a lane that holds that many bytes should take no more. The last eighth of the limit is for small lanes. */
+  isFullFor(laneBytes: number): boolean {
+    return laneBytes > this.#quota.max / 256 && this.heldFraction >= 7 / 8
+  }
+
   /** Whether a stream with that many running commands should hold its others. A light stream need not, whatever the rest use. */
   isScarceFor(commands: number): boolean {
     const { max, total } = this.#quota

@@ -32,6 +32,11 @@ import { TransactionAges } from './transaction-ages.js'
 
 /** TiKV's clients send a fixed time limit of 20 s or more, and not the deadline of their caller, who rarely waits that long. */
 const kvprotoPatienceMs = 1_000
+/**
+ * Until V8 has compiled the code for waiting requests, a store is about ten times slower, and even reading a burst takes seconds. So the
+ * first requests that wait have more patience. Transactions do not, because one that is started late may end undetermined.
+ */
+const warmUp = { requests: 10_000, patienceMs: 3_000 } as const
 /** A caller that still retries a transaction of this age has a long deadline, or none. */
 const patientMs = 5_000
 /**
@@ -44,6 +49,8 @@ const heartbeats = { share: 'heartbeats', weight: 2, priority: 'finishing', pati
 export interface AdmissionPorts {
   readonly control?: () => ResourceControl
   readonly leads?: (regionId: RegionId) => boolean
+  /** See `warmUp`. */
+  readonly startsCold?: boolean
 }
 
 /** The fields by which requests of different kinds are admitted. */
@@ -236,7 +243,10 @@ export class RequestAdmission implements EarlyAdmission {
     if (!placement.isScan) return this.#loop.report(placement, counts)
     const refusing = this.#workers.hasOverload(placement.share) ? this.#workers : this.#loop
     for (const queue of this.#queues)
-      queue.report(placement, queue === refusing ? counts : { heldChange: counts.heldChange, refused: 0 })
+      queue.report(
+        placement,
+        queue === refusing ? counts : { heldChange: counts.heldChange, repeated: counts.repeated, refused: 0 },
+      )
   }
 
   // Hot path: measure changes with bench overload --open-loop --client go.
@@ -256,6 +266,7 @@ export class RequestAdmission implements EarlyAdmission {
     // A client that sends its call's limit narrows its window itself. Earlier ones send only an attempt's limit for a transaction's
     // requests, and retry each refusal. For both, the store steps in only when requests are about to fail.
     const isPatient = reserveMs !== undefined || isTransactional
+    const isWarmingUp = this.#ports.startsCold === true && this.#loop.queued < warmUp.requests
     const thresholdMs = request.writes ? 0 : (hints?.busyThresholdMs ?? 0)
     return {
       priority: isLow || claim === backgroundClaim ? 'background' : isStarted ? 'continuing' : priority,
@@ -267,7 +278,10 @@ export class RequestAdmission implements EarlyAdmission {
       timeoutMs,
       reserveMs,
       patienceMs: request.isKvproto
-        ? Math.min(timeoutMs / 4, kvprotoPatienceMs)
+        ? Math.min(
+            timeoutMs / 4,
+            isWarmingUp && isFromLane && request.startMs === 0 ? warmUp.patienceMs : kvprotoPatienceMs,
+          )
         : timeoutMs * (isPatient ? 0.75 : 0.25),
       waitMsMax: thresholdMs > 0 ? thresholdMs : Infinity,
       isBehind:

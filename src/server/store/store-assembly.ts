@@ -80,6 +80,7 @@ export class StoreAssembly {
     this.admission = new RequestAdmission(containedEnv(place.env), {
       control: () => this.cluster.resourceControl,
       leads: regionId => this.store?.leads(regionId) === true,
+      startsCold: true,
     })
     this.#endpoint = storeEndpoint({
       env: place.env,
