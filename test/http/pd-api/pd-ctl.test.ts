@@ -301,7 +301,7 @@ session('regions and their load', 3, async (ctl, cluster) => {
     'query-read-rate': { [leader]: about10 },
   })
   await ctl('(trend)', 'GET trend?from=1', {
-    stores: [{ id: leader, hot_write_flow: about100k }],
+    stores: { length: 3, 0: { id: leader, hot_write_flow: about100k } },
     history: { start: 1, entries: Array },
   })
   await stop()
@@ -352,7 +352,7 @@ session('operators', 5, async (ctl, cluster, t) => {
     count: 1,
     regions: [{ peers: { 3: { is_learner: true, role: 1 } } }],
   })
-  await ctl('operator history', 'GET operators/records?from=1', [/admin-add-learner.*finishAt:/])
+  await ctl('operator history', 'GET operators/records?from=1', { 0: /admin-add-learner.*finishAt:/ })
   await ctl('config set halt-scheduling', 'POST config {"halt-scheduling":"false"}')
   await start('split-region', { region_id: (await regionAt(cluster, 'z')).id, policy: 'usekey', keys: [hex('t')] })
   await cluster.sleep(15_000)
@@ -407,7 +407,7 @@ session('schedulers', 3, async (ctl, cluster, t) => {
   })
   await cluster.sleep(7_000)
   await ctl('scheduler show --status paused', 'GET schedulers?status=paused', none)
-  await ctl('(explain)', `GET explain/region/${id}`, { facts: [/leader on store/] })
+  await ctl('(explain)', `GET explain/region/${id}`, { facts: { 0: /leader on store/ } })
 })
 
 session('configuration and rules', 4, async (ctl, cluster, t) => {
