@@ -209,7 +209,12 @@ export class Scheduler {
       // A lock request from a line will probably meet a lock, and then needs no versions.
       const expectsLock = latch.line !== undefined && command.action.name === acquirePessimisticLock.name
       const first = expectsLock ? reads.map(({ key, startTs }) => readLock(key, startTs)) : reads
-      this.#begin(command, first, { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false })
+      this.#begin(
+        command,
+        first,
+        { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false },
+        expectsLock ? reads : undefined,
+      )
     }
     const { order } = command
     if (order?.kind === 'contender') return this.#latches.contend(keys, begin, command.action.name, order.startTs)
@@ -217,7 +222,13 @@ export class Scheduler {
     this.#latches.acquire(keys, begin, order?.kind === 'woken')
   }
 
-  #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], held: Held): void {
+  /** @param fullReads  what to prefetch if `reads` are not enough. By default they are widened, by one value at a time */
+  #begin<Request, Value>(
+    command: Command<Request, Value>,
+    reads: readonly KeyRead[],
+    held: Held,
+    fullReads?: readonly KeyRead[],
+  ): void {
     if (this.#ports.env.clock.monotonicMs() >= command.untilMs) return this.#end(command, held, err(late))
     const { store, locks, concurrency } = this.#ports
     store.read(command.context, held.range, viewed => {
@@ -242,7 +253,7 @@ export class Scheduler {
           return this.#end(command, held, err(readFailure(viewed.value, error)))
         }
         // The view is out of date by now, so the command takes a new one.
-        if (decision.kind === 'unread') return this.#begin(command, decision.reads, held)
+        if (decision.kind === 'unread') return this.#begin(command, fullReads ?? decision.reads, held)
         held.memoryLocks = decision.memoryLocks
         if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
         else if (

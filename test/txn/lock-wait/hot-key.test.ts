@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { KarstClient } from '../../../src/index.js'
 import { TxnWorld } from '../../client/txn-kit.js'
-import { key, put, TxnStores } from '../stores.js'
+import { around, key, put, TxnStores } from '../stores.js'
 
 t.test('300 adds to one key finish within the default time limit', async t => {
   const world = await TxnWorld.start()
@@ -64,4 +64,41 @@ t.test('a pessimistic rollback does not overtake its lock request in the line fo
   stores.stallLogs(false)
   t.strictSame([stores.answerOf(locked).errors, stores.answerOf(rollback).errors], [[], []])
   t.strictSame(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'row')).errors, [], 'the key is free')
+})
+
+t.test('a lock request from the line for a latch fetches all its long values at once', async t => {
+  let reads = 0
+  const stores = new TxnStores(3, {}, store =>
+    around(store, {
+      read: (...args) => {
+        reads++
+        store.read(...args)
+      },
+    }),
+  )
+  const names = Array.from({ length: 20 }, (_, at) => `row${at}`)
+  const writer = stores.now()
+  stores.must(
+    'KvPrewrite',
+    stores.prewriteOf(
+      writer,
+      names.map(name => put(name, 'v'.repeat(5_000))),
+    ),
+  )
+  stores.stallLogs(true)
+  stores.ask('KvCommit', { keys: names.map(name => key(name)), startTs: writer, commitTs: stores.now() })
+  stores.cluster.world.runFor(50)
+  reads = 0
+  const locking = stores.ask('KvPessimisticLock', {
+    ...stores.lockOf(stores.now(), 'row0'),
+    keys: names.map(name => ({ key: key(name), shouldNotExist: false })),
+    returnValues: true,
+  })
+  stores.cluster.world.runFor(50)
+  stores.stallLogs(false)
+  t.strictSame(
+    stores.answerOf(locking).locked.map(({ value }) => value?.length),
+    names.map(() => 5_000),
+  )
+  t.ok(reads <= 2, `${reads} reads`)
 })
