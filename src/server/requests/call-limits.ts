@@ -4,6 +4,7 @@
  * does not count against the attempt's.
  */
 import type { Clock } from '../../common/env.js'
+import { tenantLimits } from '../../common/tenant.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 
@@ -57,4 +58,18 @@ export function withExtraTime<Request extends object>(request: Request, extraMs:
   const { context } = request as { readonly context?: RequestContext }
   const attemptMs = attemptMsOf(context)
   return extraMs < attemptMs / 4 ? request : { ...request, context: { ...context, timeoutMs: attemptMs + extraMs } }
+}
+
+/** The least wait that extends a lock: a tenth of the shortest TTL that karst's client allows. */
+const lockWaitMsMin = 100
+
+/** Adds a request's wait to the TTL that it sets. Its client counted from when it was sent, so the lock could be written already expired. */
+export function withLongerTtl<Request extends object>(request: Request, waitedMs: number): Request {
+  if (waitedMs < lockWaitMsMin) return request
+  const { lockTtl = 0n, adviseLockTtl = 0n } = request as { readonly lockTtl?: bigint; readonly adviseLockTtl?: bigint }
+  const ttl = lockTtl > 0n ? lockTtl : adviseLockTtl
+  const longer = ttl + BigInt(Math.floor(waitedMs))
+  // A tenant's limit has been applied before the wait.
+  if (ttl === 0n || longer > tenantLimits.lockTtlMsMax) return request
+  return { ...request, [lockTtl > 0n ? 'lockTtl' : 'adviseLockTtl']: longer }
 }

@@ -25,7 +25,7 @@ import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
 import { keyAt, keyFieldsOf } from '../../wire/request-keys.js'
 import { rowOf } from '../../wire/requests.js'
-import { CallLimits, limitMsOf, readyAtOf, withExtraTime } from './call-limits.js'
+import { CallLimits, limitMsOf, readyAtOf, withExtraTime, withLongerTtl } from './call-limits.js'
 import { QueuedLocks } from './queued-locks.js'
 import { SlowWrites } from './slow-writes.js'
 import { TransactionAges } from './transaction-ages.js'
@@ -41,9 +41,17 @@ const warmUp = { requests: 10_000, patienceMs: 3_000 } as const
 const patientMs = 5_000
 /**
  * The longer transactions wait, the more heartbeats they send. If those passed the queue, a store would end up serving nothing else. In
- * a share of their own, a few run at once, and many get a quarter of a keyspace's time.
+ * a share of their own, a few run at once, and many get a quarter of their keyspace's time.
  */
-const heartbeats = { share: 'heartbeats', weight: 2, priority: 'finishing', patienceMs: Infinity } as const
+const asHeartbeat = (ticket: Ticket): Ticket => ({
+  ...ticket,
+  share: `heartbeats/${ticket.share}`,
+  weight: ticket.weight / 4,
+  // A heartbeat's time limit is its lock's TTL. Limits of different magnitude take turns, so a short one is not stuck behind long ones.
+  client: `${ticket.client}/${Math.ceil(Math.log2(ticket.timeoutMs))}`,
+  priority: 'finishing',
+  patienceMs: Infinity,
+})
 
 /** What a store knows and PD does not. */
 export interface AdmissionPorts {
@@ -116,7 +124,11 @@ export class RequestAdmission implements EarlyAdmission {
     if ((row.priority === 'finishing' && !isKeepAlive) || row.priority === 'exempt') return handler
     const limits = new CallLimits(this.#env.clock)
     const loop = this.#loop
-    const [keyField] = row.server.includes('pd') ? [] : keyFieldsOf(name, 'data', 'start', 'engineStart')
+    const [keyField] = isKeepAlive
+      ? keyFieldsOf(name, 'lock')
+      : row.server.includes('pd')
+        ? []
+        : keyFieldsOf(name, 'data', 'start', 'engineStart')
     const keyOf = (request: Requests[RpcName]): Uint8Array =>
       keyField === undefined ? emptyBytes : keyAt(request, keyField)
     return (request, respond, rpc) => {
@@ -131,8 +143,10 @@ export class RequestAdmission implements EarlyAdmission {
       const run = (): void => {
         // A write of a closed connection would otherwise replace what its client has written since, on a new one.
         if (isAbandoned(rpc)) return respond(expired)
+        const mayLock = isTransactional && row.writes && rpc.protocol !== 'kvproto'
+        const current = mayLock ? withLongerTtl(request, this.#env.clock.monotonicMs() - readyAtOf(rpc)) : request
         limits.start(admitted.context, rpc, respond, (extraMs, done) => {
-          handler(withExtraTime(request, extraMs), done, rpc)
+          handler(withExtraTime(current, extraMs), done, rpc)
         })
       }
       const own = { run, refuse: respond }
@@ -142,7 +156,7 @@ export class RequestAdmission implements EarlyAdmission {
         limits.reserveMsOf(admitted.context),
         isTransactional,
       )
-      loop.add(isKeepAlive ? { ...ticket, ...heartbeats } : ticket)
+      loop.add(isKeepAlive ? asHeartbeat(ticket) : ticket)
     }
   }
 

@@ -41,6 +41,8 @@ interface Call {
   readonly startMs: number
   endMs: number
   hasRun: boolean
+  /** As the handler received it. */
+  request?: object
   error: ServerError | undefined
 }
 
@@ -70,7 +72,8 @@ class Server {
   send(load: Load, done?: () => void): Call {
     const { name = 'RawGet', timeoutMs = 3_000, limitMs, keyspace = 0, extras, hints } = load
     const call: Call = { startMs: this.scheduler.now, endMs: Infinity, hasRun: false, error: undefined }
-    const handler: RpcHandler<RpcName> = (_request, respond) => {
+    const handler: RpcHandler<RpcName> = (received, respond) => {
+      call.request = received
       call.hasRun = true
       this.node.charge(5)
       if (load.pipelineMs === undefined) return respond(ok({}))
@@ -79,7 +82,7 @@ class Server {
     }
     const key = wireKey(keyspace, utf8('k'))
     const context = { regionId: load.regionId ?? 1, timeoutMs, limitMs, extras: extras && { ...noExtras, ...extras } }
-    const request = { context, key, keys: [key], ...load.fields?.() } as unknown as Requests[RpcName]
+    const request = { context, key, keys: [key], primary: key, ...load.fields?.() } as unknown as Requests[RpcName]
     const read = (withGroup: boolean): ReadHints => ({
       ...{ isRetry: false, busyThresholdMs: 0, group: '', priority: 0, source: '', ...hints },
       ...(!withGroup && { group: '', source: '', priority: 0 }),
@@ -196,6 +199,46 @@ t.test('heartbeats and other requests leave each other a share', async t => {
   server.run()
   t.ok(rateOf(gets) > 150, `${rateOf(gets)} gets a second`)
   t.ok(rateOf(heartbeats) > 30, `${rateOf(heartbeats)} heartbeats a second`)
+})
+
+for (const [name, load] of Object.entries({
+  'another keyspace': { keyspace: 1 },
+  'a shorter TTL': { timeoutMs: 1_000 },
+})) {
+  t.test(`a backlog of heartbeats does not delay those with ${name}`, async t => {
+    const server = new Server()
+    server.offer(400, 4_000, { name: 'KvTxnHeartBeat' })
+    const others = server.offer(10, 4_000, { name: 'KvTxnHeartBeat', ...load })
+    server.run()
+    t.equal(failed(others).length, 0)
+    t.ok(longestMs(others) < 100, `${longestMs(others)} ms`)
+  })
+}
+
+for (const [name, field] of [
+  ['KvPrewrite', 'lockTtl'],
+  ['KvFlush', 'lockTtl'],
+  ['KvPessimisticLock', 'lockTtl'],
+  ['KvTxnHeartBeat', 'adviseLockTtl'],
+] as const) {
+  t.test(`the wait of a ${name} is added to its lock's TTL`, async t => {
+    const server = new Server()
+    const keys = [{ key: wireKey(0, utf8('k')) }]
+    const fields = () => ({ keys, mutations: keys, startTs: 1n, [field]: 1_000n })
+    const calls = server.offer(100_000, 4, { name, fields })
+    server.run()
+    const { startMs, endMs, request } = calls.at(-1)!
+    const leftMs = startMs + Number(Reflect.get(request!, field)) - endMs
+    t.ok(endMs - startMs > 1_500)
+    t.ok(leftMs > 800 && leftMs < 1_010, `${leftMs} ms of the TTL are left`)
+  })
+}
+
+t.test("a wait does not extend a TTL beyond a tenant's limit", async t => {
+  const server = new Server()
+  const calls = server.offer(100_000, 1, { name: 'KvTxnHeartBeat', fields: () => ({ adviseLockTtl: 3_600_000n }) })
+  server.run()
+  t.equal(Reflect.get(calls.at(-1)!.request!, 'adviseLockTtl'), 3_600_000n)
 })
 
 t.test('later steps of transactions leave a share to new requests', async t => {
