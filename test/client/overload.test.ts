@@ -269,22 +269,27 @@ for (const callers of [8, 5]) {
   })
 }
 
-t.test('a store that is late even with the smallest window gets more requests only briefly', async t => {
-  const cluster = clusterOf(200, 'admission')
-  const [{ env }, store] = [cluster, cluster.stores[0]]
-  const counts = addCallers(cluster.client(30_000), 30)
-  await cluster.advance(20_000)
-  const backlogs: number[] = []
-  store.delayMs = () => {
-    backlogs.push(Math.round((store.freeAtMs - env.nowMs) / 200))
-    return 1
-  }
-  await cluster.advance(60_000)
-  t.equal(counts.failed, 0)
-  t.ok(Math.max(...backlogs) <= 16, `at most ${Math.max(...backlogs)} requests at the store`)
-  const long = backlogs.filter(length => length > 12).length
-  t.ok(long < backlogs.length / 4, `${long} of ${backlogs.length} requests found a long queue`)
-})
+for (const reports of ['admission', 'write', undefined] as const) {
+  t.test(
+    `a store that is late even with the smallest window gets more requests only briefly (reports: ${reports ?? 'none'})`,
+    async t => {
+      const cluster = clusterOf(200, reports)
+      const [{ env }, store] = [cluster, cluster.stores[0]]
+      const counts = addCallers(cluster.client(30_000), 30)
+      await cluster.advance(20_000)
+      const backlogs: number[] = []
+      store.delayMs = () => {
+        backlogs.push(Math.round((store.freeAtMs - env.nowMs) / 200))
+        return 1
+      }
+      await cluster.advance(60_000)
+      t.equal(counts.failed, 0)
+      t.ok(Math.max(...backlogs) <= 16, `at most ${Math.max(...backlogs)} requests at the store`)
+      const long = backlogs.filter(length => length > 12).length
+      t.ok(long < backlogs.length / 4, `${long} of ${backlogs.length} requests found a long queue`)
+    },
+  )
+}
 
 t.test('calls that wait for locks do not keep other calls from the store', async t => {
   const cluster = clusterOf(0)

@@ -20,6 +20,8 @@ const cutShare = 0.7
 const cutHoldsMs = 500
 /** A narrow window and a base are dropped when they have not been needed for this long, beyond a response time. */
 const unneededMs = 1_000
+/** As multiples of the smallest window: the limit of a probe, and the use that ends it. A delay that has grown by `queueGrowth` is no base. */
+const probe = { limit: 1.5, used: 1.375, queueGrowth: 1.25 } as const
 
 /** What one request has shown. */
 export interface Sample {
@@ -35,7 +37,7 @@ export interface Sample {
 
 /**
  *            late round               late with a base
- *   open ───────────────► narrowed ◄──────────────────► testing
+ *   open ───────────────► narrowed ◄──────────────────► testing ──► probing ──► narrowed
  *     ▲                    │    ▲
  *     └──── not needed ────┘    └──── cut ◄──── a refusal, in any state
  *
@@ -43,10 +45,11 @@ export interface Sample {
  * - `narrowed`: the limit follows the time queued.
  * - `testing`: like `narrowed`, but the delay may be a new base. It is one if it stays at half of the requests in flight. A pause of the
  *   server looks the same at first, so it must also stay for the requests that are sent after `halvedAtMs`.
+ * - `probing`: the smallest window has kept the test from halving the requests. The base is kept if the delay stays with more of them.
  * - `cut`: the server has refused a request, and the limit does not grow.
  */
 type State =
-  | { readonly status: 'open' | 'narrowed' }
+  | { readonly status: 'open' | 'narrowed' | 'probing' }
   | { readonly status: 'testing'; readonly ahead: number; readonly slowMs: number; halvedAtMs: number | undefined }
   | { readonly status: 'cut'; readonly atMs: number }
 
@@ -145,7 +148,8 @@ export class WindowSize {
     if (isHeld) return
     const slowMs = round.slowCount === 0 ? this.baseMs : round.slowMs / round.slowCount
     this.baseMs = Math.min(this.baseMs, slowMs)
-    if (isLate && round.slowMs > round.queuedMs / 2) this.#testBase(nowMs, ahead, slowMs)
+    if (this.#state.status === 'probing') this.#probeBase(ahead, slowMs)
+    else if (isLate && round.slowMs > round.queuedMs / 2) this.#testBase(nowMs, ahead, slowMs)
     else this.#state = { status: 'narrowed' }
   }
 
@@ -172,6 +176,16 @@ export class WindowSize {
     if (nowMs - slowMs < test.halvedAtMs) return
     this.baseMs = slowMs
     this.limit = Math.max(this.limit, Math.ceil(test.ahead))
-    this.#state = { status: 'narrowed' }
+    const isUnproven = ahead > Math.max(this.least - 1, test.ahead / 2)
+    this.#state = { status: isUnproven ? 'probing' : 'narrowed' }
+  }
+
+  #probeBase(ahead: number, slowMs: number): void {
+    if (slowMs > probe.queueGrowth * this.baseMs) {
+      this.baseMs = 0
+      this.limit = this.least
+      this.#state = { status: 'narrowed' }
+    } else if (ahead >= probe.used * this.least) this.#state = { status: 'narrowed' }
+    else this.limit = Math.min(this.limit, Math.ceil(probe.limit * this.least))
   }
 }
