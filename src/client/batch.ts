@@ -1,8 +1,10 @@
 import { assert } from '../common/assert.js'
 import { compareBytes } from '../common/encoding/bytes.js'
+import { extend } from '../common/extend.js'
 import type { LimitName } from '../common/flow/limits.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import type { RequestContext, RpcName, Requests, Responses } from '../wire/messages.js'
+import { rowOf } from '../wire/requests.js'
 import {
   givenMsOf,
   KarstError,
@@ -30,6 +32,8 @@ export interface BatchShape<N extends RpcName> {
   readonly request: (context: RequestContext, part: Part) => Requests[N]
   /** @returns how many keys at the start of the part the response covers; the rest are requested again */
   readonly take: (part: Part, value: Responses[N]) => number
+  /** Called for each attempt of a write whose outcome is unknown. */
+  readonly onUndetermined?: (part: Part) => void
 }
 
 /** Keys that one region held when they were looked up. `first` is an engine key and `last` a wire key. */
@@ -186,10 +190,7 @@ export class Batch<N extends RpcName> {
     const { part, first, last } = group
     let settings: CallSettings
     try {
-      settings = withBytes(
-        this.#left(),
-        part.reduce((sum, index) => sum + this.#shape.valueBytes(index), 0),
-      )
+      settings = this.#settingsOf(part)
     } catch (error) {
       return this.#fail(part, error, done)
     }
@@ -225,6 +226,15 @@ export class Batch<N extends RpcName> {
     this.#send({ part: part.slice(0, middle), first, last }, () => {
       this.#send({ part: part.slice(middle), first, last }, done)
     })
+  }
+
+  #settingsOf(part: Part): CallSettings {
+    const { name, onUndetermined } = this.#shape
+    const { writes, priority } = rowOf(name)
+    // Commits and rollbacks never wait, whatever their size.
+    const bytes = writes && priority !== 'finishing' ? part.reduce((sum, index) => sum + this.#bytesOf(index), 0) : 0
+    const settings = withBytes(this.#left(), bytes)
+    return onUndetermined === undefined ? settings : extend(settings, { onUndetermined: () => onUndetermined(part) })
   }
 
   #bytesOf(index: number): number {

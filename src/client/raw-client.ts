@@ -215,7 +215,7 @@ export class RawClient {
         'RawPut',
         wire,
         context => ({ context: isExplained ? explaining(context) : context, key: wire, value: bytes, ttlSeconds }),
-        withBytes(this.#settings(writeKind(options), options), bytes.length),
+        withBytes(this.#settings(writeKind(options), options), wire.length + bytes.length),
         outcome => {
           if (outcome.kind !== 'done') return resolve(rejection(outcomeError(outcome)))
           resolve(isExplained ? { value: undefined, waterfall: outcome.value.waterfall } : undefined)
@@ -464,7 +464,7 @@ export class RawClient {
         'RawCas',
         wire,
         context => ({ context, key: wire, expected: before, value: after, ttlSeconds }),
-        withBytes(this.#settings('write', options), bytes),
+        withBytes(this.#settings('write', options), wire.length + bytes),
         outcome =>
           outcome.kind === 'done'
             ? resolve({ swapped: outcome.value.swapped, previous: ownValue(outcome.value.previous) })

@@ -12,6 +12,8 @@ type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
 /** A refused request keeps its place for the store's estimated wait, within these bounds. That limits the rate of retries. */
 const refusedPlaceMs = { least: 20, most: 250 }
 const lockPlaceMsMin = 20
+/** A few large writes fill their lane, so one that may wait for a lock keeps its bytes only this long beyond the round trip. */
+const lockBytesMsMax = 50
 
 /** Whether a server refused a request because it is overloaded. ServerIsBusy also has other causes, such as a start or a merge. */
 export const isOverload = (error: ServerError): error is Busy & { readonly estimatedWaitMs: number } =>
@@ -52,10 +54,15 @@ export class Flight {
     lane.enter(request.rank, request.bytes, sentAtMs)
     this.#ahead = lane.inFlight
     // A wait for a lock must not keep other calls from the store, least of all those of the lock's holder.
-    if (request.waitsForLock)
-      this.#freeAfter(lane.size.isNarrowed ? Math.max(lockPlaceMsMin, 2 * lane.size.responseMs) : 2 * this.#targetMs)
+    if (request.waitsForLock) this.#freeAfter(this.#lockPlaceMs)
     else if (request.writes && lane.stallAfter(2 * this.#targetMs + (channel.rttMs ?? 0), sentAtMs))
       window.onSlow(lane, 'write', sentAtMs)
+  }
+
+  get #lockPlaceMs(): number {
+    const { lane, channel, bytes } = this.#request
+    const ms = lane.size.isNarrowed ? Math.max(lockPlaceMsMin, 2 * lane.size.responseMs) : 2 * this.#targetMs
+    return bytes === 0 ? ms : Math.min(ms, lockBytesMsMax + (channel.rttMs ?? 0))
   }
 
   observe(result: CallResult<RpcName>, nowMs: number): void {

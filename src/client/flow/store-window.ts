@@ -15,7 +15,7 @@ import type { Progress } from '../progress.js'
 export interface LaneChoice extends TimeLimit {
   /** Shared by the requests of one transaction, scan or batch. */
   readonly progress?: Progress | undefined
-  /** The size of a large write's values. See `withBytes`. */
+  /** The size of a large write's keys and values. See `withBytes`. */
   readonly bytes?: number | undefined
 }
 

@@ -76,6 +76,8 @@ export interface CallSettings extends LaneChoice {
   readonly priority?: Priority | undefined
   /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
   readonly responseTime?: ResponseTime | undefined
+  /** Called for each attempt of a write whose outcome is unknown. */
+  readonly onUndetermined?: (() => void) | undefined
 }
 
 /** The settings for a further request of the same call. */
@@ -544,6 +546,7 @@ export class RegionCall<N extends RpcName> {
   /** Records an attempt with an unknown outcome. @returns false if that ends the call */
   #outlives(reason: string): boolean {
     this.#mayHaveHappened = true
+    this.#settings.onUndetermined?.()
     if (this.#settings.kind === 'idempotentWrite') return true
     this.#finish({ kind: 'failed', error: new UndeterminedError(reason) })
     return false

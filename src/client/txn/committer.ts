@@ -29,7 +29,7 @@ export interface CommitPlan {
   readonly onePc: boolean
   /** A timestamp above every commit acknowledged before `commit` was called; undefined if one must be fetched from PD. */
   readonly minCommitTs: Ts | undefined
-  /** Called when the primary key's prewrite has left a lock, with the time from which its TTL counts at the earliest. */
+  /** Called whenever the primary key's prewrite may have left a lock, with the time from which its TTL counts at the earliest. */
   readonly onPrimaryLocked: (atMs: number) => void
   /**
    * Runs after all prewrites, and throws if the transaction must not commit at this timestamp. It forces two phases, because with async
@@ -180,6 +180,7 @@ export class Committer {
             part.map(at => round[at]!),
             deadline,
           ),
+        onUndetermined: (part: readonly number[]) => this.#onUndetermined(part.map(at => round[at]!)),
         take: (part: readonly number[], response: Responses['KvPrewrite']): number => {
           for (const error of response.errors) {
             const lock = lockOf(error)
@@ -244,7 +245,7 @@ export class Committer {
 
   #request(context: RequestContext, mutations: readonly Mutation[], deadline: Deadline): Requests['KvPrewrite'] {
     const { startTs, startedAtMs, ttlMs, primary, forUpdateTs } = this.#plan
-    const tryOnePc = this.#tryOnePc && mutations.length === this.#plan.mutations.length
+    const tryOnePc = this.#isOnePhase(mutations)
     if (tryOnePc) this.#triedOnePc = true
     else if (this.#triedOnePc) this.#isCut = true
     const hasPrimary = mutations.some(({ key }) => equalBytes(key, primary))
@@ -269,6 +270,16 @@ export class Committer {
       waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
     }
+  }
+
+  #isOnePhase(mutations: readonly Mutation[]): boolean {
+    return this.#tryOnePc && mutations.length === this.#plan.mutations.length
+  }
+
+  /** The primary lock may exist, and must outlast the retries. A one-phase prewrite normally leaves none. */
+  #onUndetermined(mutations: readonly Mutation[]): void {
+    if (!this.#isOnePhase(mutations) && mutations.some(({ key }) => equalBytes(key, this.#plan.primary)))
+      this.#plan.onPrimaryLocked(this.#primarySentAtMs)
   }
 
   #granted({ minCommitTs, onePcCommitTs }: Responses['KvPrewrite'], hasPrimary: boolean): void {

@@ -60,7 +60,7 @@ export class Keeper {
   }
 
   /**
-   * Call it once the primary key is locked. Heartbeats for a request that is still queued would only lengthen the queue.
+   * Call it once the primary lock may exist. Heartbeats for a request that is still queued would only lengthen the queue.
    * @param lockedAtMs  the time from which the lock's TTL counts
    */
   keep(txn: LockHolder, lockedAtMs = this.#calls.nowMs): void {

@@ -34,14 +34,14 @@ import {
 import type { TxnEnd } from './errors.js'
 import { extrasOf, resultOf, valueOnly } from './get-options.js'
 import type { CommitTsOption, Found, Versioned } from './get-options.js'
-import { committing } from './keeper.js'
-import type { Keeper, LockHolder, LockUser } from './keeper.js'
+import type { Keeper, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf, writesIn } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
 import { PessimisticLocks } from './pessimistic-locks.js'
 import type { LockWait } from './pessimistic-locks.js'
 import { PlainReads } from './plain-reads.js'
+import { PrimaryLock } from './primary-lock.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import { withFirstRow } from './scan-starts.js'
@@ -63,9 +63,6 @@ export interface TxnServices extends TxnContext {
   readonly background: Background
 }
 
-/** Lock TTLs: for pessimistic locks, which are held while the program runs, and for the locks of an optimistic commit. */
-const pessimisticTtlMs = 20_000
-const commitTtlMs = 3_000
 const idleMsDefault = 60_000
 /** Locks are released in the background for at least this long, however short the client's timeout is. */
 const releaseMsMin = 10_000
@@ -95,10 +92,10 @@ export class Transaction {
   /** The number of this attempt in `transact`, from 1. */
   readonly attempt: number
   readonly #timestamps: Timestamps
+  readonly #primary: PrimaryLock
   #counters: Counters | undefined
   #end: TxnEnd | undefined
   #locks: PessimisticLocks | undefined
-  #kept: LockHolder | undefined
   #choosing: Promise<void> | undefined
   #commitChecks: CommitCheck[] | undefined
   /** Keys whose lock request is pending or has failed. They are released too, because a delayed copy may still lock them. */
@@ -123,6 +120,7 @@ export class Transaction {
     if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
       this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
     this.#startedAtMs = services.calls.nowMs
+    this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options.lockTtlMs)
     const { withinMs } = options
     this.#whole = attempt.whole ?? (withinMs === undefined ? undefined : services.calls.deadline(withinMs))
     const { contended: keys } = attempt
@@ -427,20 +425,19 @@ export class Transaction {
     while (this.#choosing !== undefined) await this.#within(this.#choosing, wait.deadline)
     const keys = wanted.filter(key => this.#buffer.get(key)?.forUpdateTs === undefined)
     if (keys.length === 0) return
-    const ttlMs = this.#ttlMs(pessimisticTtlMs)
     const locks = (this.#locks ??= new PessimisticLocks(this.#services, {
       startTs,
       startedAtMs: this.#startedAtMs,
-      ttlMs,
+      ttlMs: this.#primary.pessimisticTtlMs,
       end: () => this.#left,
       checkCapacity: taken => {
         this.#buffer.checkCapacity(taken)
       },
     }))
-    if (this.#kept !== undefined) return this.#takeAll(locks, keys, this.#kept.primary, wait)
+    if (this.#primary.key !== undefined) return this.#takeAll(locks, keys, this.#primary.key, wait)
     const [primary, ...others] = keys as [Uint8Array]
     const first = this.#takeAll(locks, [primary], primary, wait).then(() => {
-      if (this.#left === undefined) this.#keep(startTs, primary, ttlMs, this.#user(startTs))
+      if (this.#left === undefined) this.#primary.keepPessimistic(startTs, primary, this.#user(startTs))
     })
     this.#choosing = first
       .catch(() => undefined)
@@ -471,11 +468,6 @@ export class Transaction {
     }
     for (const lock of taken) this.#buffer.locked(lock)
     this.#requested.delete(keys)
-  }
-
-  #keep(startTs: Ts, primary: Uint8Array, ttlMs: number, user: LockUser, lockedAtMs?: number): void {
-    this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs, user }
-    this.#services.keeper.keep(this.#kept, lockedAtMs)
   }
 
   #user(startTs: Ts): LockUser {
@@ -568,7 +560,7 @@ export class Transaction {
       const isFresh = this.#timestamps.startTs === undefined && !this.#timestamps.hasRead
       const startTs = await this.#timestamps.start(deadline)
       if (this.#attempt.contended.length > 0) await this.#timestamps.snapshot(deadline)
-      if (this.#kept !== undefined) await this.#lockWritten(written, deadline)
+      if (this.#primary.key !== undefined) await this.#lockWritten(written, deadline)
       this.#checkInterrupted()
       const commitTs = (this.#attempt.commitTs = await this.#commit(startTs, isFresh, deadline))
       void this.#leave('committed', [])
@@ -611,7 +603,7 @@ export class Transaction {
       forUpdateTs === undefined ? [] : [{ key, forUpdateTs }],
     )
     await this.#lockWritten(guarded, deadline)
-    if (held.length > 0) await this.#locks!.confirm(held, this.#kept!.primary, deadline)
+    if (held.length > 0) await this.#locks!.confirm(held, this.#primary.key!, deadline)
   }
 
   /** A key that was written without a lock must be unchanged since the snapshot, if there is one, so that no update is lost. */
@@ -632,23 +624,22 @@ export class Transaction {
     if (duplicate !== undefined) throw new KeyExistsError(userKey(duplicate.key))
     this.#isPrewriting = true
     const mutations = entries.map(mutationOf)
-    const primary = this.#kept?.primary ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
+    const primary = this.#primary.key ?? (mutations.find(({ op }) => op !== 'CheckNotExists') ?? mutations[0]!).key
     const { asyncCommit = true, onePc = true, causal = false } = this.#options
     // The commit must be above all reads and all earlier acknowledged commits. If no such bound is known, it is fetched from PD.
     const isKnown = (isFresh || causal) && this.#options.isolation !== 'committed'
     const minCommitTs = isKnown ? tsNext(laterTs(startTs, this.#timestamps.readTs ?? tsZero)) : undefined
-    const ttlMs = this.#ttlMs(this.#kept === undefined ? commitTtlMs : pessimisticTtlMs)
     const checks = this.#commitChecks
     return await new Committer(this.#services, {
       startTs,
       startedAtMs: this.#startedAtMs,
-      ttlMs,
+      ttlMs: this.#primary.prewriteTtlMs,
       mutations,
       primary,
       asyncCommit,
       onePc,
       minCommitTs,
-      onPrimaryLocked: atMs => this.#kept ?? this.#keep(startTs, primary, ttlMs, committing, atMs),
+      onPrimaryLocked: atMs => this.#primary.keepPrewritten(startTs, primary, atMs),
       checkAt: checks && (ts => Promise.all(checks.map(check => check(this.#timestamps.readsAt(ts), deadline)))),
       forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
     }).run(deadline)
@@ -677,7 +668,7 @@ export class Transaction {
   async #leave(end: TxnEnd, held?: readonly Uint8Array[], error?: unknown): Promise<void> {
     this.#end = end
     this.#attempt.onEnd?.({ startTs: this.startTs, commitTs: this.#attempt.commitTs, error })
-    if (this.#kept !== undefined) this.#services.keeper.leave(this.#kept)
+    this.#primary.stopHeartbeats()
     const locks = this.#locks
     if (locks === undefined) return
     const all =
@@ -692,10 +683,6 @@ export class Transaction {
   }
 
   // ---- common ----
-
-  #ttlMs(usual: number): number {
-    return this.#options.lockTtlMs ?? usual
-  }
 
   #key(key: TxnKeyInput): Uint8Array {
     return toTxnKey(this.#services.keyspace, key)

@@ -1,0 +1,49 @@
+import type { Ts } from '../../common/ids.js'
+import { committing } from './keeper.js'
+import type { Keeper, LockHolder, LockUser } from './keeper.js'
+
+/** Default TTLs: for pessimistic locks, which are held while the program runs, and for the locks of an optimistic commit. */
+const ttlMsDefault = { pessimistic: 20_000, optimistic: 3_000 } as const
+
+/** The lock on a transaction's primary key, which the Keeper renews from when it may exist until the transaction ends. */
+export class PrimaryLock {
+  readonly #keeper: Keeper
+  readonly #startedAtMs: number
+  readonly #ttlMs: number | undefined
+  #holder: LockHolder | undefined
+
+  /** @param ttlMs  replaces both default TTLs */
+  constructor(keeper: Keeper, startedAtMs: number, ttlMs: number | undefined) {
+    this.#keeper = keeper
+    this.#startedAtMs = startedAtMs
+    this.#ttlMs = ttlMs
+  }
+
+  /** undefined until a key is locked. */
+  get key(): Uint8Array | undefined {
+    return this.#holder?.primary
+  }
+  get pessimisticTtlMs(): number {
+    return this.#ttlMs ?? ttlMsDefault.pessimistic
+  }
+  get prewriteTtlMs(): number {
+    return this.#holder?.ttlMs ?? this.#ttlMs ?? ttlMsDefault.optimistic
+  }
+
+  /** Starts the heartbeats for the transaction's first pessimistic lock. */
+  keepPessimistic(startTs: Ts, primary: Uint8Array, user: LockUser): void {
+    this.#holder = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.pessimisticTtlMs, user }
+    this.#keeper.keep(this.#holder)
+  }
+
+  /** Starts the heartbeats for a prewrite's lock, unless a pessimistic lock or an earlier attempt has started them. */
+  keepPrewritten(startTs: Ts, primary: Uint8Array, lockedAtMs: number): void {
+    if (this.#holder !== undefined) return
+    this.#holder = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.prewriteTtlMs, user: committing }
+    this.#keeper.keep(this.#holder, lockedAtMs)
+  }
+
+  stopHeartbeats(): void {
+    if (this.#holder !== undefined) this.#keeper.leave(this.#holder)
+  }
+}
