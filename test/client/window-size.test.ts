@@ -30,6 +30,12 @@ t.test('time outside the server does not narrow the window', async t => {
   t.equal(size.status, 'open')
 })
 
+t.test('the late end of a finished burst does not narrow the window for the next one', async t => {
+  const size = new WindowSize(1_024, undefined)
+  for (const nowMs of [0, 500]) for (let at = 1; at <= 12; at++) size.observe(nowMs + at, queued(at, 26 * at))
+  t.equal(size.status, 'open')
+})
+
 t.test('a stall that hides the effect of a smaller window is not taken for distance', async t => {
   const costMs = 5
   const size = new WindowSize(1_024, undefined)

@@ -62,6 +62,7 @@ class Round {
   lateness = 0
   slowCount = 0
   slowMs = 0
+  lastAtMs = 0
 
   constructor(readonly atMs: number) {}
 }
@@ -100,6 +101,9 @@ export class WindowSize {
 
   observe(nowMs: number, sample: Sample): void {
     const { ahead, tookMs, serverMs, hasBase, targetMs } = sample
+    // An open window's round begins at a late response. If a gap and a timely response follow, it saw only the end of a burst.
+    if (!this.isNarrowed && serverMs <= targetMs && nowMs - (this.#round?.lastAtMs ?? nowMs) >= roundMs)
+      this.#round = undefined
     const last = this.#round
     if (last !== undefined && (nowMs - last.atMs >= roundMs || last.count >= this.limit)) this.#endRound(last, nowMs)
     const isSlow = hasBase && serverMs > targetMs
@@ -110,6 +114,7 @@ export class WindowSize {
     if (queuedMs > targetMs / 2) this.#neededAtMs = nowMs
     if (this.#round === undefined && queuedMs <= targetMs && !this.isNarrowed) return
     const round = (this.#round ??= new Round(nowMs))
+    round.lastAtMs = nowMs
     round.count++
     round.ahead += ahead
     round.tookMs += tookMs
