@@ -9,7 +9,7 @@ import type { Activity, Outcome, Program } from './program.js'
 import { runProgram } from './run-program.js'
 import type { Host } from './run-program.js'
 import { currentSimulator } from './simulator.js'
-import { combine, verdictOf, worstOf } from './verdict.js'
+import { combine, confirmSlowdown, verdictOf, worstOf } from './verdict.js'
 import { runInVirtualTime } from './virtual-time.js'
 
 const good: Outcome = { tookMs: 1_000, limitShare: 0.66, failures: {}, wrongData: [] }
@@ -39,6 +39,17 @@ void t.test('the subject must match a release that had a third of its time to sp
   t.equal(verdict({ wrongData: ['lost'] }, { failures }), 'wrong data')
   t.equal(worstOf(['not compared', 'passed', 'slower']), 'slower')
   t.strictSame(combine([{ ...good, tookMs: 9_000, failures }, { ...good, tookMs: 5 }, good]), { ...good, failures })
+})
+
+void t.test('a slowdown counts if it holds for most of nine cluster seeds', async t => {
+  const slow = { subject: { ...good, tookMs: 2_000 }, release: good }
+  const same = { subject: good, release: good }
+  const verdict = async (slowSeeds: number, others = same): Promise<string> =>
+    verdictOf(await confirmSlowdown(slow, offset => Promise.resolve(offset < slowSeeds ? slow : others)))
+  t.equal(await verdict(4), 'passed')
+  t.equal(await verdict(5), 'slower')
+  t.equal(await verdict(8, { ...same, subject: { ...good, failures } }), 'failed')
+  t.equal(await verdict(8, { ...same, release: { ...good, failures } }), 'slower')
 })
 
 void t.test('the default seeds draw every call, pace and kind of site', async t => {

@@ -9,7 +9,7 @@ import type { Outcome, Program } from './program.js'
 import { runOnProcesses } from './real-processes.js'
 import { outcomeOfRelease } from './release-outcomes.js'
 import { currentSimulator } from './simulator.js'
-import { combine, describeOutcome, isViolation, verdictOf, worstOf } from './verdict.js'
+import { combine, confirmSlowdown, describeOutcome, isViolation, verdictOf, worstOf } from './verdict.js'
 import type { Verdict } from './verdict.js'
 import { runInVirtualTime } from './virtual-time.js'
 
@@ -35,10 +35,14 @@ async function compareInVirtualTime(options: Options, whole: Program): Promise<C
     if (drawn === undefined) continue
     const isShort = (await simulate(name, drawn)).tookMs < shortMs
     const program = isShort ? { ...drawn, site: { ...drawn.site, hasFastDisks: true } } : drawn
-    const key = JSON.stringify(program)
-    const subject = ofSubject.get(key) ?? (await simulate(options.subject, program))
-    ofSubject.set(key, subject)
-    comparisons.push({ name, subject, release: await simulate(name, program) })
+    const run = async (offset: number): Promise<Omit<Comparison, 'name'>> => {
+      const seeded = { ...program, seed: program.seed + offset }
+      const key = JSON.stringify(seeded)
+      const subject = ofSubject.get(key) ?? (await simulate(options.subject, seeded))
+      ofSubject.set(key, subject)
+      return { subject, release: await simulate(name, seeded) }
+    }
+    comparisons.push({ name, ...(await confirmSlowdown(await run(0), run)) })
   }
   return comparisons
 }

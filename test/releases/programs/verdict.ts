@@ -9,7 +9,7 @@ const worstFirst: readonly Verdict[] = ['wrong data', 'failed', 'slower', 'passe
 
 const hasFailures = ({ failures }: Outcome): boolean => Object.keys(failures).length > 0
 
-export function verdictOf({ subject, release }: { readonly subject: Outcome; readonly release: Outcome }): Verdict {
+export function verdictOf({ subject, release }: Outcomes): Verdict {
   if (subject.wrongData.length > 0) return 'wrong data'
   if (hasFailures(release) || release.limitShare > limitShareMax) return 'not compared'
   if (hasFailures(subject)) return 'failed'
@@ -33,6 +33,26 @@ export function combine(outcomes: readonly Outcome[]): Outcome {
     failures,
     wrongData: outcomes.flatMap(({ wrongData }) => wrongData),
   }
+}
+
+const confirmingSeeds = 9
+
+interface Outcomes {
+  readonly subject: Outcome
+  readonly release: Outcome
+}
+
+/**
+ * The cluster's random choices can decide the time of one run, so a slowdown is measured again, as the medians over several seeds.
+ * A seed that leaves the release too little time is left out, unless the subject's data is wrong.
+ * @param run  runs the program on both trees, with this added to the cluster's seed
+ */
+export async function confirmSlowdown(first: Outcomes, run: (offset: number) => Promise<Outcomes>): Promise<Outcomes> {
+  if (verdictOf(first) !== 'slower') return first
+  const runs = [first]
+  for (let offset = 1; offset < confirmingSeeds; offset++) runs.push(await run(offset))
+  const compared = runs.filter(one => verdictOf(one) !== 'not compared')
+  return { subject: combine(compared.map(one => one.subject)), release: combine(compared.map(one => one.release)) }
 }
 
 export function describeOutcome({ tookMs, limitShare, failures, wrongData }: Outcome): string {
