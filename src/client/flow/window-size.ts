@@ -20,7 +20,7 @@ const cutShare = 0.7
 const cutHoldsMs = 500
 /** A narrow window and a base are dropped when they have not been needed for this long, beyond a response time. */
 const unneededMs = 1_000
-/** As multiples of the smallest window: the limit of a probe, and the use that ends it. A delay that has grown by `queueGrowth` is no base. */
+/** As multiples of the smallest window: the limit of a probe, and the use that ends it. A base grows by less than `queueGrowth`. */
 const probe = { limit: 1.5, used: 1.375, queueGrowth: 1.25 } as const
 
 /** What one request has shown. */

@@ -63,7 +63,7 @@ export function withExtraTime<Request extends object>(request: Request, extraMs:
 /** The least wait that extends a lock: a tenth of the shortest TTL that karst's client allows. */
 const lockWaitMsMin = 100
 
-/** Adds a request's wait to the TTL that it sets. Its client counted from when it was sent, so the lock could be written already expired. */
+/** Adds a request's wait to the TTL that it sets. Its client counted from when it was sent, so the lock could otherwise be expired. */
 export function withLongerTtl<Request extends object>(request: Request, waitedMs: number): Request {
   if (waitedMs < lockWaitMsMin) return request
   const { lockTtl = 0n, adviseLockTtl = 0n } = request as { readonly lockTtl?: bigint; readonly adviseLockTtl?: bigint }
