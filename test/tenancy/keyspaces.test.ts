@@ -207,7 +207,7 @@ await t.test('a backup has the names, and the rows of a disabled keyspace', asyn
   t.match(await checksumOf(target), /^0 rows/)
   for (const action of ['disabled', 'beginRemoval', 'finishRemoval']) await change(action)
 
-  t.match((await restore()).warnings, [/"paused" is disabled/])
+  t.match((await restore()).warnings, [/"paused" is disabled/, /keeps its data in memory/])
   t.same(await target.client().pd.listKeyspaces(), await pd.listKeyspaces())
   t.equal(await checksumOf(target), await checksumOf(cluster))
   await t.rejects(target.client({ keyspace: ids.paused }).raw.get('key'), /is disabled/)
