@@ -4978,7 +4978,7 @@ interface Sample {
 }
 /**
  *            late round               late with a base
- *   open ───────────────► narrowed ◄──────────────────► testing
+ *   open ───────────────► narrowed ◄──────────────────► testing ──► probing ──► narrowed
  *     ▲                    │    ▲
  *     └──── not needed ────┘    └──── cut ◄──── a refusal, in any state
  *
@@ -4986,10 +4986,11 @@ interface Sample {
  * - `narrowed`: the limit follows the time queued.
  * - `testing`: like `narrowed`, but the delay may be a new base. It is one if it stays at half of the requests in flight. A pause of the
  *   server looks the same at first, so it must also stay for the requests that are sent after `halvedAtMs`.
+ * - `probing`: the smallest window has kept the test from halving the requests. The base is kept if the delay stays with more of them.
  * - `cut`: the server has refused a request, and the limit does not grow.
  */
 type State = {
-    readonly status: 'open' | 'narrowed';
+    readonly status: 'open' | 'narrowed' | 'probing';
 } | {
     readonly status: 'testing';
     readonly ahead: number;
@@ -5061,7 +5062,7 @@ declare class Lane {
 interface LaneChoice extends TimeLimit {
     /** Shared by the requests of one transaction, scan or batch. */
     readonly progress?: Progress | undefined;
-    /** The size of a large write's values. See `withBytes`. */
+    /** The size of a large write's keys and values. See `withBytes`. */
     readonly bytes?: number | undefined;
 }
 /**
@@ -5254,6 +5255,8 @@ interface CallSettings extends LaneChoice {
     readonly priority?: Priority$1 | undefined;
     /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
     readonly responseTime?: ResponseTime | undefined;
+    /** Called for each attempt of a write whose outcome is unknown. */
+    readonly onUndetermined?: (() => void) | undefined;
 }
 /** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
 type Build<N extends RpcName> = (context: RequestContext, route: Route) => Requests[N] | undefined;
@@ -5609,6 +5612,8 @@ interface BatchShape<N extends RpcName> {
     readonly request: (context: RequestContext, part: Part) => Requests[N];
     /** @returns how many keys at the start of the part the response covers; the rest are requested again */
     readonly take: (part: Part, value: Responses[N]) => number;
+    /** Called for each attempt of a write whose outcome is unknown. */
+    readonly onUndetermined?: (part: Part) => void;
 }
 
 type TxnRpc = keyof TxnRequests;
@@ -5775,7 +5780,7 @@ declare class Keeper {
     constructor(calls: TxnCalls);
     get size(): number;
     /**
-     * Call it once the primary key is locked. Heartbeats for a request that is still queued would only lengthen the queue.
+     * Call it once the primary lock may exist. Heartbeats for a request that is still queued would only lengthen the queue.
      * @param lockedAtMs  the time from which the lock's TTL counts
      */
     keep(txn: LockHolder, lockedAtMs?: number): void;
