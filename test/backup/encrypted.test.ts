@@ -9,12 +9,13 @@ import { EncryptedStorage, FileSealer, isEncryptedFile } from '../../src/backup/
 import { startCluster } from '../../src/server/cluster.js'
 import { readKeyFile } from '../../src/security/encryption/master-key.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
+import { sharedKarst } from '../cli/kit.js'
 import { filesIn, filesWith, newKeyFile } from '../security/encryption/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 
 useSteadyClock()
+const karst = sharedKarst(t)
 const root = t.testdir()
 const [location, keyFile, otherFile] = [join(root, 'backups'), join(root, 'backup.key'), join(root, 'other.key')]
 for (const path of [keyFile, otherFile]) newKeyFile(path)

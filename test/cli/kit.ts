@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process'
 import { homedir } from 'node:os'
+import type { Test } from 'tap'
 import { packageRoot, programPath as program } from '#package'
 import type { ProgramOptions } from '../../bench/harness/cli-service.js'
 import { sleep } from '../../src/verify/waiting.js'
@@ -33,6 +34,14 @@ export async function karst(args: readonly string[], options?: RunOptions): Prom
   const run = await session.run(args)
   idleSessions.push(session)
   return run
+}
+
+/** Like `karst`, but all commands share one process until the test ends, except under `npm run test:long`. Run one at a time. */
+export function sharedKarst(t: Pick<Test, 'teardown'>): (args: readonly string[]) => Promise<Run> {
+  if (isLong) return karstProcess
+  const session = new CliSession(packageRoot, homedir(), 'bundle/main.js')
+  t.teardown(() => session.close())
+  return args => session.run(args)
 }
 
 /** Runs one command in a process of its own. */

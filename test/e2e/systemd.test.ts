@@ -12,6 +12,7 @@ import { buildShim } from '../../bench/harness/fault-io.js'
 import { listenNotify } from '../runtime/notify-socket.js'
 import type { NotifySocket } from '../runtime/notify-socket.js'
 import { operationMsMax, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
+import { rounds } from '../long.js'
 
 const watchMs = 2_000
 /** So many beats are more than the watchdog's time. */
@@ -147,7 +148,7 @@ t.test('HUP and a stop under load: no client notices', async t => {
   const load = startLoad(t, running, 'hup/', 16)
   await load.goesOn()
   writeFileSync(file, 'log.level = "debug"\nraftstore.raft-heartbeat-ticks = 3\n')
-  for (let round = 1; round <= 5; round++) {
+  for (let round = 1; round <= rounds(2, 5); round++) {
     for (const node of cluster.nodes) node.child?.kill('SIGHUP')
     await socket.heard(/RELOADING=1\nMONOTONIC_USEC=/, round * 4)
     await load.goesOn()

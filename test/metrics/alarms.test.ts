@@ -43,7 +43,7 @@ function startGc(c: Cluster, node: PdNode): void {
 async function watch(
   t: Test,
   shape: Partial<Shape>,
-  script: (c: Cluster, expect: Scraper['expect']) => Promise<void>,
+  script: (c: Cluster, expect: Scraper['expect'], scraper: Scraper) => Promise<void>,
 ): Promise<void> {
   let scraper!: Scraper
   await play(t, { members: 1, stores: 3, hasDiskSpace: true, msMax: 120 * minute, ...shape }, async c => {
@@ -51,10 +51,11 @@ async function watch(
     for (const node of c.members.values()) startGc(c, node)
     scraper = new Scraper(c, metricsIn(rules))
     await c.sleep(11_000)
-    await script(c, (...alarms) => {
+    const expect: Scraper['expect'] = (...alarms) => {
       for (const alarm of alarms) fired.add(`Karst${alarm.split(' ')[0]}`)
       scraper.expect(...alarms)
-    })
+    }
+    await script(c, expect, scraper)
     scraper.expectNow()
   })
   t.equal(scraper.verdict(), '')
@@ -142,14 +143,15 @@ t.test('a PD member is cut off from the others', t =>
 )
 
 t.test('maintenance is forgotten for an hour, during which PD restarts', t =>
-  watch(t, oneStore, async (c, expect) => {
+  watch(t, oneStore, async (c, expect, scraper) => {
     const scheduler = `store-${c.storeIds.get('store-1')}`
     await c.pd.changeScheduling({ action: 'force-maintenance', scheduler })
     await c.sleep(5 * minute)
     c.kill('pd-1')
     await c.sleep(10_000)
     startGc(c, await c.startMember('pd-1'))
-    await c.sleep(54 * minute)
+    await c.sleep(2 * minute)
+    await scraper.hold(52 * minute)
     expect()
     await c.sleep(2 * minute)
     expect('EvictionForgotten store-1')
@@ -325,7 +327,7 @@ t.test('the storage of a log backup is down', t => {
 })
 
 t.test('a replica has lost a row', t =>
-  watch(t, {}, async (c, expect) => {
+  watch(t, {}, async (c, expect, scraper) => {
     await c.client().raw.put('k', 'v')
     await c.sleep(1_000)
     const { engine } = c.machine('store-2').disk
@@ -342,7 +344,8 @@ t.test('a replica has lost a row', t =>
     expect('ReplicaDamaged store-1', 'RegionInconsistent')
     engine.write(new BatchWriter().put(Cf.Default, engineKey('k'), lost).finish())
     await check()
-    await c.sleep(5 * minute)
+    await c.sleep(minute)
+    await scraper.hold(4 * minute)
   }),
 )
 
@@ -425,9 +428,10 @@ t.test('a key is lost, encryption is incomplete, a placement rule has no store, 
 })
 
 t.test('all scheduling is paused', t =>
-  watch(t, oneStore, async (c, expect) => {
+  watch(t, oneStore, async (c, expect, scraper) => {
     await c.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-    await c.sleep(16 * minute)
+    await c.sleep(2 * minute)
+    await scraper.hold(14 * minute)
     expect('SchedulingPaused')
     await c.pd.changeScheduling({ action: 'resume', scheduler: 'all' })
     await c.sleep(1.5 * minute)

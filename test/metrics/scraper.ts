@@ -1,6 +1,7 @@
 import { pdMetrics } from '../../src/http/pd-pages.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { opsFile, testRules } from './promtool.js'
+import { isLong } from '../long.js'
 
 /** As in ops/prometheus.yml. */
 const intervalSeconds = 5
@@ -52,6 +53,16 @@ export class Scraper {
     const values: number[] = []
     if (this.wanted.has(`karst_${name}`)) this.#series.set(`karst_${name}{${nodeLabels},${labels}`, values)
     return values
+  }
+
+  /** Waits out an alert's `for` period. Only `npm run test:long` simulates it; otherwise the last scrape is repeated. */
+  async hold(ms: number): Promise<void> {
+    if (isLong) {
+      await this.cluster.sleep(ms)
+      return
+    }
+    for (let left = ms; left > 0; left -= intervalSeconds * 1_000, this.#scrapes++)
+      for (const values of this.#series.values()) if (values.length === this.#scrapes) values.push(values.at(-1)!)
   }
 
   /** These alarms fire now, and no other has fired since the last expectation. @param alarms  `StoreDown store-3`, `PdMemberDown` */

@@ -32,7 +32,7 @@ const flagOf = (name: string): number | undefined => {
 }
 const firstSeed = flagOf('seed') ?? 1
 /** Each of one key; a seed draws up to twelve. */
-const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? rounds(3_000, 100_000) : 1)
+const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? rounds(1_500, 100_000) : 1)
 const seedsInEngine = 1_000
 let historiesDrawn = 0
 

@@ -27,6 +27,13 @@ import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
+// A node's stores inherit these flags, and V8 rejects their code cache under the runner's other ones.
+const { execArgv } = process
+process.execArgv = execArgv.filter(flag => flag.includes('semi-space-size'))
+t.teardown(() => {
+  process.execArgv = execArgv
+})
+
 type Flags = Record<string, string | string[]>
 interface Server {
   start(): Promise<void>

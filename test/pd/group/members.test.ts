@@ -325,7 +325,7 @@ t.test('a leader that is cut from one follower, or from one store, stays', t =>
 )
 
 t.test('a leader that only its followers reach hands over', async t => {
-  for (let seed = 1; seed <= rounds(2, 5); seed++) {
+  for (let seed = 1; seed <= rounds(1, 5); seed++) {
     await play(t, { members: 3, stores: 3, seed }, async c => {
       const end = timestamps(c, 100)
       await c.sleep(6_000 + 1_000 * seed)
