@@ -109,7 +109,7 @@ servces = ["pd"]`
   t.match(mistakesOf(host + host), [/db-1 is listed twice/])
   for (const disks of ['"mnt"', '"/"', '"/mnt/../etc"', '"/mnt/a\\nb"', '"/a", "/a"', '"/mnt/a", "/mnt/a/b"', '1'])
     t.match(mistakesOf(`${host}disks = [${disks}]`), [/disk/], disks)
-  t.match(mistakesOf('tls = '), [/^t:1:\d+: /])
+  t.match(mistakesOf('tls = '), [/^t:1:\d+: /, /0 hosts have the service "pd"/, /no host has the service "node"/])
 })
 
 t.test('paths stay text in the configuration and in the unit', async t => {
