@@ -123,6 +123,10 @@ class Channel implements RpcChannel, LinkOwner {
     return this.#link?.isSilent === true && this.#calls.size > 0
   }
 
+  get bulkAtMs(): number {
+    return this.#link?.segments?.movedAtMs ?? -Infinity
+  }
+
   get rttMs(): number {
     return this.#path.rttMs
   }
