@@ -4497,6 +4497,8 @@ interface RpcChannel {
     readonly isConnected: boolean;
     /** True when calls are pending and the server has sent nothing, not even a pong, for at least half a second. */
     readonly isSilent?: boolean;
+    /** When the server last confirmed a segment of a large request, in monotonic time. */
+    readonly bulkAtMs?: number;
     /** The round-trip time of the path, without queues; 0 until it has been measured. */
     readonly rttMs?: number;
     /** Called once a second while `isSilent` is true. */
