@@ -11,7 +11,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     container:
       # Debian 12 with Node 20, on which karst is developed.
       image: node:20-bookworm
