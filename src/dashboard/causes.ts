@@ -56,7 +56,10 @@ export function causesOf({
     cause('stores-silent', silent.length, notResponding(silent, 'store', stores.length)),
     cause('members-silent', absent.length, notResponding(absent, 'PD member', members.length)),
     cause('regions-under-replicated', underReplicated, `${regionsAre(underReplicated)} under-replicated${because}`),
-    ...otherCauses(health, new Set(silent)).map(([kind, count, text]) => cause(kind, count, text)),
+    ...otherCauses(health, new Set(silent))
+      // An unavailable region's last report can list a replica that had just stopped as lagging, and nothing corrects it.
+      .filter(([kind]) => unavailable === 0 || kind !== 'region-pending-replicas')
+      .map(([kind, count, text]) => cause(kind, count, text)),
   ]
   const ranks = [...order, ...problemKinds]
   const rankOf = ({ kind }: Cause): number => (ranks.includes(kind) ? ranks.indexOf(kind) : ranks.length)

@@ -58,6 +58,19 @@ t.test('a PD member is not mistaken for the store with its id', async t => {
   )
 })
 
+t.test('a lagging replica is a cause, but not beside unavailable regions, whose reports are stale', async t => {
+  const problems = [{ kind: 'region-pending-replicas', subject: 10, text: 'lags' }]
+  const kindsWith = (unavailable: number) =>
+    causesOf({
+      health: { problems, holes: 0, withPendingReplicas: 1 } as unknown as ClusterHealth,
+      availability: { unavailable, underReplicated: 0, examples: [] },
+      stores: [],
+      members: [],
+    }).map(({ kind }) => kind)
+  t.strictSame(kindsWith(0), ['region-pending-replicas'])
+  t.strictSame(kindsWith(1), ['regions-unavailable'])
+})
+
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {
   const board = await boardOf(3, 150)
   const {
