@@ -9,6 +9,7 @@ import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
 import { missingForTikv } from './harness/tools.js'
 import { overloadRows } from './overload/rows.js'
+import { fewRegions, spreadParts } from './regions/parts.js'
 import { scaleOutParts } from './scale-out/rows.js'
 import { shapeMibMin, shapeRows } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
@@ -210,6 +211,10 @@ feed [PART...] measures the change feed with a gRPC consumer in Go. It runs 9 ro
 misses its required value.
 ${feedParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+regions PART... compares get, put and txn-write-2 on all --regions with the same load on ${fewRegions} of them, and counts the Raft messages
+of idle regions. It defaults to 10,000 regions, 64 in flight and a --warm-up of 5 s before each run. It exits with 1 if an operation fails.
+${spreadParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 shape [ROW...] measures a store's background work with a tenth of --mib and with all of it. The store is scaled down, so that the default
 of 2,048 has the files, levels and regions of 1 TiB. It exits with 1 if a row is invalid, or if its cost grows with the data.
 ${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
@@ -363,6 +368,7 @@ const withArguments = new Map<string | undefined, typeof chartOf>([
   ['bulk', bulkOf],
   ['feed', feedOf],
   ['pitr', pitrOf],
+  ['regions', regionsOf],
   ['geo', geoOf],
   ['shape', shapeOf],
   ['sql', sqlOf],
@@ -490,6 +496,21 @@ function pitrOf(names: readonly string[], options: BenchOptions, command: Comman
     command.error('error: pitr starts its own clusters and clients; remove --pd, --vs, --rate and --client', usage)
   const parts = names.length > 0 ? names : pitrParts
   return { name: 'pitr', run: async (...of) => await (await import('./pitr/run.js')).runPitr(parts, ...of) }
+}
+
+function regionsOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  if (names.length === 0) return specialOf(['regions'], options, command)!
+  const known = spreadParts.map(part => part.name)
+  const unknown = names.find(name => !known.some(part => part === name))
+  if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.vs !== undefined || options.rate > 0 || options.client.length > 0)
+    command.error('error: regions starts its own clusters and clients; remove --pd, --vs, --rate and --client', usage)
+  if (command.getOptionValueSource('regions') !== 'default' && options.regions < fewRegions)
+    command.error(`error: regions ${names[0]} needs --regions ${fewRegions} or more, not ${options.regions}`, usage)
+  if (command.getOptionValueSource('inFlight') !== 'default' && options.inFlight.length > 1)
+    command.error('error: regions takes one number as --in-flight', usage)
+  const parts = known.filter(part => names.includes(part))
+  return { name: 'regions', run: async (...of) => await (await import('./regions/run.js')).runSpread(parts, ...of) }
 }
 
 function checkRecords(rows: readonly TikvRow[], records: number, command: Command): void {

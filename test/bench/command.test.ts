@@ -31,6 +31,11 @@ t.test('invalid usage is reported before anything starts', async t => {
   const wrong: readonly (readonly [RegExp, ...string[]])[] = [
     [/unknown workload putt; choose from put get/, 'putt'],
     [/unknown part lag; choose from delay restart cpu memory/, 'feed', 'lag'],
+    [/unknown part put; choose from spread backup dead-store/, 'regions', 'put'],
+    [/regions spread needs --regions 16 or more, not 15/, 'regions', 'spread', '--regions', '15'],
+    [/regions takes one number as --in-flight/, 'regions', 'spread', '--in-flight', '1,64'],
+    [/regions starts its own clusters and clients/, 'regions', 'backup', '--vs', 'etcd'],
+    [/regions starts its own cluster; remove --pd/, 'regions', '--pd', '127.0.0.1:1'],
     [/feed starts its own clusters and clients/, 'feed', '--pd', '127.0.0.1:1'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '1,x'],

@@ -1,0 +1,174 @@
+import { join } from 'node:path'
+import { programPath } from '#package'
+import { isAlive, type ProcessCluster } from '../../src/verify/process-cluster.js'
+import { fetchPage } from '../harness/fetch-page.js'
+import { BenchError, metric, type LoadFigures } from '../harness/figures.js'
+import type { BenchOptions } from '../harness/options.js'
+import { cpuSeconds, inParallel, pause } from '../harness/processes.js'
+import { writeEach } from '../scenarios/failover.js'
+import { clientTarget, valueMaker } from '../systems/client-target.js'
+import type { KarstCluster } from '../systems/karst-cluster.js'
+import { run } from '../systems/native-load.js'
+import { runLoad, type LoadTarget } from '../workloads/load.js'
+import { keyOf, type Operation } from '../workloads/workloads.js'
+import { Rng } from '../workloads/zipf.js'
+import { fewRegions } from './parts.js'
+
+export type KeyMode = 'raw' | 'txn'
+export type Work = 'get' | 'put' | 'txn-write-2'
+export type Reach = 'few' | 'all'
+
+export interface LoadCost extends LoadFigures {
+  readonly messagesPerOperation: number
+  /** The CPU time of PD and the stores for one operation. */
+  readonly serverCpuUs: number
+}
+
+export interface IdleCost {
+  readonly messagesPerRegionSecond: number
+  /** Of PD and the stores together; 100 is one core. */
+  readonly cpuPercent: number
+}
+
+const readKeysPerRegion = 8
+/** So many that transactions on few regions do not conflict either. */
+const writtenKeysPerRegion = 1_000_000
+const setUpLanes = 64
+const setUpMsMax = 600_000
+/** Longer than a region stays awake by default. */
+const settleMsMax = 8_000
+const settlePollMs = 600
+const messagesMetric = 'karst_raft_messages_sent_total'
+
+const keyIn = (region: number, at: number): string => `${keyOf(region)}/${at}`
+
+/** A cluster whose raw or transactional keys are split into `--regions` regions, and the loads on it. */
+export class SpreadCluster {
+  readonly #processes: ProcessCluster
+  readonly #rng: Rng
+  readonly #makeValue: () => Uint8Array
+  readonly #target: LoadTarget
+  readonly #regions: Readonly<Record<Reach, readonly number[]>>
+
+  constructor(
+    readonly cluster: KarstCluster,
+    readonly mode: KeyMode,
+    readonly options: BenchOptions,
+    readonly signal: AbortSignal,
+  ) {
+    const { regions, seed, valueBytes } = options
+    this.#processes = cluster.processes!
+    this.#rng = new Rng(seed)
+    this.#makeValue = valueMaker(valueBytes, '', seed)
+    this.#target = clientTarget(cluster.connection.client, this.#makeValue)
+    this.#regions = {
+      few: Array.from({ length: fewRegions }, (_, at) => Math.floor((at * regions) / fewRegions)),
+      all: Array.from({ length: regions }, (_, at) => at),
+    }
+  }
+
+  /** Creates the regions, balances their leaders, and writes the keys that gets read. */
+  async prepare(): Promise<void> {
+    const { cluster, mode } = this
+    const boundaries = this.#regions.all.slice(1).map(keyOf)
+    await cluster.replicated(keyOf(0))
+    await (mode === 'raw' ? cluster.split(boundaries) : cluster.splitTxns(boundaries))
+    await cluster.leadersSpread()
+    await cluster.dealLeaders(this.#regions.few.map(keyOf), mode)
+    if (mode === 'txn') return
+    await inParallel(this.options.regions, setUpLanes, async region => {
+      const rows = Array.from({ length: readKeysPerRegion }, (_, at) => [keyIn(region, at), this.#makeValue()] as const)
+      await cluster.connection.client.raw.batchPut(rows, { timeoutMs: setUpMsMax, retryUndetermined: true })
+    })
+  }
+
+  /** Uses every region once. Afterwards each has a leader, and the client has its route. */
+  async visitRegions(): Promise<void> {
+    const keys = this.#regions.all.map(keyOf)
+    if (this.mode === 'raw') return await writeEach(this.cluster, keys)
+    await inParallel(keys.length, setUpLanes, async at => {
+      await this.cluster.connection.client.snapshot().get(keys[at]!, { timeoutMs: setUpMsMax })
+    })
+  }
+
+  async killStore(): Promise<void> {
+    await this.#processes.kill(this.#processes.stores[0]!)
+  }
+
+  async startBackup(): Promise<void> {
+    await this.#backup('create', join(this.#processes.folder, 'backup'), '--continuous')
+  }
+
+  /** @throws BenchError if the log has failed or fallen behind, because the loads then did not pay for it */
+  async stopBackup(): Promise<void> {
+    await this.#backup('status')
+    await this.#backup('stop')
+  }
+
+  #backup(...args: readonly string[]): Promise<string> {
+    const command = [programPath, 'backup', ...args, '--pd', this.cluster.pd.join()]
+    return run(process.execPath, command, setUpMsMax / 1_000, this.signal)
+  }
+
+  async measureLoad(work: Work, reach: Reach): Promise<LoadCost> {
+    const { warmUp, seconds, inFlight } = this.options
+    const next = (): Operation => this.#operation(work, this.#regions[reach])
+    const load = { next, target: this.#target, inFlight: inFlight[0]!, rate: 0, signal: this.signal }
+    await this.#settle()
+    if (warmUp > 0) await runLoad({ ...load, seconds: warmUp })
+    const { result, messages, cpuUs } = await this.#metered(() => runLoad({ ...load, seconds }))
+    const { operations, firstError } = result
+    if (operations === 0) throw new BenchError(`no ${work} succeeded: ${firstError}`)
+    return { ...result, messagesPerOperation: messages / operations, serverCpuUs: cpuUs / operations }
+  }
+
+  async measureIdle(): Promise<IdleCost> {
+    await this.#settle()
+    const { messages, cpuUs, seconds } = await this.#metered(() => pause(1_000 * this.options.seconds))
+    return { messagesPerRegionSecond: messages / seconds / this.options.regions, cpuPercent: cpuUs / seconds / 1e4 }
+  }
+
+  #operation(work: Work, regions: readonly number[]): Operation {
+    const region = regions[this.#rng.below(regions.length)]!
+    if (work === 'get') return { kind: 'get', key: keyIn(region, this.#rng.below(readKeysPerRegion)) }
+    const at = this.#rng.below(writtenKeysPerRegion)
+    if (work === 'put') return { kind: 'put', key: keyIn(region, at) }
+    return { kind: 'txn', does: 'write', keys: [keyIn(region, at), keyIn(region, at + 1)] }
+  }
+
+  /** Lets the regions that the last load woke hibernate, so that the next measurement does not count their heartbeats. */
+  async #settle(): Promise<void> {
+    const untilMs = performance.now() + settleMsMax
+    while (performance.now() < untilMs) {
+      const { messages } = await this.#metered(() => pause(settlePollMs))
+      if (messages === 0) return
+    }
+  }
+
+  /** What the servers spend during `work`. The CPU time excludes that of serving the metrics. */
+  async #metered<T>(work: () => Promise<T>): Promise<{ result: T; messages: number; cpuUs: number; seconds: number }> {
+    const messagesBefore = await this.#messagesSent()
+    const cpuUsBefore = this.#cpuUs()
+    const startMs = performance.now()
+    const result = await work()
+    const seconds = (performance.now() - startMs) / 1_000
+    const cpuUs = this.#cpuUs() - cpuUsBefore
+    this.signal.throwIfAborted()
+    const [crash] = this.#processes.crashes
+    if (crash !== undefined) throw new BenchError(crash.text)
+    return { result, messages: (await this.#messagesSent()) - messagesBefore, cpuUs, seconds }
+  }
+
+  #cpuUs(): number {
+    return 1e6 * this.cluster.pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
+  }
+
+  async #messagesSent(): Promise<number> {
+    const counts = this.#processes.stores.filter(isAlive).map(async ({ statusAddress }) => {
+      const count = metric(await fetchPage(statusAddress, '/metrics', undefined), messagesMetric, '')
+      if (count === undefined) throw new BenchError(`the store at ${statusAddress} does not report ${messagesMetric}`)
+      return count
+    })
+    return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0)
+  }
+}
