@@ -76,7 +76,7 @@ export interface CallSettings extends LaneChoice {
   readonly priority?: Priority | undefined
   /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
   readonly responseTime?: ResponseTime | undefined
-  /** Called for each attempt of a write whose outcome is unknown. */
+  /** Called for each attempt whose outcome is unknown. */
   readonly onUndetermined?: (() => void) | undefined
 }
 
@@ -489,6 +489,7 @@ export class RegionCall<N extends RpcName> {
     else if (failure.kind !== 'QueueFull') this.#leave(route, peer)
     if (failure.kind === 'ConnectionLost' || failure.kind === 'Refused') this.#parts.pool.lost(peer.storeId)
     else if (failure.kind === 'Timeout' && this.#replica !== undefined) this.#parts.pool.doubt(peer.storeId)
+    if (failure.sent) this.#settings.onUndetermined?.()
     if (isOpen && !this.#outlives(reason)) return
     if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
     if (failure.kind === 'QueueFull') return this.#wait('busy', reason)
@@ -510,6 +511,7 @@ export class RegionCall<N extends RpcName> {
       return this.#react(reaction)
     }
     if (error.kind === 'Undetermined') {
+      this.#settings.onUndetermined?.()
       if (this.#settings.kind === 'read' || this.#outlives(error.reason)) this.#wait('undetermined', error.reason)
       return
     }
@@ -546,7 +548,6 @@ export class RegionCall<N extends RpcName> {
   /** Records an attempt with an unknown outcome. @returns false if that ends the call */
   #outlives(reason: string): boolean {
     this.#mayHaveHappened = true
-    this.#settings.onUndetermined?.()
     if (this.#settings.kind === 'idempotentWrite') return true
     this.#finish({ kind: 'failed', error: new UndeterminedError(reason) })
     return false

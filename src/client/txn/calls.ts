@@ -1,4 +1,5 @@
 import type { Env } from '../../common/env.js'
+import { extend } from '../../common/extend.js'
 import { tsLogicalBits } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
@@ -180,9 +181,11 @@ export class TxnCalls {
     build: Build<N>,
     deadline: Deadline,
     readFrom?: ReadSource,
+    onUndetermined?: () => void,
   ): Promise<Responses[N]> {
     return new Promise((resolve, reject) => {
-      const settings = this.reading(deadline, readFrom, kindOf(name))
+      const usual = this.reading(deadline, readFrom, kindOf(name))
+      const settings = onUndetermined === undefined ? usual : extend(usual, { onUndetermined })
       this.router.request(name, { key: engineKeyOf(key), isBefore: false }, build, settings, outcome =>
         outcome.kind === 'done' ? resolve(outcome.value) : reject(outcomeError(outcome)),
       )

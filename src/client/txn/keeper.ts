@@ -34,6 +34,12 @@ export const committing: LockUser = {
   onClosed: () => undefined,
 }
 
+/** Reports the attempts of the request for a transaction's first lock. */
+export interface LockAttempts {
+  readonly onSent: () => void
+  readonly onUndetermined: () => void
+}
+
 const checkMs = 500
 const heartbeatMsMax = 5_000
 
@@ -67,6 +73,30 @@ export class Keeper {
     if (this.#isClosed) return txn.user.onClosed()
     this.#kept.set(txn, lockedAtMs)
     this.#timer ??= this.#calls.env.setTimer(checkMs, this.#check)
+  }
+
+  /**
+   * Runs `lock`, which takes the primary lock. After an attempt with an unknown outcome the lock may exist, so it gets heartbeats until
+   * `lock` ends. It may also not exist yet, so their errors are ignored.
+   *
+   * @returns the time from which the lock's TTL counts, for `keep`
+   */
+  async whileLocking(txn: LockHolder, lock: (attempts: LockAttempts) => Promise<void>): Promise<number> {
+    let sentAtMs = this.#calls.nowMs
+    let unconfirmed: LockHolder | undefined
+    try {
+      await lock({
+        onSent: () => {
+          if (unconfirmed === undefined) sentAtMs = this.#calls.nowMs
+        },
+        onUndetermined: () => {
+          if (unconfirmed === undefined) this.keep((unconfirmed = { ...txn, user: committing }), sentAtMs)
+        },
+      })
+      return sentAtMs
+    } finally {
+      if (unconfirmed !== undefined) this.leave(unconfirmed)
+    }
   }
 
   leave(txn: LockHolder): void {

@@ -25,7 +25,7 @@ import { CommitUndeterminedError, lockOf, TxnEndedError, TxnLostError, txnErrorO
 import type { TxnEnd } from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
-import type { LockHolder, LockUser } from './keeper.js'
+import type { LockAttempts, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
@@ -309,15 +309,25 @@ export class LargeTransaction {
     const primary = this.#primary!
     if (this.#kept === undefined) {
       // The primary lock is written first, because it determines the status of all the others.
-      await this.#lock(mutations.splice(0, 1), primary, startTs, deadline)
+      const { keeper } = this.#services
+      const holder = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.#ttlMs, user: this.#user(startTs) }
+      const lockedAtMs = await keeper.whileLocking(holder, attempts =>
+        this.#lock(mutations.splice(0, 1), primary, startTs, deadline, attempts),
+      )
       this.#checkFlushing()
-      this.#kept = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.#ttlMs, user: this.#user(startTs) }
-      this.#services.keeper.keep(this.#kept)
+      this.#kept = holder
+      keeper.keep(holder, lockedAtMs)
     }
     await this.#lock(mutations, primary, startTs, deadline)
   }
 
-  async #lock(mutations: readonly Mutation[], primary: Uint8Array, startTs: Ts, deadline: Deadline): Promise<void> {
+  async #lock(
+    mutations: readonly Mutation[],
+    primary: Uint8Array,
+    startTs: Ts,
+    deadline: Deadline,
+    attempts?: LockAttempts,
+  ): Promise<void> {
     const { calls, resolver } = this.#services
     const backoff = calls.backoff()
     const hotKeys = new HotKeys()
@@ -336,17 +346,21 @@ export class LargeTransaction {
             name: 'KvFlush',
             keys: round.map(({ key }) => key),
             valueBytes: at => round[at]!.value.length,
-            request: (context, part) => ({
-              context,
-              mutations: part.map(at => round[at]!),
-              primary,
-              startTs,
-              generation: this.#generation,
-              lockTtl: ttlFrom(this.#startedAtMs, calls.nowMs, this.#ttlMs),
-              assertionLevel: 'Off',
-              txnSource: 0n,
-              waitMs: hot === undefined ? undefined : queueMsWithin(deadline, calls.nowMs),
-            }),
+            request: (context, part) => {
+              attempts?.onSent()
+              return {
+                context,
+                mutations: part.map(at => round[at]!),
+                primary,
+                startTs,
+                generation: this.#generation,
+                lockTtl: ttlFrom(this.#startedAtMs, calls.nowMs, this.#ttlMs),
+                assertionLevel: 'Off',
+                txnSource: 0n,
+                waitMs: hot === undefined ? undefined : queueMsWithin(deadline, calls.nowMs),
+              }
+            },
+            ...(attempts && { onUndetermined: attempts.onUndetermined }),
             take: (part, { errors }: Responses['KvFlush']) => {
               for (const error of errors) {
                 const lock = lockOf(error)

@@ -11,6 +11,7 @@ import { lockOf, LockTimeoutError, TxnEndedError, txnErrorOf, TxnLostError, user
 import type { TxnEnd } from './errors.js'
 import { HotKeys } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
+import type { LockAttempts } from './keeper.js'
 import type { LockResolver } from './lock-resolver.js'
 import type { TakenLock } from './write-buffer.js'
 
@@ -27,6 +28,8 @@ export interface LockWait {
   readonly unchangedSince?: Ts | undefined
   /** Fetch the values with the locks. */
   readonly withValues: boolean
+  /** For the primary key, which is locked alone. */
+  readonly attempts?: LockAttempts
 }
 
 export interface LockOwner {
@@ -262,8 +265,13 @@ export class PessimisticLocks {
         await this.#calls.ask(
           'KvPessimisticLock',
           only!.key,
-          context => ({ context, ...request(keyLocks) }),
+          context => {
+            how.attempts?.onSent()
+            return { context, ...request(keyLocks) }
+          },
           how.deadline,
+          undefined,
+          how.attempts?.onUndetermined,
         ),
       )
     } else {

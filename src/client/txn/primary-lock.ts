@@ -1,6 +1,6 @@
 import type { Ts } from '../../common/ids.js'
 import { committing } from './keeper.js'
-import type { Keeper, LockHolder, LockUser } from './keeper.js'
+import type { Keeper, LockAttempts, LockHolder, LockUser } from './keeper.js'
 
 /** Default TTLs: for pessimistic locks, which are held while the program runs, and for the locks of an optimistic commit. */
 const ttlMsDefault = { pessimistic: 20_000, optimistic: 3_000 } as const
@@ -11,6 +11,7 @@ export class PrimaryLock {
   readonly #startedAtMs: number
   readonly #ttlMs: number | undefined
   #holder: LockHolder | undefined
+  #isStopped = false
 
   /** @param ttlMs  replaces both default TTLs */
   constructor(keeper: Keeper, startedAtMs: number, ttlMs: number | undefined) {
@@ -30,10 +31,18 @@ export class PrimaryLock {
     return this.#holder?.ttlMs ?? this.#ttlMs ?? ttlMsDefault.optimistic
   }
 
-  /** Starts the heartbeats for the transaction's first pessimistic lock. */
-  keepPessimistic(startTs: Ts, primary: Uint8Array, user: LockUser): void {
-    this.#holder = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.pessimisticTtlMs, user }
-    this.#keeper.keep(this.#holder)
+  /** Runs `lock`, which takes the transaction's first pessimistic lock, and starts the heartbeats. */
+  async takePessimistic(
+    startTs: Ts,
+    primary: Uint8Array,
+    user: LockUser,
+    lock: (attempts: LockAttempts) => Promise<void>,
+  ): Promise<void> {
+    const holder = { startTs, primary, startedAtMs: this.#startedAtMs, ttlMs: this.pessimisticTtlMs, user }
+    const lockedAtMs = await this.#keeper.whileLocking(holder, lock)
+    if (this.#isStopped) return
+    this.#holder = holder
+    this.#keeper.keep(holder, lockedAtMs)
   }
 
   /** Starts the heartbeats for a prewrite's lock, unless a pessimistic lock or an earlier attempt has started them. */
@@ -44,6 +53,7 @@ export class PrimaryLock {
   }
 
   stopHeartbeats(): void {
+    this.#isStopped = true
     if (this.#holder !== undefined) this.#keeper.leave(this.#holder)
   }
 }

@@ -436,9 +436,9 @@ export class Transaction {
     }))
     if (this.#primary.key !== undefined) return this.#takeAll(locks, keys, this.#primary.key, wait)
     const [primary, ...others] = keys as [Uint8Array]
-    const first = this.#takeAll(locks, [primary], primary, wait).then(() => {
-      if (this.#left === undefined) this.#primary.keepPessimistic(startTs, primary, this.#user(startTs))
-    })
+    const first = this.#primary.takePessimistic(startTs, primary, this.#user(startTs), attempts =>
+      this.#takeAll(locks, [primary], primary, extend(wait, { attempts })),
+    )
     this.#choosing = first
       .catch(() => undefined)
       .then(() => {
