@@ -12,8 +12,8 @@ export const queuedMax = 128
 const commandsMin = 16
 /** The part of the longest wait in an overloaded share that the bound aims for. The rest allows for changes of the rate. */
 const waitFraction = 0.6
-/** In an overload, a lane's raw writes in progress may take this much longer than its fastest timed one. */
-const writeDelayMs = 350
+/** In an overload, a lane's raw writes in progress may take twice as long as its fastest timed one, plus this. */
+const writeDelayMs = 100
 /** It may always have this many. Fewer would make Raft's batches small. */
 const writesMin = 256
 /** Rates are averages over one to two times this long. */
@@ -49,6 +49,7 @@ export class CommandLane {
   #running = 0
   #runningMax = writesMin
   #lengthMax = commandsMin
+  #isFull = false
   /** The recent time in which commands waited, and those that started and finished during it. */
   #busyMs = 0
   #started = 0
@@ -75,6 +76,14 @@ export class CommandLane {
   /** How many more commands could start in time if the share is overloaded. Negative if the lane has too many. */
   get space(): number {
     return this.#lengthMax - this.length
+  }
+
+  /**
+   * Whether an arriving command must be refused. A full lane stays closed until a quarter of it is free. It therefore takes and refuses
+   * whole messages, which is much cheaper than picking a few commands from each.
+   */
+  refuses(): boolean {
+    return (this.#isFull = this.isOverloaded && this.space <= (this.#isFull ? this.#lengthMax / 4 : 0))
   }
 
   /** Whether one more command may enter the admission queue. */
@@ -108,7 +117,7 @@ export class CommandLane {
     }
     const waitMs = waitFraction * admissionLimits.overloadedWaitMs[this.placement?.priority ?? 'new']
     this.#lengthMax = Math.max(commandsMin, Math.floor((waitMs * this.#started) / Math.max(1, this.#busyMs)))
-    const writeMs = (this.#fastestMs ?? 0) + writeDelayMs
+    const writeMs = 2 * (this.#fastestMs ?? 0) + writeDelayMs
     const runningMax = Math.floor((writeMs * this.#finished) / Math.max(averageMs, this.#busyMs))
     this.#runningMax = Math.max(runningMax, this.isOverloaded ? this.#runningMax : writesMin)
   }

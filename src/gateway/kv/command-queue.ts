@@ -152,8 +152,7 @@ export class CommandQueue implements BlockMemory {
     else if (head.hasHints) this.#hasRawHints = true
     if (head.isRetry && !lane.isOverloaded && this.#isMemoryLow) lane.repeated++
     if (this.#overflows(lane, arrivedAtMs)) this.#refuseEarly(lane, id)
-    else if (!lane.isOverloaded || lane.space > 0)
-      this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
+    else if (!lane.refuses()) this.#append(lane, { id, arrivedAtMs, bytes: bytes.subarray(start, end) })
     else {
       this.#refuseEarly(lane, id)
       if (isRaw && !this.#hasRawHints && !('pairs' in head.row.keys) && this.#fullLanes.length < fullLanesMax)
