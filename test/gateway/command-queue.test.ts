@@ -232,6 +232,28 @@ t.test('waiting commands count against the memory for requests', async t => {
   t.ok(waited.length > 0 && waited.length < 16, `${waited.length} are in the admission queue`)
 })
 
+t.test('a flood leaves held memory to another lane, until both have about the same', async t => {
+  const [running, block] = [new RunningRequests(256 << 20), 64 << 10]
+  const [flood, other] = [
+    { remote: 'a', bytes: 0 },
+    { remote: 'b', bytes: 0 },
+  ]
+  const fill = (lane: typeof flood): void => {
+    while (!running.isFullFor(lane.bytes) && running.hold(lane, block)) lane.bytes += block
+  }
+  fill(flood)
+  fill(other)
+  t.ok(flood.bytes > 100 << 20 && other.bytes > 10 << 20, `${flood.bytes} and ${other.bytes} bytes`)
+  for (let served = 0; served < 1_000; served++) {
+    running.releaseHeld(flood, block)
+    flood.bytes -= block
+    fill(flood)
+    fill(other)
+  }
+  t.ok(other.bytes > 0.9 * flood.bytes, `then ${flood.bytes} and ${other.bytes}`)
+  t.ok(running.heldFraction < 15 / 16, 'no stream is paused')
+})
+
 /** Sends that many puts. None leaves the queue. */
 function openStream(
   count: number,

@@ -1,4 +1,4 @@
-import { Quota } from '../../common/flow/quota.js'
+import { Quota, shareOf } from '../../common/flow/quota.js'
 import type { Client } from '../../common/flow/quota.js'
 import type { Caller } from '../grpc/call.js'
 
@@ -45,9 +45,13 @@ export class RunningRequests {
     return Math.max(this.#heldBytes / (max / 2), total / ((3 / 4) * max))
   }
 
-  /** Whether a lane that holds that many bytes should take no more. The last eighth of the limit is for small lanes. */
+  /**
+   * Whether a lane that holds that many bytes should take no more. It may have a share of what the others leave, so the largest lanes
+   * refuse first. The last sixteenth of the limit is for small lanes.
+   */
   isFullFor(laneBytes: number): boolean {
-    return laneBytes > this.#quota.max / 256 && this.heldFraction >= 7 / 8
+    const bytesMax = this.#quota.max / 2
+    return laneBytes > bytesMax / 128 && laneBytes >= shareOf(laneBytes + (15 / 16 - this.heldFraction) * bytesMax)
   }
 
   /** Whether a stream with that many running commands should hold its others. A light stream need not, whatever the rest use. */
