@@ -44,3 +44,22 @@ t.test('a large prewrite that waits for a lock soon gives up its bytes', async t
   flight.leave()
   t.equal(lane.inFlight, 0)
 })
+
+t.test('it keeps them while a slow link is still sending', async t => {
+  const cluster = new QueueingCluster()
+  const { env } = cluster
+  const [window, bytes, rank] = [new StoreWindow(env), 20 << 20, Rank.normal]
+  const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, env.nowMs)!
+  const request = { bytes, rank, writes: true, waitsForLock: true, limitMs: 60_000, sentAtMs: env.nowMs }
+  const channel = { rttMs: 1, bulkAtMs: -Infinity }
+  const flight = new Flight(env, { ...request, window, lane, channel: channel as RpcChannel })
+  for (let segment = 0; segment < 20; segment++) {
+    await cluster.advance(30)
+    channel.bulkAtMs = env.nowMs
+  }
+  t.equal(lane.admits(rank), false)
+  await cluster.advance(110)
+  t.equal(lane.admits(rank), true)
+  flight.leave()
+  t.equal(lane.inFlight, 0)
+})

@@ -12,7 +12,7 @@ type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
 /** A refused request keeps its place for the store's estimated wait, within these bounds. That limits the rate of retries. */
 const refusedPlaceMs = { least: 20, most: 250 }
 const lockPlaceMsMin = 20
-/** A few large writes fill their lane, so one that may wait for a lock keeps its bytes only this long beyond the round trip. */
+/** A few large writes fill their lane, so one that may wait for a lock keeps its bytes only this long once the link is idle. */
 const lockBytesMsMax = 50
 
 /** Whether a server refused a request because it is overloaded. ServerIsBusy also has other causes, such as a start or a merge. */
@@ -54,7 +54,7 @@ export class Flight {
     lane.enter(request.rank, request.bytes, sentAtMs)
     this.#ahead = lane.inFlight
     // A wait for a lock must not keep other calls from the store, least of all those of the lock's holder.
-    if (request.waitsForLock) this.#freeAfter(this.#lockPlaceMs)
+    if (request.waitsForLock) this.#freeWhenSent(this.#lockPlaceMs)
     else if (request.writes && lane.stallAfter(2 * this.#targetMs + (channel.rttMs ?? 0), sentAtMs))
       window.onSlow(lane, 'write', sentAtMs)
   }
@@ -95,6 +95,14 @@ export class Flight {
     if (!this.#hasPlace) this.#request.lane.drain()
     else if (this.#heldMs > 0) this.#freeAfter(this.#heldMs)
     else this.#free()
+  }
+
+  /** While the store keeps confirming segments, this request may still be on its way. */
+  #freeWhenSent(ms: number): void {
+    const { channel, bytes } = this.#request
+    const movedAtMs = channel.bulkAtMs
+    const check = (): void => (bytes > 0 && channel.bulkAtMs !== movedAtMs ? this.#freeWhenSent(ms) : this.#free())
+    this.#timer = this.#env.setTimer(ms, check, true)
   }
 
   #freeAfter(ms: number): void {
