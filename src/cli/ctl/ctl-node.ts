@@ -169,6 +169,22 @@ async function show(name: string, _given: unknown, command: Command): Promise<vo
   })
 }
 
+/** @returns why PD has refused; nothing if the maintenance has begun */
+export async function beginMaintenance(
+  connection: Connection,
+  node: NodeView,
+  isForced: boolean,
+): Promise<readonly Obstacle[]> {
+  const { pd } = connection
+  const action = isForced ? 'force-maintenance' : 'begin-maintenance'
+  const refusals = await checkedChange(pd, { action, scheduler: node.name }, () =>
+    Promise.all(evictionsOf(node).map(scheduler => pd.changeScheduling({ action: 'add', scheduler }))),
+  )
+  // A refusal is only text, so ask again for the kinds of the obstacles.
+  const known = isForced || refusals.length === 0 ? [] : await stopObstacles(connection, node)
+  return known.length > 0 ? known : obstaclesOf('other', refusals)
+}
+
 async function maintenance(
   name: string,
   { end, force }: { readonly end?: true; readonly force?: true },
@@ -180,13 +196,7 @@ async function maintenance(
     if (end) return await endMaintenance(pd, node, options.json)
     await untilKnown(pd)
     let before = force ? [] : await lastingObstacles(connection, node, checksMax.before)
-    if (before.length === 0) {
-      const action = force ? 'force-maintenance' : 'begin-maintenance'
-      const refusals = await checkedChange(pd, { action, scheduler: node.name }, () =>
-        Promise.all(evictionsOf(node).map(scheduler => pd.changeScheduling({ action: 'add', scheduler }))),
-      )
-      before = obstaclesOf('other', refusals)
-    }
+    if (before.length === 0) before = await beginMaintenance(connection, node, force === true)
     if (before.length > 0) {
       throw force
         ? infeasible(node, 'cannot enter maintenance', before, 'Nothing was changed')

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { beginMaintenance, mustNode } from '../../../src/cli/ctl/ctl-node.js'
 import type { ObstacleLists } from '../../../src/common/obstacles.js'
 import type { StatusJson } from '../../../src/deploy/live-cluster.js'
 import { startCluster } from '../../../src/server/cluster.js'
@@ -48,6 +49,14 @@ t.test('paused scheduling is one problem, and an obstacle that karst cluster can
   const refused = await karst(['ctl', 'node', 'maintenance', `store-${cluster.stores[0]!.storeId}`, '--json', ...pd])
   const { obstacles, obstacleKinds } = (JSON.parse(refused.out) as { error: { details: ObstacleLists } }).error.details
   t.equal(obstacleKinds?.[obstacles.indexOf('all scheduling is paused: resume it')], 'scheduling-paused')
+})
+
+t.test('an obstacle that arises between the check and the change keeps its kind', async t => {
+  await client.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+  t.teardown(() => client.pd.changeScheduling({ action: 'resume', scheduler: 'all' }))
+  const name = `store-${cluster.stores[0]!.storeId}`
+  const obstacles = await beginMaintenance(cluster.connection(), await mustNode(client.pd, name), false)
+  t.ok(obstacles.some(({ kind }) => kind === 'scheduling-paused'))
 })
 
 t.test('ctl compact reclaims the space of deleted rows', async t => {
