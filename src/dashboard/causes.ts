@@ -56,10 +56,7 @@ export function causesOf({
     cause('stores-silent', silent.length, notResponding(silent, 'store', stores.length)),
     cause('members-silent', absent.length, notResponding(absent, 'PD member', members.length)),
     cause('regions-under-replicated', underReplicated, `${regionsAre(underReplicated)} under-replicated${because}`),
-    ...otherCauses(health, new Set(silent))
-      // An unavailable region's last report can list a replica that had just stopped as lagging, and nothing corrects it.
-      .filter(([kind]) => unavailable === 0 || kind !== 'region-pending-replicas')
-      .map(([kind, count, text]) => cause(kind, count, text)),
+    ...otherCauses(health, new Set(silent)).map(([kind, count, text]) => cause(kind, count, text)),
   ]
   const ranks = [...order, ...problemKinds]
   const rankOf = ({ kind }: Cause): number => (ranks.includes(kind) ? ranks.indexOf(kind) : ranks.length)
@@ -70,10 +67,10 @@ function otherCauses(
   health: ClusterHealth,
   silent: ReadonlySet<number>,
 ): (readonly [kind: string, count: number, text: string])[] {
-  // Drop the disk and clock problems of an unresponsive store, because its last report may be out of date.
+  // Drop the problems of an unresponsive store's disk, clock and replicas, because the last report may be out of date.
   const problems = health.problems.filter(({ kind, storeIds = [] }) => {
     const row = problemRowOf(kind)
-    return !row.isSummarized && !(row.plural !== undefined && storeIds.some(id => silent.has(id)))
+    return !row.isSummarized && !((row.plural ?? row.total) !== undefined && storeIds.some(id => silent.has(id)))
   })
   return [...new Set(problems.map(one => one.kind))].map(kind => {
     const row = problemRowOf(kind)

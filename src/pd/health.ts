@@ -121,7 +121,7 @@ export class Health {
       hasLeader: leader !== undefined,
       voters: peers.filter(keepsVote).length,
       learners: peers.filter(peer => peer.role === 'learner').length,
-      isPending: region.pending.length > 0,
+      pendingStores: peers.filter(peer => region.pending.includes(peer.peerId)).map(peer => peer.storeId),
       downStores: down.map(peer => peer.storeId),
       lastLeaderStore: last?.storeId,
       leaderText:

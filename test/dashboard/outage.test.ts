@@ -58,17 +58,17 @@ t.test('a PD member is not mistaken for the store with its id', async t => {
   )
 })
 
-t.test('a lagging replica is a cause, but not beside unavailable regions, whose reports are stale', async t => {
-  const problems = [{ kind: 'region-pending-replicas', subject: 10, text: 'lags' }]
-  const kindsWith = (unavailable: number) =>
+t.test('a lagging replica is a cause, unless its store does not respond', async t => {
+  const problems = [{ kind: 'region-pending-replicas', subject: 10, storeIds: [2], text: 'lags' }]
+  const kindsWithout = (storeId: number) =>
     causesOf({
       health: { problems, holes: 0, withPendingReplicas: 1 } as unknown as ClusterHealth,
-      availability: { unavailable, underReplicated: 0, examples: [] },
-      stores: [],
+      availability: { unavailable: 0, underReplicated: 0, examples: [] },
+      stores: [{ storeId, condition: 'down' }] as never,
       members: [],
     }).map(({ kind }) => kind)
-  t.strictSame(kindsWith(0), ['region-pending-replicas'])
-  t.strictSame(kindsWith(1), ['regions-unavailable'])
+  t.strictSame(kindsWithout(3), ['stores-silent', 'region-pending-replicas'])
+  t.strictSame(kindsWithout(2), ['stores-silent'])
 })
 
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {

@@ -7,7 +7,7 @@ import { RegionCensus } from '../../../src/pd/core/regions/region-census.js'
 import type { RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
 import type { RegionTree } from '../../../src/pd/core/regions/region-tree.js'
 
-const healthy = { hasLeader: true, voters: 3, votersWanted: 3, violations: [], learners: 0, isPending: false }
+const healthy = { hasLeader: true, voters: 3, votersWanted: 3, violations: [], learners: 0, pendingStores: [] }
 const stopped = { kind: 'store-no-answer', subject: 3, text: 'store 3 does not respond at h3:20160' }
 
 /** The lines for regions 1 to `count`. */
@@ -25,7 +25,8 @@ function linesOf(count: number, troubleOf: (regionId: number) => Partial<RegionV
   })
   census.step({ walkAfter } as unknown as RegionTree, count, false, verdictOf, 0)
   const { problems, problemCount, counts: health } = census
-  for (const { text, storeIds } of problems)
+  // No release has named the store of a lagging replica in its text.
+  for (const { text, storeIds } of problems.filter(({ kind }) => kind !== 'region-pending-replicas'))
     assert.deepEqual(withSubjects({ text }).storeIds, storeIds, 'the tools of old releases find the stores in the text')
   return problemLines(
     { problems: [stopped, ...problems], problemCount: problemCount + 1, health },
@@ -34,7 +35,7 @@ function linesOf(count: number, troubleOf: (regionId: number) => Partial<RegionV
 }
 
 t.test('the regions of one stopped store take one line, also beyond those that PD lists', async t => {
-  const down = { downStores: [3], isPending: true }
+  const down = { downStores: [3], pendingStores: [3] }
   t.same(
     linesOf(3, () => down),
     [stopped.text, '3 regions (1, 2, 3): the replicas on store 3 do not respond'],
@@ -54,7 +55,7 @@ t.test('the regions of one stopped store take one line, also beyond those that P
 
 t.test('other stores and other problems keep lines of their own', async t => {
   const troubles = [{ downStores: [3, 4], hasLeader: false }, { downStores: [3, 4], hasLeader: false }, { voters: 2 }]
-  t.same(linesOf(5, id => troubles[id - 1] ?? { isPending: true }).slice(1), [
+  t.same(linesOf(5, id => troubles[id - 1] ?? { pendingStores: [3] }).slice(1), [
     '2 regions (1, 2) have no leader: store 3 was the last',
     '2 regions (1, 2): the replicas on store 3 do not respond',
     '2 regions (1, 2): the replicas on store 4 do not respond',

@@ -26,7 +26,8 @@ export interface RegionVerdict {
   /** Set if no store matches one of its rules, which is reported once for all regions: the voters that its other rules require. */
   readonly votersMatched?: number | undefined
   readonly learners: number
-  readonly isPending: boolean
+  /** The stores of replicas that have not caught up. */
+  readonly pendingStores: readonly number[]
   /** The stores of replicas that are not responding to PD or to their leader. */
   readonly downStores: readonly number[]
   readonly leaderText: string
@@ -183,9 +184,14 @@ export class RegionCensus {
         verdict.downStores,
       )
     }
-    if (verdict.isPending) {
+    if (verdict.pendingStores.length > 0) {
       counts.withPendingReplicas++
-      this.#problem('region-pending-replicas', regionId, `region ${regionId} has a replica that has not caught up`)
+      this.#problem(
+        'region-pending-replicas',
+        regionId,
+        `region ${regionId} has a replica that has not caught up`,
+        verdict.pendingStores,
+      )
     }
   }
 
