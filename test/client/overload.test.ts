@@ -79,6 +79,27 @@ for (const { name, requests, call, reports } of overloads) {
   })
 }
 
+for (const [cause, reportedShare] of [
+  ['admission', 1],
+  ['admission', 0.5],
+  ['write', 1],
+  [undefined, 1],
+] as const) {
+  t.test(
+    `a sudden flood leaves no write undetermined, with reports of ${reportedShare} of the wait for ${cause}`,
+    async t => {
+      const cluster = new QueueingCluster()
+      const [store, { raw }] = [cluster.stores[0], cluster.client()]
+      Object.assign(store, { costMs: () => 5, reports: cause, reportedShare })
+      const outcomes = cluster.offer(2_000, 0, 2_000, () => raw.put('k', 'v'))
+      await cluster.advance(6_000)
+      t.equal(outcomes.filter(({ error }) => error?.isUndetermined === true).length, 0)
+      const finished = outcomes.filter(({ error }) => error === undefined).length
+      t.ok(finished > 800, `${finished} finished`)
+    },
+  )
+}
+
 t.test('transactions keep the store useful if only their writes queue', async t => {
   const cluster = clusterOf(0, 'write')
   const client = cluster.client()

@@ -35,6 +35,8 @@ export class QueueingServer {
   refuses: (name: RpcName) => boolean = () => false
   /** What its responses report that they have waited for. Default: nothing, like a server before 0.7.0. */
   reports: WaitCause | undefined
+  /** The part of a wait for admission that it sees. The rest is spent in its socket. */
+  reportedShare = 1
   /** Such a request costs its time too, but responds without waiting for the others. */
   overtakes: (name: RpcName) => boolean = () => false
   freeAtMs = 0
@@ -74,7 +76,10 @@ export class QueueingCluster {
       if (!isRefused) server.freeAtMs = Math.max(server.freeAtMs, env.nowMs) + server.costMs(name)
       const tookMs = isRefused || server.overtakes(name) ? 1 : server.freeAtMs - env.nowMs + server.delayMs(name)
       const cause = server.reports
-      const queued = cause && { cause, ms: cause === 'admission' ? server.freeAtMs - env.nowMs : tookMs }
+      const queued = cause && {
+        cause,
+        ms: cause === 'admission' ? server.reportedShare * (server.freeAtMs - env.nowMs) : tookMs,
+      }
       const result =
         tookMs > options.timeoutMs
           ? { answered: false, failure: { kind: 'Timeout', sent: true, reason: 'no response in time' } }

@@ -2,6 +2,7 @@ import type { Env, Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { CallResult, RpcChannel } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
+import type { QueueReport } from '../../wire/queue-report.js'
 import { rowOf } from '../../wire/requests.js'
 import type { Lane } from './lane.js'
 import type { Rank } from '../progress.js'
@@ -23,6 +24,16 @@ export const isOverload = (error: ServerError): error is Busy & { readonly estim
 export const mayWaitForLock = (name: RpcName, request: Requests[RpcName]): boolean =>
   rowOf(name).waitsForLocks === true && ((request as Requests['KvFlush']).waitMs ?? 0) > 0
 
+/**
+ * A store with a backlog also reads its socket late, and cannot report that. So the unreported time counts too, up to as much again.
+ * @param report  servers before 0.7.0 make none
+ * @param observedMs  the response time without the round trip
+ */
+function serverMsOf(report: QueueReport | undefined, observedMs: number): number {
+  if (report?.cause !== 'admission') return report?.ms ?? observedMs
+  return Math.max(report.ms, Math.min(2 * report.ms, observedMs))
+}
+
 export interface SentRequest {
   readonly window: StoreWindow
   readonly lane: Lane
@@ -31,6 +42,7 @@ export interface SentRequest {
   readonly bytes: number
   readonly writes: boolean
   readonly waitsForLock: boolean
+  readonly isLaterStep?: boolean
   /** The time limit that the caller set. */
   readonly limitMs: number
   readonly sentAtMs: number
@@ -82,12 +94,14 @@ export class Flight {
     const cause = report?.cause ?? (writes ? 'write' : 'read')
     if (waitsForLock && cause !== 'admission') return
     const tookMs = nowMs - sentAtMs
-    // Servers before 0.7.0 make no report.
-    const serverMs = report?.ms ?? Math.max(0, tookMs - (channel.rttMs ?? 0))
+    const serverMs = serverMsOf(report, Math.max(0, tookMs - (channel.rttMs ?? 0)))
     const hasBase = cause !== 'admission' && result.answered && error === undefined
     if (serverMs > this.#targetMs / 2) window.onSlow(lane, cause, nowMs)
     if (!writes && window.ignoresReads(lane)) return
-    lane.size.observe(nowMs, { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs })
+    const sample = { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs }
+    lane.size.observe(nowMs, sample)
+    // Holding back only the later steps of transactions would not stop new ones from starting.
+    if (this.#request.isLaterStep !== true) lane.size.anticipate(nowMs, sample, lane.inFlight)
   }
 
   leave(): void {

@@ -125,6 +125,18 @@ export class WindowSize {
     round.slowMs += serverMs
   }
 
+  /**
+   * Stops an open window at its present use if a request that is sent now would be late. Until a late response shows that, a flood
+   * would send more than the server can finish in time.
+   */
+  anticipate(nowMs: number, { ahead, serverMs, targetMs }: Sample, inFlight: number): void {
+    if (this.isNarrowed || serverMs < targetMs / 4 || inFlight < 2 * Math.max(ahead, this.least)) return
+    if ((serverMs * inFlight) / ahead < 2 * targetMs) return
+    this.#state = { status: 'narrowed' }
+    this.#neededAtMs = nowMs
+    this.limit = Math.min(this.#most, inFlight)
+  }
+
   /** The server has refused a request for overload. The refusals of one round count once. */
   cut(nowMs: number, inFlight: number): void {
     if (this.#state.status === 'cut' && nowMs - this.#state.atMs < roundMs) return
