@@ -79,25 +79,33 @@ for (const { name, requests, call, reports } of overloads) {
   })
 }
 
-for (const [cause, reportedShare] of [
-  ['admission', 1],
-  ['admission', 0.5],
-  ['write', 1],
-  [undefined, 1],
-] as const) {
+for (const reports of ['write', undefined] as const) {
   t.test(
-    `a sudden flood leaves no write undetermined, with reports of ${reportedShare} of the wait for ${cause}`,
+    `a small burst at a constant delay does not slow the next one, ${reports ? 'with' : 'without'} reports`,
     async t => {
       const cluster = new QueueingCluster()
-      const [store, { raw }] = [cluster.stores[0], cluster.client()]
-      Object.assign(store, { costMs: () => 5, reports: cause, reportedShare })
-      const outcomes = cluster.offer(2_000, 0, 2_000, () => raw.put('k', 'v'))
-      await cluster.advance(6_000)
-      t.equal(outcomes.filter(({ error }) => error?.isUndetermined === true).length, 0)
-      const finished = outcomes.filter(({ error }) => error === undefined).length
-      t.ok(finished > 800, `${finished} finished`)
+      const [store, { raw }] = [cluster.stores[0], cluster.client(10_000)]
+      Object.assign(store, { delayMs: () => 150, reports })
+      const burst = (length: number) => cluster.env.settle(Promise.all(Array.from({ length }, () => raw.put('k', 'v'))))
+      await burst(100)
+      const fromMs = cluster.env.nowMs
+      await burst(1_000)
+      t.equal(cluster.env.nowMs - fromMs, 150)
     },
   )
+}
+
+for (const reportedShare of [1, 0.5]) {
+  t.test(`a sudden flood leaves no write undetermined if the store sees ${reportedShare} of the wait`, async t => {
+    const cluster = new QueueingCluster()
+    const [store, { raw }] = [cluster.stores[0], cluster.client()]
+    Object.assign(store, { costMs: () => 5, reports: 'admission', reportedShare })
+    const outcomes = cluster.offer(2_000, 0, 2_000, () => raw.put('k', 'v'))
+    await cluster.advance(6_000)
+    t.equal(outcomes.filter(({ error }) => error?.isUndetermined === true).length, 0)
+    const finished = outcomes.filter(({ error }) => error === undefined).length
+    t.ok(finished > 800, `${finished} finished`)
+  })
 }
 
 t.test('transactions keep the store useful if only their writes queue', async t => {

@@ -42,7 +42,6 @@ export interface SentRequest {
   readonly bytes: number
   readonly writes: boolean
   readonly waitsForLock: boolean
-  readonly isLaterStep?: boolean
   /** The time limit that the caller set. */
   readonly limitMs: number
   readonly sentAtMs: number
@@ -100,8 +99,7 @@ export class Flight {
     if (!writes && window.ignoresReads(lane)) return
     const sample = { ahead: this.#ahead, tookMs, serverMs, hasBase, targetMs: this.#targetMs }
     lane.size.observe(nowMs, sample)
-    // Holding back only the later steps of transactions would not stop new ones from starting.
-    if (this.#request.isLaterStep !== true) lane.size.anticipate(nowMs, sample, lane.inFlight)
+    if (cause === 'admission') lane.size.anticipate(nowMs, sample, lane.inFlight)
   }
 
   leave(): void {

@@ -127,10 +127,10 @@ export class WindowSize {
 
   /**
    * Stops an open window at its present use if a request that is sent now would be late. Until a late response shows that, a flood
-   * would send more than the server can finish in time.
+   * would send more than the server can finish in time. Only a wait for admission is known to grow with the requests ahead.
    */
   anticipate(nowMs: number, { ahead, serverMs, targetMs }: Sample, inFlight: number): void {
-    if (this.isNarrowed || serverMs < targetMs / 4 || inFlight < 2 * Math.max(ahead, this.least)) return
+    if (this.isNarrowed || serverMs < targetMs / 4 || ahead < this.least || inFlight < 2 * ahead) return
     if ((serverMs * inFlight) / ahead < 2 * targetMs) return
     this.#state = { status: 'narrowed' }
     this.#neededAtMs = nowMs

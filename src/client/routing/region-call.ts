@@ -339,7 +339,6 @@ export class RegionCall<N extends RpcName> {
         bytes,
         writes: rowOf(this.#name).writes,
         waitsForLock: mayWaitForLock(this.#name, request),
-        isLaterStep: progress?.stage === 'served',
         limitMs: givenMsOf(this.#settings),
         sentAtMs: nowMs,
       })
