@@ -68,14 +68,17 @@ function otherCauses(
   silent: ReadonlySet<number>,
 ): (readonly [kind: string, count: number, text: string])[] {
   // Drop the problems of an unresponsive store's disk, clock and replicas, because the last report may be out of date.
-  const problems = health.problems.filter(({ kind, storeIds = [] }) => {
+  const isStale = ({ kind, storeIds = [] }: ClusterHealth['problems'][number]): boolean => {
     const row = problemRowOf(kind)
-    return !row.isSummarized && !((row.plural ?? row.total) !== undefined && storeIds.some(id => silent.has(id)))
-  })
+    if (row.plural !== undefined) return storeIds.some(id => silent.has(id))
+    return row.total !== undefined && storeIds.length > 0 && storeIds.every(id => silent.has(id))
+  }
+  const problems = health.problems.filter(one => !problemRowOf(one.kind).isSummarized && !isStale(one))
   return [...new Set(problems.map(one => one.kind))].map(kind => {
     const row = problemRowOf(kind)
     const ofKind = problems.filter(one => one.kind === kind)
-    const count = row.total === undefined ? ofKind.length : health[row.total]
+    const stale = health.problems.filter(one => one.kind === kind && isStale(one))
+    const count = row.total === undefined ? ofKind.length : health[row.total] - stale.length
     const first = ofKind[0]!.text
     if (count <= 1) return [kind, 1, first]
     if (row.plural === undefined) return [kind, count, `${first} (and ${count - 1} more like it)`]

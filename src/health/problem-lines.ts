@@ -42,7 +42,7 @@ export function problemLines(
     // A replica that does not respond also falls behind.
     if (kind === pending && downRegions.has(subject)) continue
     const grouping = groupings[kind]
-    for (const store of storeIds.length > 0 ? storeIds.map(String) : ['']) {
+    for (const store of storeIds.length > 0 && kind !== pending ? storeIds.map(String) : ['']) {
       const key = grouping === undefined ? String(at) : `${kind} ${store}`
       if (!groups.has(key))
         groups.set(key, { kind, store, first: advice === undefined ? text : `${text}; ${advice}`, subjects: [] })

@@ -69,6 +69,8 @@ t.test('a lagging replica is a cause, unless its store does not respond', async 
     }).map(({ kind }) => kind)
   t.strictSame(kindsWithout(3), ['stores-silent', 'region-pending-replicas'])
   t.strictSame(kindsWithout(2), ['stores-silent'])
+  problems[0]!.storeIds.push(3)
+  t.strictSame(kindsWithout(2), ['stores-silent', 'region-pending-replicas'])
 })
 
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {

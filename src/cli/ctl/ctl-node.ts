@@ -181,7 +181,7 @@ export async function beginMaintenance(
     Promise.all(evictionsOf(node).map(scheduler => pd.changeScheduling({ action: 'add', scheduler }))),
   )
   // A refusal is only text, so ask again for the kinds of the obstacles.
-  const known = isForced || refusals.length === 0 ? [] : await stopObstacles(connection, node)
+  const known = isForced || refusals.length === 0 ? [] : await stopObstacles(connection, node).catch(() => [])
   return known.length > 0 ? known : obstaclesOf('other', refusals)
 }
 

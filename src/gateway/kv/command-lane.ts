@@ -80,7 +80,7 @@ export class CommandLane {
 
   /**
    * Whether an arriving command must be refused. A full lane stays closed until a quarter of it is free. It therefore takes and refuses
-   * whole messages, which is much cheaper than picking a few commands from each.
+   * mostly whole messages, which is much cheaper than picking a few commands from each.
    */
   refuses(): boolean {
     return (this.#isFull = this.isOverloaded && this.space <= (this.#isFull ? this.#lengthMax / 4 : 0))

@@ -55,7 +55,7 @@ t.test('the regions of one stopped store take one line, also beyond those that P
 
 t.test('other stores and other problems keep lines of their own', async t => {
   const troubles = [{ downStores: [3, 4], hasLeader: false }, { downStores: [3, 4], hasLeader: false }, { voters: 2 }]
-  t.same(linesOf(5, id => troubles[id - 1] ?? { pendingStores: [3] }).slice(1), [
+  t.same(linesOf(5, id => troubles[id - 1] ?? { pendingStores: [id] }).slice(1), [
     '2 regions (1, 2) have no leader: store 3 was the last',
     '2 regions (1, 2): the replicas on store 3 do not respond',
     '2 regions (1, 2): the replicas on store 4 do not respond',
