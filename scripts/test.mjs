@@ -22,7 +22,7 @@ import { endOf } from './testing/child-end.mjs'
 import { expectedMs, failedLastTime, recordFailure, recordPass, recordTime } from './testing/earlier-runs.mjs'
 import { groupTests } from './testing/groups.mjs'
 import { machineQueue, remoteQueue } from './testing/job-queue.mjs'
-import { testEnvironment, testFlags } from './testing/node-tuning.mjs'
+import { buildStartupSnapshot, testEnvironment, testFlags } from './testing/node-tuning.mjs'
 import { toSourcePlaces } from './testing/source-places.mjs'
 import { hideExtraTools, tierOf, tierRules } from './testing/tiers.mjs'
 
@@ -87,7 +87,7 @@ function runGroup(group, report) {
     mkdirSync(programs)
     symlinkSync(node.path, join(programs, 'node'))
     if (isQuickRun) hideExtraTools(programs, usedTools)
-    const env = { ...testEnvironment(node.version), PATH: `${programs}:${process.env.PATH}`, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }
+    const env = { ...environment, PATH: `${programs}:${process.env.PATH}`, TMPDIR: temporary, HOME: temporary, TAP_TIMEOUT: String(fileMsMax / 1_000) }
     const child = spawn(node.path, [...testFlags(node.version), join(root, 'dist/test/run-together.js'), ...group, ...flags],
       { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), fileMsMax)
@@ -138,10 +138,12 @@ if (files.length === 0 && !isRerun) {
 for (const [ending, flag] of [['.browser.test.js', '--browser'], ['/flatbuffers.test.js', '--flatc']]) {
   if (files.some(file => file.endsWith(ending))) spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), flag], { stdio: 'inherit' })
 }
+const environment = testEnvironment(node.version, node.path === process.execPath ? undefined : buildStartupSnapshot(node))
 // The build wrote the command's code cache only for its own Node, and the tests start that command thousands of times.
-if (node.path !== process.execPath) {
+// V8 accepts the cache only in a process that has started from the same snapshot. Its functions have no counters for coverage.
+if (node.path !== process.execPath && process.env.KARST_COVERAGE === undefined) {
   spawnSync(node.path, ['--input-type=module', '-e', `import { checkoutCache, writeCodeCache } from '#scripts/install/bundle-loader.mjs'
-    writeCodeCache(checkoutCache)`], { cwd: root, stdio: 'inherit' })
+    writeCodeCache(checkoutCache)`], { cwd: root, env: environment, stdio: 'inherit' })
 }
 console.log(`${files.length} of ${all.length} test files, on Node ${node.version}`)
 const total = { passed: 0, failed: 0 }

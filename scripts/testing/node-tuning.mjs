@@ -1,5 +1,7 @@
 // @ts-check
 // The flags and variables that make Node cheaper for tests, which start thousands of processes and run most code only briefly.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { packageRoot } from '../install/package-root.mjs'
 
@@ -15,12 +17,39 @@ export const testFlags = version =>
   ['--max-semi-space-size=32', '--min-semi-space-size=16', ...([20, 24].includes(parseInt(version)) ? v8Flags : [])]
 
 /**
- * For that process and its children.
+ * conda-forge builds Node without its startup snapshot, so every process and worker thread compiles Node's own modules again. The
+ * snapshot of an empty program has their bytecode. `npm run test:long` and coverage runs use Node as it is.
+ * @param {{ path: string, version: string }} node
+ * @returns {string | undefined} the snapshot's path, if this run should use one
+ */
+export function buildStartupSnapshot({ path, version }) {
+  if (process.env['KARST_TEST_LONG'] === '1' || process.env['KARST_COVERAGE'] !== undefined) return undefined
+  // Two builds differ, and the caches of bytecode depend on the snapshot, so it is kept for as long as the executable.
+  const target = join(packageRoot, `dist/startup-${version}-${statSync(path).mtimeMs}.blob`)
+  if (existsSync(target)) return target
+  const hasOwn = execFileSync(path, ['-p', 'String(process.config.variables.node_use_node_snapshot)'], { encoding: 'utf8' }).trim()
+  if (hasOwn !== 'false') return undefined
+  const folder = mkdtempSync(join(packageRoot, 'dist/startup-'))
+  try {
+    writeFileSync(join(folder, 'empty.cjs'), '')
+    // Without a snapshot, processes only start slower.
+    if (spawnSync(path, ['--build-snapshot', 'empty.cjs'], { cwd: folder, env: {}, stdio: 'inherit' }).status !== 0) return undefined
+    renameSync(join(folder, 'snapshot.blob'), target)
+    return target
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+}
+
+/**
+ * For a process that runs test files, and for its children.
  * @param {string} version  of Node
+ * @param {string} [snapshot]  from `buildStartupSnapshot`
  * @returns {NodeJS.ProcessEnv}
  */
-export function testEnvironment(version) {
-  const { NODE_OPTIONS: options = '', KARST_COVERAGE: coverage, KARST_TEST_LONG: long } = process.env
+export function testEnvironment(version, snapshot) {
+  const { NODE_OPTIONS: given = '', KARST_COVERAGE: coverage, KARST_TEST_LONG: long } = process.env
+  const options = snapshot === undefined ? given : `--snapshot-blob=${JSON.stringify(snapshot)} ${given}`
   return {
     KARST_FAST_START: '1',
     // Node 22 and later keep the bytecode of modules here. Such bytecode has no counters for coverage.
