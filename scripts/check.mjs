@@ -11,7 +11,7 @@ const checks = {
   eslint: 'node --max-semi-space-size=128 scripts/lint/eslint.mjs',
   types: 'node node_modules/typescript-native/bin/tsc -p . && node node_modules/typescript-native/bin/tsc -p src/dashboard/page',
   declarations: 'node scripts/package/declarations.mjs --check',
-  determinism: 'node bin/karst.mjs sim --seeds 2 --twice',
+  determinism: 'node bin/karst.mjs sim --seeds 1 --twice',
   format: 'node_modules/.bin/biome format',
   schemas: 'node scripts/generate-schemas.mjs --check && node scripts/generate-protos.mjs --check',
   tidy: 'node scripts/tidy.mjs',

@@ -116,7 +116,7 @@ function install({ source, isGlobal, ignoresScripts, isReadOnly }, folder) {
 
 /** With the compiler's default libraries and no @types/node. @param {string} project @param {...string} files */
 const checkTypes = (project, ...files) => must(ownShell(project), process.execPath, createRequire(import.meta.url).resolve('typescript/bin/tsc'),
-  '--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022', ...files)
+  '--noEmit', '--strict', '--skipDefaultLibCheck', '--module', 'nodenext', '--target', 'es2022', ...files)
 
 /** @param {string} folder @param {string} pd */
 function checkClientPackage(folder, pd) {

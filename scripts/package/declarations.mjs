@@ -8,9 +8,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { rollup } from 'rollup'
 import { dts } from 'rollup-plugin-dts'
+import { filesBelow, hashOf } from '../install/files.mjs'
 import { entryPoints, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { run, runScript } from '../install/steps.mjs'
+import { SharedCache } from '../testing/shared-cache.mjs'
 
 const entries = /** @type {const} */ (['index', 'sim', 'client'])
 const outputFolder = join(packageRoot, 'entry/generated')
@@ -41,14 +43,24 @@ async function bundleDeclarations(folder) {
   return new Map(output.map(file => [file.fileName, `${banner}\n${'code' in file ? file.code : ''}`]))
 }
 
+/** Of everything that the check reads. */
+const inputsHash = () => hashOf(['package.json', 'package-lock.json', 'tsconfig.json', 'scripts/package/declarations.mjs',
+  ...['src', 'scripts/install', 'entry/generated'].flatMap(filesBelow)])
+
 await runScript(async () => {
+  const [isCheck, passes, hash] = [process.argv.includes('--check'), new SharedCache('declarations'), inputsHash()]
+  if (isCheck && passes.get(hash) !== undefined) return console.log('declarations: unchanged since they passed')
   const folder = mkdtempSync(join(tmpdir(), 'karst-declarations-'))
   process.on('exit', () => { rmSync(folder, { recursive: true, force: true }) })
   await emitDeclarations(folder)
   const files = await bundleDeclarations(folder)
-  if (process.argv.includes('--check')) {
+  if (isCheck) {
     const present = existsSync(outputFolder) ? readdirSync(outputFolder) : []
-    if (present.length === files.size && present.every(name => readFileSync(join(outputFolder, name), 'utf8') === files.get(name))) return
+    if (present.length === files.size && present.every(name => readFileSync(join(outputFolder, name), 'utf8') === files.get(name))) {
+      // Somebody may have edited a file meanwhile.
+      if (inputsHash() === hash) passes.set(hash)
+      return
+    }
     throw new SetupError('entry/generated is out of date: run `npm run declarations` and commit the result')
   }
   rmSync(outputFolder, { recursive: true, force: true })
