@@ -25,7 +25,7 @@ import type { Ts } from '../../src/common/ids.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
+import { sharedKarst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { LogMaker } from './log-kit.js'
@@ -398,6 +398,7 @@ await t.test('through S3', async t => {
 })
 
 await t.test('the commands', async t => {
+  const karst = sharedKarst(t)
   const run = async (...args: string[]): Promise<string> => {
     const { out, err } = await karst(['backup', args[0]!, location, ...args.slice(1)])
     return err + out

@@ -36,10 +36,13 @@ export async function karst(args: readonly string[], options?: RunOptions): Prom
   return run
 }
 
-/** Like `karst`, but all commands share one process until the test ends, except under `npm run test:long`. Run one at a time. */
-export function sharedKarst(t: Pick<Test, 'teardown'>): (args: readonly string[]) => Promise<Run> {
-  if (isLong) return karstProcess
-  const session = new CliSession(packageRoot, homedir(), 'bundle/main.js')
+/**
+ * Like `karst`, but all commands share one process until the test ends, except under `npm run test:long`. Run one at a time.
+ * @param home  the folder with the default cluster secret
+ */
+export function sharedKarst(t: Pick<Test, 'teardown'>, home = homedir()): (args: readonly string[]) => Promise<Run> {
+  if (isLong) return args => karstProcess(args, { env: { ...process.env, HOME: home } })
+  const session = new CliSession(packageRoot, home, 'bundle/main.js')
   t.teardown(() => session.close())
   return args => session.run(args)
 }
@@ -67,9 +70,13 @@ export function karstProcess(
 }
 
 /** Runs a command that changes nothing until its answer is the wanted one: who is asked may be late. @returns the last run */
-export async function karstUntil(args: readonly string[], isWanted: (run: Run) => boolean): Promise<Run> {
+export async function karstUntil(
+  args: readonly string[],
+  isWanted: (run: Run) => boolean,
+  runCommand: (args: readonly string[]) => Promise<Run> = karst,
+): Promise<Run> {
   for (const endMs = performance.now() + runMsMax; ; await sleep(200)) {
-    const run = await karst(args)
+    const run = await runCommand(args)
     if (isWanted(run) || performance.now() > endMs) return run
   }
 }

@@ -8,7 +8,7 @@ import { surveyStores } from '../../src/recovery/pd-rebuild.js'
 import { waitReplicated } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
+import { karst, sharedKarst } from '../cli/kit.js'
 import type { Run } from '../cli/kit.js'
 import { EtcdClient } from '../gateway/etcd/etcd-client.js'
 import { readyMsMax, startProcesses, untilWhole } from './kit.js'
@@ -38,10 +38,9 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   await waitFor('an etcd put', readyMsMax, () => etcd.put('key', 'kept').catch(() => undefined))
   const { cluster, connection, folder } = running
   const { pd, stores } = cluster
+  const withSecret = sharedKarst(t, folder)
   const recover = (dataDir: string, ...more: string[]): Promise<Run> =>
-    karst(['ctl', 'recover-pd', '--stores', stores[1]!.address, '--data-dir', dataDir, '--name', 'pd-0', ...more], {
-      env: { ...process.env, HOME: folder },
-    })
+    withSecret(['ctl', 'recover-pd', '--stores', stores[1]!.address, '--data-dir', dataDir, '--name', 'pd-0', ...more])
   const { raw } = connection.client
   for (let i = 0; i < 200; i++) await raw.put(`key/${i}`, `value ${i}`)
   await split(running, 'key/5')

@@ -20,13 +20,14 @@ import { startCluster } from '../../src/server/cluster.js'
 import { replay } from '../../src/sim/log-backup/replay.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { onCluster } from '../backup/kit.js'
-import { folder, karst, karstUntil } from '../cli/kit.js'
+import { folder, karstUntil, sharedKarst } from '../cli/kit.js'
 import { bytes, EtcdClient } from '../gateway/etcd/etcd-client.js'
 import { answersOf, GrpcClient } from '../gateway/grpc-client.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
+const karst = sharedKarst(t)
 const root = folder(t)
 const allowed = join(root, 'allowed')
 mkdirSync(allowed)
@@ -73,7 +74,11 @@ await t.test('create --continuous, status and stop', async t => {
     code: 0,
     out: /the continuous backup to .*karst is running\nits log reaches/,
   })
-  await karstUntil(command('status', '--json'), run => BigInt(/"checkpointTs": ?"(\d+)/.exec(run.out)![1]!) > written)
+  await karstUntil(
+    command('status', '--json'),
+    run => BigInt(/"checkpointTs": ?"(\d+)/.exec(run.out)![1]!) > written,
+    karst,
+  )
   const metrics = await (await fetch(`http://${cluster.stores[0]!.statusAddress}/metrics`)).text()
   t.match(metrics, /^tikv_log_backup_handle_kv_batch_sum 1$/m)
   t.match(await karst(command('create', join(allowed, 'second'), '--continuous')), {
@@ -216,7 +221,7 @@ await t.test('a task that karst cannot run is refused, or fails visibly', async 
   await t.rejects(putTask(etcd, { storage: { gcs: {} } }), /does not support GCS/)
   await t.rejects(putTask(extra, { storage }), /at PD's client port/)
   await putTask(etcd, { storage: { local: { path: root } } })
-  const { out } = await karstUntil(command('status'), run => run.out.includes('has failed'))
+  const { out } = await karstUntil(command('status'), run => run.out.includes('has failed'), karst)
   t.match(out, /task pitr of br log[^]*outside backup.allowed-locations[^]*br log resume/)
   t.match(await karst(['ctl', 'status', '--pd', cluster.pdAddresses.join()]), { code: 1, out: /task pitr has failed/ })
   t.match(await karst(command('create', join(allowed, 'karst'), '--continuous')), { code: 1, err: /pitr writes to/ })
@@ -231,7 +236,7 @@ await t.test("the store reports its flushes to TiDB's advancer", async t => {
   )
   writeFileSync(join(allowed, 'backupmeta'), 'as `br log start` writes it')
   await putTask(etcd, { storage: { local: { path: allowed } } })
-  await karstUntil(command('status'), run => run.out.includes('is starting') || run.out.includes('is running'))
+  await karstUntil(command('status'), run => run.out.includes('is starting') || run.out.includes('is running'), karst)
   const now: Ts = await client.pd.tso(1)
   t.match((await service.call('FlushNow', {})).results, [{ taskName: 'pitr', success: true }])
   const stream = service.stream('SubscribeFlushEvent').on('error', () => {})

@@ -102,11 +102,12 @@ t.test(
 )
 
 t.test('a store dies, then a second one', t =>
-  watch(t, {}, async (c, expect) => {
+  watch(t, {}, async (c, expect, scraper) => {
     c.kill('store-3')
     await c.sleep(70_000)
     expect('StoreDown store-3')
-    await c.sleep(5 * minute)
+    await c.sleep(0.5 * minute)
+    await scraper.hold(4.5 * minute)
     expect('StoreDown store-3', 'ReplicasMissing')
     c.kill('store-1')
     await c.sleep(90_000)
@@ -131,11 +132,11 @@ t.test('PD changes its leader, and then loses a member', t =>
 )
 
 t.test('a PD member is cut off from the others', t =>
-  watch(t, { members: 3, stores: 0 }, async (c, expect) => {
+  watch(t, { members: 3, stores: 0 }, async (c, expect, scraper) => {
     c.cut(c.followers[0]!, c.members.keys())
     await c.sleep(2 * minute)
     expect('PdMemberDown')
-    await c.sleep(90_000)
+    await scraper.hold(90_000)
     expect('PdMemberDown', 'PdMemberWithoutLeader')
     c.links.healPartitions()
     await c.sleep(30_000)
@@ -146,7 +147,8 @@ t.test('maintenance is forgotten for an hour, during which PD restarts', t =>
   watch(t, oneStore, async (c, expect, scraper) => {
     const scheduler = `store-${c.storeIds.get('store-1')}`
     await c.pd.changeScheduling({ action: 'force-maintenance', scheduler })
-    await c.sleep(5 * minute)
+    await c.sleep(0.5 * minute)
+    await scraper.hold(4.5 * minute)
     c.kill('pd-1')
     await c.sleep(10_000)
     startGc(c, await c.startMember('pd-1'))
@@ -350,13 +352,14 @@ t.test('a replica has lost a row', t =>
 )
 
 t.test('a value is malformed on every replica', t =>
-  watch(t, oneStore, async (c, expect) => {
+  watch(t, oneStore, async (c, expect, scraper) => {
     const malformed = new BatchWriter().put(Cf.Default, engineKey('k'), Uint8Array.of(0xff)).finish()
     for (const name of c.stores.keys()) c.machine(name).disk.engine.write(malformed)
     await t.rejects(c.client().raw.get('k'), /is malformed/)
     await c.sleep(10_000)
     expect('BadRecord store-1')
-    await c.sleep(5 * minute)
+    await c.sleep(0.5 * minute)
+    await scraper.hold(4.5 * minute)
   }),
 )
 

@@ -27,6 +27,9 @@ import { asBackedUp, contentsOf, karstContentsOf, rowsOfScan } from './stored-co
 import type { Contents } from './stored-contents.js'
 import { isLong } from '../long.js'
 
+const backupCli = new CliSession(currentRoot, folder(t))
+t.teardown(() => backupCli.close())
+
 async function unpacked(t: Test, release: ReleaseName): Promise<{ home: string; nodes: Nodes }> {
   const home = folder(t)
   unpack(release, home)
@@ -94,7 +97,9 @@ for (const release of releases) {
 }
 
 for (const release of releasesSince('f6f19e09')) {
-  t.test(`a node of ${release} starts with its identity, its rows and its staged files`, async t => {
+  // The tests above open every release's store. The node's own files are checked for the first and the last release that has them.
+  const skip = !isLong && release !== 'f6f19e09' && release !== releases.at(-1)
+  t.test(`a node of ${release} starts with its identity, its rows and its staged files`, { skip }, async t => {
     const { home, nodes } = await unpacked(t, release)
     const recorded = (path: string): Record<string, unknown> =>
       JSON.parse(readFileSync(join(home, path), 'utf8')) as Record<string, unknown>
@@ -124,19 +129,20 @@ function recordedPhases(t: Test, home: string): RecordedPhases {
 
 /** @param source  has changed since the release's last backup */
 async function checkBackups(t: Test, home: string, source: Cluster, { first, second }: RecordedPhases): Promise<void> {
-  const cli = new CliSession(currentRoot, home)
-  t.teardown(() => cli.close())
-  const backup = async (...args: string[]): Promise<Record<string, unknown>> =>
-    JSON.parse(await cli.mustRun(['backup', ...args, '--json'])) as Record<string, unknown>
+  const backup = async (command: string, ...args: string[]): Promise<Record<string, unknown>> =>
+    JSON.parse(await backupCli.mustRun(['backup', command, join(home, 'backups'), ...args, '--json'])) as Record<
+      string,
+      unknown
+    >
   t.ok(
     Object.keys(first.contents.tidb).length > 10 && first.contents.etcd.length > 4,
     "the recording has TiDB's tables and etcd keys",
   )
-  t.match(await backup('verify', 'backups'), { name: second.backup, base: first.backup })
+  t.match(await backup('verify'), { name: second.backup, base: first.backup })
   const restores = async (what: string, name: string, wanted: Contents): Promise<void> => {
     const target = await startCluster({ stores: 1, timeoutMs: patienceMs })
     try {
-      await backup('restore', 'backups', name, '--pd', target.pdAddresses.join())
+      await backup('restore', name, '--pd', target.pdAddresses.join())
       t.same(asBackedUp(await contentsOf({ connect }, target.pdAddresses)), asBackedUp(wanted), what)
       t.ok(await hasTtl(target), 'the TTL is restored')
     } finally {
@@ -146,7 +152,7 @@ async function checkBackups(t: Test, home: string, source: Cluster, { first, sec
   // The next restore reads the files of the full backup too.
   if (isLong) await restores('its full backup', first.backup, first.contents)
   await restores('its incremental backup', second.backup, second.contents)
-  const third = await backup('create', 'backups', '--incremental', '--pd', source.pdAddresses.join())
+  const third = await backup('create', '--incremental', '--pd', source.pdAddresses.join())
   t.equal(third.base, second.backup)
   await restores(
     'an incremental backup that this tree added',

@@ -55,13 +55,8 @@ t.test("the seed in a bug's file is tried first, unless --from is given", async 
 })
 
 t.test('cluster level: some that are found soon', async t => {
-  // The plan of seed 16 has contended transactions, and faults that let many of them commit.
-  for (const { name, what, status, cleanRule } of hunt(
-    'P27',
-    ...(isLong ? ['P10'] : ['--from', '16']),
-    '--seeds',
-    '20',
-  )) {
+  // P21 needs no race, so a change of timing is unlikely to make its seed stale.
+  for (const { name, what, status, cleanRule } of hunt('P21', ...longOnly('P27', 'P10'), '--seeds', '20')) {
     t.equal(status, 'found', `${name}: ${what}`)
     t.equal(cleanRule, undefined)
   }
