@@ -6,17 +6,19 @@ import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 
 /** @returns a function that stops the tracing */
 export function traceKarst(tracer = trace.getTracer('karst')) {
-  /** The span of the `transact` call within which a request is made. */
+  /** The span of the `transact` call within which a request is made, and the program's span that was active at that call. */
   const current = new AsyncLocalStorage()
   const spans = new WeakMap()
 
   function start(message) {
     const parent = current.getStore()
     const attributes = { 'db.system.name': 'karst', 'db.operation.name': message.method }
-    const within = parent?.isRecording() ? trace.setSpan(context.active(), parent) : context.active()
+    // A span that the program has started inside the transaction is the nearer parent.
+    const active = trace.getActiveSpan()
+    const within = parent?.span.isRecording() && parent.active === active ? trace.setSpan(context.active(), parent.span) : context.active()
     const span = tracer.startSpan(message.method, { kind: SpanKind.CLIENT, attributes }, within)
     spans.set(message, span)
-    return span
+    return { span, active }
   }
 
   function end(message) {

@@ -101,8 +101,9 @@ export const givenMsOf = ({ givenMs, timeoutMs }: TimeLimit): number => givenMs 
 /** The caller's signal was aborted. A write that fails with this error was not applied. */
 export class AbortedError extends KarstError {
   override readonly name = 'AbortedError'
-  constructor(options?: ErrorOptions) {
-    super('Aborted', 'aborted by the caller', options)
+  /** @param obstacle  what the call was waiting for */
+  constructor(options?: ErrorOptions, obstacle?: string) {
+    super('Aborted', `aborted by the caller${obstacle === undefined ? '' : `: ${obstacle}`}`, options)
   }
 }
 

@@ -31,7 +31,7 @@ import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue
 import { familyOf, familyOfRange } from './values/value-keys.js'
 import type { Erased, Input, Plain, SomeTyped, ValueKey, ValueRange, ValueRow, ValuesOf } from './values/value-keys.js'
 import { optionNames, Warnings } from './warnings.js'
-import type { FieldsOf } from './warnings.js'
+import type { FieldsOf, OptionNames } from './warnings.js'
 
 export interface ReadOptions {
   /** The time limit for the whole operation, including region lookups and retries. Default: the client's timeout. */
@@ -152,8 +152,7 @@ export class RawClient {
   get<V>(key: ValueKey<RawKey, V, never>, options?: ReadOptions): Promise<V | undefined>
   get(key: Plain<RawKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: RawKeyInput, options?: ReadOptions): Promise<unknown> {
-    this.#warnings.checkOptions(names.get, options)
-    const decode = decoderOf(key)
+    const decode = decoderOf(key, this.#warnings)
     if (decode === undefined) return this.#get(key, options)
     return inCaller(
       this.#get(key, options).then(found =>
@@ -164,6 +163,7 @@ export class RawClient {
 
   #get(key: RawKeyInput, options?: ReadOptions): Promise<Explained<Uint8Array | undefined> | Uint8Array | undefined> {
     return new Promise(resolve => {
+      this.#warnings.checkOptions(names.get, options)
       const wire = toWireKey(this.#keyspace, key)
       const isExplained = wantsExplanation(options)
       this.#request(
@@ -190,7 +190,6 @@ export class RawClient {
   put<In>(key: ValueKey<RawKey, unknown, In>, value: Input<In>, options?: PutOptions): Promise<void>
   put(key: Plain<RawKeyInput>, value: Bytes, options?: PutOptions): Promise<void>
   put(key: RawKeyInput, value: unknown, options?: PutOptions): Promise<unknown> {
-    this.#warnings.checkOptions(names.put, options)
     return familyOf(key) === undefined
       ? this.#put(key, value as Bytes, options)
       : inCaller(this.#putValue(key, value, options))
@@ -199,13 +198,14 @@ export class RawClient {
   async #putValue(key: RawKeyInput, value: unknown, options: PutOptions | undefined): Promise<unknown> {
     checkOptions(options)
     const [ownKey, ownOptions] = [toBytes(key, 'a key'), { ...options }]
-    const { bytes, checking } = encodeValue(key, value)!
+    const { bytes, checking } = encodeValue(key, value, this.#warnings)!
     if (checking !== undefined) await checking
     return await this.#put(ownKey, bytes, ownOptions)
   }
 
   #put(key: RawKeyInput, value: Bytes, options: PutOptions | undefined): Promise<unknown> {
     return new Promise(resolve => {
+      this.#warnings.checkOptions(names.put, options)
       const wire = toWireKey(this.#keyspace, key)
       const bytes = toBytes(value, 'a value', putSlab)
       checkOptions(options)
@@ -225,8 +225,8 @@ export class RawClient {
   }
 
   delete(key: RawKeyInput, options?: WriteOptions): Promise<void> {
-    this.#warnings.checkOptions(names.delete, options)
     return new Promise(resolve => {
+      this.#warnings.checkOptions(names.delete, options)
       const wire = toWireKey(this.#keyspace, key)
       this.#request(
         'RawDelete',
@@ -240,8 +240,8 @@ export class RawClient {
 
   /** @returns the seconds left, 0 if the key does not expire, or undefined if it does not exist */
   getTtl(key: RawKeyInput, options?: ReadOptions): Promise<number | undefined> {
-    this.#warnings.checkOptions(names.getTtl, options)
     return new Promise(resolve => {
+      this.#warnings.checkOptions(names.getTtl, options)
       const wire = toWireKey(this.#keyspace, key)
       this.#request(
         'RawGetTtl',
@@ -277,8 +277,7 @@ export class RawClient {
     options?: CasOptions,
   ): Promise<Swap>
   compareAndSwap(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
-    this.#warnings.checkOptions(names.compareAndSwap, options)
-    return this.#swap(key, expected, value, options)
+    return this.#swap(names.compareAndSwap, key, expected, value, options)
   }
 
   /** Writes `value` if the key does not exist. Otherwise `previous` has the existing value. */
@@ -286,8 +285,7 @@ export class RawClient {
   putIfAbsent<V, In>(key: ValueKey<RawKey, V, In>, value: Input<In>, options?: CasOptions): Promise<Swap<V>>
   putIfAbsent(key: Plain<RawKeyInput>, value: Bytes, options?: CasOptions): Promise<Swap>
   putIfAbsent(key: RawKeyInput, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
-    this.#warnings.checkOptions(names.putIfAbsent, options)
-    return this.#swap(key, undefined, value, options)
+    return this.#swap(names.putIfAbsent, key, undefined, value, options)
   }
 
   /** Deletes the key if its value equals `expected`. */
@@ -295,8 +293,7 @@ export class RawClient {
   compareAndDelete<V, In>(key: ValueKey<RawKey, V, In>, expected: Input<In>, options?: ReadOptions): Promise<Swap<V>>
   compareAndDelete(key: Plain<RawKeyInput>, expected: Bytes, options?: ReadOptions): Promise<Swap>
   compareAndDelete(key: RawKeyInput, expected: unknown, options?: ReadOptions): Promise<Swap<unknown>> {
-    this.#warnings.checkOptions(names.compareAndDelete, options)
-    return this.#swap(key, expected, noValue, options)
+    return this.#swap(names.compareAndDelete, key, expected, noValue, options)
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
@@ -306,7 +303,7 @@ export class RawClient {
   async batchGet(keys: readonly RawKeyInput[], options?: ReadOptions): Promise<unknown> {
     this.#warnings.checkOptions(names.batchGet, options)
     checkList(keys, 'keys')
-    const decode = batchDecoderOf(keys)
+    const decode = batchDecoderOf(keys, this.#warnings)
     try {
       const values = await getBatch(this.#router, toWireKeys(this.#keyspace, keys), this.#settings('read', options))
       return decode === undefined ? values : await decode(values)
@@ -422,7 +419,18 @@ export class RawClient {
   }
 
   /** @param value  `noValue` to delete */
-  #swap(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
+  #swap(
+    known: OptionNames,
+    key: RawKeyInput,
+    expected: unknown,
+    value: unknown,
+    options?: CasOptions,
+  ): Promise<Swap<unknown>> {
+    try {
+      this.#warnings.checkOptions(known, options)
+    } catch (error) {
+      return Promise.reject(error as Error)
+    }
     if (familyOf(key) !== undefined) return inCaller(this.#swapValue(key, expected, value, options))
     return this.#cas(key, expected as Bytes | undefined, value === noValue ? undefined : (value as Bytes), options)
   }
@@ -434,9 +442,14 @@ export class RawClient {
   async #swapValue(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
     const { timeoutMs } = this.#settings('write', options)
     const deadlineMs = this.#router.nowMs + timeoutMs
-    const [family, decode, ownKey, own] = [familyOf(key)!, decoderOf(key)!, toBytes(key, 'a key'), { ...options }]
+    const [family, decode, ownKey, own] = [
+      familyOf(key)!,
+      decoderOf(key, this.#warnings)!,
+      toBytes(key, 'a key'),
+      { ...options },
+    ]
     const wanted = expected === undefined ? undefined : toBytes(family.encode(ownKey, expected), 'an encoded value')
-    const after = encodeValue(key, value)
+    const after = encodeValue(key, value, this.#warnings)
     if (after?.checking !== undefined) await after.checking
     // Decoded first, because a failure of the codec must mean that nothing was written.
     let previous = await decode(wanted)
@@ -513,7 +526,7 @@ export class RawClient {
       ttlSeconds: own,
     } = isTuple(pair) ? { key: pair[0], value: pair[1], ttlSeconds: undefined } : pair
     const wire = toWireKey(this.#keyspace, key)
-    const encoded = encodeValue(key, value)
+    const encoded = encodeValue(key, value, this.#warnings)
     if (encoded?.checking !== undefined) checks.push(encoded.checking)
     const bytes = encoded?.bytes ?? toBytes(value, 'a value')
     return { key: wire, value: bytes, ttlSeconds: this.#checked(wire, bytes, own ?? ttlSeconds) }

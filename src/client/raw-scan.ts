@@ -66,7 +66,7 @@ export class RawScan<R = Row> implements AsyncIterable<R> {
   toArray(): Promise<R[]>
   toArray(options?: unknown): Promise<unknown[]> {
     this.#warnings.checkOptions(scanResultNames, options)
-    return allRows(new Pages(this.#router, this.#shape, this.#settings))
+    return allRows(new Pages(this.#router, this.#shape, this.#settings, this.#warnings))
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<R> {
@@ -77,7 +77,7 @@ export class RawScan<R = Row> implements AsyncIterable<R> {
   pages(): AsyncGenerator<R[], void, undefined>
   async *pages(options?: unknown): AsyncGenerator<unknown[], void, undefined> {
     this.#warnings.checkOptions(scanResultNames, options)
-    yield* new Pages(this.#router, this.#shape, this.#settings)
+    yield* new Pages(this.#router, this.#shape, this.#settings, this.#warnings)
   }
 }
 
@@ -86,13 +86,15 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
   readonly #router: Router
   readonly #shape: ScanShape
   readonly #settings: CallSettings
+  readonly #warnings: Warnings
   #start: Uint8Array
   #end: Uint8Array
   /** In a reverse scan, the engine key below which all unread rows lie. */
   #behind: Uint8Array
   #left: number
 
-  constructor(router: Router, shape: ScanShape, settings: CallSettings) {
+  constructor(router: Router, shape: ScanShape, settings: CallSettings, warnings: Warnings) {
+    this.#warnings = warnings
     this.#router = router
     this.#shape = shape
     this.#settings = { ...settings, progress: newProgress() }
@@ -116,7 +118,10 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
           : await this.#page({ key: engineKeyOf(this.#start), isBefore: false }, () => this.#start)
         // A page can be empty at the end of a region.
         if (rows.length > 0)
-          return { done: false, value: family === undefined ? rows : await decodeRows(family, rows, keysOnly) }
+          return {
+            done: false,
+            value: family === undefined ? rows : await decodeRows(family, rows, keysOnly, this.#warnings),
+          }
       }
     } catch (error) {
       throw withCallerStack(error)

@@ -4,10 +4,19 @@
  * Some mistakes, such as a misspelt option, cannot be errors, because released programs contain them and must keep running. The client
  * reports each of them once. It does not emit process warnings itself: it also runs in the simulator, which must see no real I/O, so
  * the code that creates the client supplies the function that emits them.
+ *
+ * The exception is a `fence` that a call would ignore. The program relies on it to protect its data, so the call is refused.
  */
 import { nearestName } from '../common/did-you-mean.js'
+import { InvalidArgumentError } from './errors.js'
 
-export type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE'
+export type WarningCode =
+  | 'KARST_UNKNOWN_OPTION'
+  | 'KARST_DROPPED_CONDITION'
+  | 'KARST_LOST_UPDATE'
+  | 'KARST_V1_KEYSPACE'
+  | 'KARST_MISSING_INDEX'
+  | 'KARST_SCHEMA_CHANGES_VALUE'
 export type WarningSink = (code: WarningCode, text: string) => void
 
 /** The fields that an options object may have. */
@@ -15,6 +24,8 @@ export interface OptionNames {
   /** What takes the options, for the warning: `raw.put`. */
   readonly owner: string
   readonly names: ReadonlySet<string>
+  /** The call must not fail, and has nothing to protect. */
+  readonly ignoresFence?: boolean
 }
 
 /** Each field of `T`. The compiler rejects a value of this type that lacks a field, or has one too many. */
@@ -42,10 +53,19 @@ export function unknownOptionText({ owner, names }: OptionNames, name: string): 
 
 export class Warnings {
   readonly #sink: WarningSink
-  readonly #reported = new Map<WarningCode, Set<string>>()
+  #reported = new Map<WarningCode, Set<string>>()
+  #isEnforced: ((fence: unknown) => boolean) | undefined
 
   constructor(sink: WarningSink = () => undefined) {
     this.#sink = sink
+  }
+
+  /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
+  fenced(isEnforced: (fence: unknown) => boolean): Warnings {
+    const warnings: Warnings = Object.assign(new Warnings(this.#sink), { warn: this.warn })
+    warnings.#reported = this.#reported
+    warnings.#isEnforced = isEnforced
+    return warnings
   }
 
   has(code: WarningCode): boolean {
@@ -57,12 +77,13 @@ export class Warnings {
     if (this.#isNew(code, text)) this.#sink(code, text)
   }
 
-  /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. */
+  /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. @throws InvalidArgumentError */
   // Hot path: valid options cost one set lookup per field, and no allocation.
   checkOptions(known: OptionNames, options: unknown): void {
     if (typeof options !== 'object' || ArrayBuffer.isView(options) || Array.isArray(options)) return
     for (const field in options) {
       if (known.names.has(field)) continue
+      if (known.ignoresFence !== true) this.#checkFence(known, field, (options as Record<string, unknown>)[field])
       const name = field.slice(0, nameCharsMax)
       if (this.#isNew('KARST_UNKNOWN_OPTION', `${known.owner} ${name}`))
         this.#sink('KARST_UNKNOWN_OPTION', unknownOptionText(known, name))
@@ -75,6 +96,15 @@ export class Warnings {
     this.checkOptions(known, options)
     const given = options as Readonly<Record<string, unknown>>
     return Object.fromEntries([...known.names].filter(name => name in given).map(name => [name, given[name]])) as T
+  }
+
+  #checkFence({ owner, names }: OptionNames, field: string, value: unknown): void {
+    if (field === 'token' && typeof value === 'bigint' && names.has('fence'))
+      throw new InvalidArgumentError(`${owner} got a lock in place of its options: pass { fence: lock }`)
+    if (field !== 'fence' || this.#isEnforced?.(value) === true) return
+    throw new InvalidArgumentError(
+      `${owner} cannot enforce a fence: use a transaction, and pass the fence to transact, begin or beginLarge`,
+    )
   }
 
   #isNew(code: WarningCode, key: string): boolean {

@@ -5,6 +5,10 @@ import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { context, SpanStatusCode } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
 import t from 'tap'
 import type { Test } from 'tap'
 import { packageRoot } from '#package'
@@ -160,35 +164,42 @@ t.test('each transaction is published once, with its outcome', async t => {
 })
 
 t.test('examples/opentelemetry.mjs makes the requests of a transaction children of its span', async t => {
-  const { context, trace } = await import('@opentelemetry/api')
   const example = pathToFileURL(join(packageRoot, 'examples/opentelemetry.mjs')).href
   const { traceKarst } = (await import(example)) as { traceKarst: (tracer: object) => () => void }
-  const ended: string[] = []
-  const startSpan = (name: string, _: unknown, within = context.active()): object => {
-    const parent = (trace.getSpan(within) as { path?: string } | undefined)?.path
-    const span = {
-      path: parent === undefined ? name : `${parent} > ${name}`,
-      isRecording: () => true,
-      setAttributes: () => undefined,
-      setAttribute: () => undefined,
-      recordException: () => undefined,
-      setStatus: () => (span.path += ' failed'),
-      end: () => ended.push(span.path),
-    }
-    return span
-  }
+  const exporter = new InMemorySpanExporter()
+  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const tracer = provider.getTracer('test')
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  t.teardown(() => context.disable())
+  const within = (name: string, work: () => Promise<unknown>): Promise<unknown> =>
+    tracer.startActiveSpan(name, span => work().finally(() => span.end()))
   using client = await connect(pd, options)
-  t.teardown(traceKarst({ startSpan }))
-  await client.transact(async txn => txn.put('span', String(await txn.get('span'))))
+  t.teardown(traceKarst(tracer))
+  await within('handler', () =>
+    client.transact(async txn => {
+      txn.put('span', String(await txn.get('span')))
+      await within('step', () => txn.scan({ prefix: 'span' }).toArray())
+    }),
+  )
   await t.rejects(client.transact(txn => txn.insert('span', 'v')))
   await client.raw.get('span')
+  await provider.forceFlush()
+  const spans = exporter.getFinishedSpans()
+  const pathOf = ({ name, parentSpanContext, status }: ReadableSpan): string => {
+    const parent = spans.find(span => span.spanContext().spanId === parentSpanContext?.spanId)
+    return `${parent ? `${pathOf(parent)} > ` : ''}${name}${status.code === SpanStatusCode.ERROR ? ' failed' : ''}`
+  }
   for (const path of [
-    'transact',
-    'transact > Tso',
-    'transact > KvGet',
-    'transact > KvPrewrite',
+    'handler > transact > Tso',
+    'handler > transact > KvGet',
+    'handler > transact > KvPrewrite',
+    'handler > step > KvScan',
     'transact failed',
     'RawGet',
   ])
-    t.ok(ended.includes(path), path)
+    t.ok(spans.map(pathOf).includes(path), path)
+  t.match(spans.find(({ name }) => name === 'transact')?.attributes, {
+    'karst.attempts': 1,
+    'karst.commit_ts': /^\d+$/,
+  })
 })

@@ -1,5 +1,6 @@
 /** Typed values, commit timestamps and counters, in virtual time. The `@ts-expect-error` lines test the types. */
 import t from 'tap'
+import { z } from 'zod'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { codecs, integer, rawKeys, text, txnKeys } from '../../src/index.js'
 import type { StandardSchema } from '../../src/index.js'
@@ -364,4 +365,30 @@ cluster.test('an add with a fence needs its lock', async t => {
   await fence.release()
   await t.rejects(client.add('fenced', 1, { fence }), { code: 'LockLost' })
   t.equal(await client.add('fenced', 0), 1)
+})
+
+cluster.test('every write stores the output of a schema, if the codec says so', async t => {
+  let ids = 0
+  const codec = codecs.json(z.object({ id: z.number().default(() => ++ids) }), { store: 'output' })
+  const [items, rawItems] = [txnKeys('output', integer).withValues(codec), rawKeys('output', integer).withValues(codec)]
+  await client.transact(txn => {
+    txn.put(items.key(1), {})
+    txn.insert(items.key(2), {})
+  })
+  const large = client.beginLarge()
+  await large.put(items.key(3), {})
+  await large.commit()
+  await client.raw.put(rawItems.key(4), {})
+  await client.raw.batchPut([[rawItems.key(5), {}]])
+  await client.raw.putIfAbsent(rawItems.key(6), { id: 0 })
+  await client.raw.compareAndSwap(rawItems.key(6), await client.raw.get(rawItems.key(6)), {})
+  const rows = [
+    ...(await client.snapshot().scan(items.range()).toArray()),
+    ...(await client.raw.scan(rawItems.range()).toArray()),
+  ]
+  t.strictSame(
+    rows.map(({ value }) => value.id),
+    upTo(6),
+  )
+  t.equal(ids, 6)
 })

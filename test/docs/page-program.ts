@@ -27,6 +27,7 @@ export function testExamplesOf(page: string): void {
     const project = folder(t)
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(root, join(project, 'node_modules/karst'))
+    symlinkSync(join(root, 'node_modules/zod'), join(project, 'node_modules/zod'))
     writeFileSync(join(project, 'example.mjs'), program)
     const { stdout } = await promisify(execFile)(process.execPath, [...nodeFlags, 'example.mjs'], {
       cwd: project,

@@ -32,7 +32,7 @@ export type { TypedKeys } from '../values/typed-keys.js'
 export { bigInteger, boolean, bytes, double, integer, text } from '../values/key-elements.js'
 export type { KeyElement } from '../values/key-elements.js'
 export { codecs } from '../values/value-codecs.js'
-export type { StandardSchema, ValueCodec } from '../values/value-codecs.js'
+export type { SchemaOptions, StandardSchema, ValueCodec } from '../values/value-codecs.js'
 export type { ValueKey, ValueOf, ValueRange, ValueRow } from '../values/value-keys.js'
 export {
   AbortedError,

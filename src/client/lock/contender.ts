@@ -70,7 +70,8 @@ export class Contender {
   /** @returns false if living contenders are still ahead after `waitMs` */
   async acquire(waitMs: number): Promise<boolean> {
     try {
-      const token = await this.#wait(this.#queue.nowMs + waitMs)
+      const giveUpAtMs = this.#queue.nowMs + waitMs
+      const token = (await this.#queue.places.take(this, waitMs)) ? await this.#wait(giveUpAtMs) : undefined
       this.#stop.signal.throwIfAborted()
       if (token === undefined) {
         await this.leave()
@@ -244,6 +245,7 @@ export class Contender {
     if (this.#stop.signal.aborted) return
     this.#expiry?.cancel()
     this.#queue.exit(this.#ticket)
+    this.#queue.places.leave(this)
     this.#onEnd()
     this.#stop.abort(reason)
   }

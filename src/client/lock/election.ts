@@ -75,7 +75,7 @@ export class Election {
   }
 
   /**
-   * Waits until this candidate is the leader. Candidates win in the order of their calls.
+   * Waits until this candidate is the leader. Candidates win in order, as the waiters of a lock do.
    * @param value  what observers see, such as this process's address; at most 4 KiB
    * @throws LockBusyError after `waitMs`
    */

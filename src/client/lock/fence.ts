@@ -1,5 +1,6 @@
 /** The option `fence` of transactions. fence-check.ts enforces it. */
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
+import type { Warnings } from '../warnings.js'
 import { checkName, isTimestampText, lockLimits } from './records.js'
 
 /** One tenure of a lock: a Lock, a Leadership or a Leader, or its `name` and `token` in another process. */
@@ -26,6 +27,14 @@ export interface CheckedFence extends Fence {
 /** @returns a copy of a transaction's options, with a validated copy of `fence`. @throws InvalidArgumentError, LimitExceededError */
 export const withFences = <T extends FenceOption>(options: T): T =>
   'fence' in options ? { ...options, fence: toFences(options.fence) } : { ...options }
+
+/** The services for a transaction with these options, from `withFences`. Its calls may repeat its fences, and refuse any other. */
+export function servicesFor<T extends { readonly warnings: Warnings }>(services: T, { fence }: FenceOption): T {
+  if (fence === undefined) return services
+  const isOwn = ({ name, token }: CheckedFence): boolean =>
+    (fence as readonly CheckedFence[]).some(own => own.name === name && own.token === token)
+  return { ...services, warnings: services.warnings.fenced(given => toFences(given).every(isOwn)) }
+}
 
 function toFences(option: unknown): readonly CheckedFence[] {
   const list: readonly unknown[] = Array.isArray(option) ? option : [option]

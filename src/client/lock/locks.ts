@@ -122,7 +122,7 @@ export class Locks {
     this.#idle.delete(name)
     this.#running.add(interrupt)
     const onAbort = (): void => {
-      interrupt(new AbortedError({ cause: signal?.reason }))
+      interrupt(new AbortedError({ cause: signal?.reason }, used.queue.expiryText))
     }
     if (signal !== undefined) aborts.add(signal, onAbort)
     const ignoreSignal = (): void => {

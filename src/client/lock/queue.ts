@@ -7,23 +7,17 @@
  */
 import type { Timer } from '../../common/env.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
-import {
-  KarstError,
-  LimitExceededError,
-  PdUnreachableError,
-  PermissionDeniedError,
-  TimeoutError,
-  TooOldError,
-} from '../errors.js'
+import { KarstError, PdUnreachableError, PermissionDeniedError, TimeoutError, TooOldError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import { Transaction } from '../txn/transaction.js'
 import type { TxnServices } from '../txn/transaction.js'
 import { Watch } from '../txn/watch.js'
 import type { WatchFeeds } from '../txn/watch.js'
 import type { WatchEvent } from '../txn/watch-transactions.js'
+import { Places } from './places.js'
 import { QueueView } from './queue-view.js'
 import type { QueueState } from './queue-view.js'
-import { holderKey, holderTicket, lockKeys, lockLimits, toEntry, toHolder } from './records.js'
+import { checkPlace, entryText, holderKey, holderTicket, lockKeys, toEntry, toHolder } from './records.js'
 import type { Holder } from './records.js'
 
 /** The watch outlives its last user by this long, so that a busy lock does not start one for each waiter. */
@@ -43,6 +37,7 @@ export class LockQueue {
   readonly name: string
   readonly services: TxnServices
   readonly view = new QueueView()
+  readonly places: Places
   /** The tickets of this client's contenders. They count before their entries are visible, so that its calls are served in order. */
   readonly #own = new Set<bigint>()
   readonly #feeds: WatchFeeds
@@ -59,6 +54,7 @@ export class LockQueue {
     this.services = services
     this.#feeds = feeds
     this.name = name
+    this.places = new Places(services.calls.env)
   }
 
   get nowMs(): number {
@@ -67,9 +63,7 @@ export class LockQueue {
 
   // ---- the order ----
 
-  /** @throws LimitExceededError */
   enter(ticket: bigint): void {
-    checkPlace(this.#own.size + 1)
     this.#own.add(ticket)
     this.#firstTicket = undefined
   }
@@ -87,6 +81,14 @@ export class LockQueue {
 
   isOverdue(ticket: bigint): boolean {
     return !this.#own.has(ticket) && this.view.isOverdue(ticket, this.nowMs, this.services.calls.about)
+  }
+
+  /** For the error of a call that leaves now: what it has been waiting for, if the holder is probably dead. */
+  get expiryText(): string | undefined {
+    const { leader } = this.view
+    if (leader === undefined || !this.isOverdue(leader.ticket)) return undefined
+    const leftMs = this.view.leftMs(leader.ticket, this.nowMs)
+    return `the holder of lock ${JSON.stringify(this.name)} has stopped renewing it, and a caller must stay ${leftMs} ms longer for it to expire`
   }
 
   /** Whether the holder and all waiters before `ticket` are probably dead. */
@@ -232,22 +234,22 @@ export class LockQueue {
   #apply({ commitTs, changes }: WatchEvent): void {
     const { view, nowMs } = this
     if (commitTs <= view.ts) return
+    view.ts = commitTs
     for (const { key, value } of changes) {
       const [, ticket] = lockKeys.parse(key)
       if (ticket === holderTicket) view.holder = toHolder(key, value)
       else view.set(ticket, value && toEntry(key, value), nowMs)
     }
-    view.ts = commitTs
     this.#notify()
   }
 
   async #evict(signal: AbortSignal): Promise<void> {
     const { calls, timeoutMs } = this.services
     for (let backoff = calls.backoff(); !signal.aborted; ) {
-      const [atMs, nowMs] = [this.view.expiresAtMs, this.nowMs]
+      const [atMs, nowMs] = [this.view.dueAtMs, this.nowMs]
       if (nowMs < atMs) {
         backoff = calls.backoff()
-        await this.until(() => this.view.expiresAtMs < atMs, atMs, signal)
+        await this.until(() => this.view.dueAtMs < atMs, atMs, signal)
         continue
       }
       try {
@@ -263,24 +265,25 @@ export class LockQueue {
     }
   }
 
-  /** A renewal writes the entry too, so the two cannot both commit. */
+  /** Also records the silence of a suspect holder. A renewal writes the entry too, so the two cannot both commit. */
   async #deleteExpired(txn: Transaction): Promise<void> {
     const { holder, entries } = await this.read(txn)
-    const living = new Set(entries.keys())
+    const { view, name, nowMs } = this
+    const held = holder && entries.get(holder.ticket)
+    const isHeld = holder !== undefined && held !== undefined && !view.hasExpired(holder.ticket, held, nowMs)
     for (const [ticket, entry] of entries) {
-      if (!this.view.hasExpired(ticket, entry, this.nowMs)) continue
-      txn.delete(lockKeys.key(this.name, ticket))
-      living.delete(ticket)
+      // PD's time is enough to remove a waiter from a free lock's queue: if it is alive, it only loses its turn.
+      if (view.hasExpired(ticket, entry, nowMs) || (!isHeld && view.isSuspect(ticket, entry, nowMs)))
+        txn.delete(lockKeys.key(name, ticket))
     }
-    if (holder === undefined || living.has(holder.ticket)) return
-    txn.delete(holderKey(this.name))
-    txn.delete(lockKeys.key(this.name, holder.ticket))
+    if (holder === undefined) return
+    const key = lockKeys.key(name, holder.ticket)
+    if (!isHeld) {
+      txn.delete(holderKey(name))
+      txn.delete(key)
+    } else if (view.isSuspect(holder.ticket, held, nowMs))
+      txn.put(key, entryText({ ...held, silentMs: held.ttlMs - view.leftMs(holder.ticket, nowMs) }))
   }
-}
-
-function checkPlace(place: number): void {
-  if (place > lockLimits.contendersMax)
-    throw new LimitExceededError('lockContendersMax', place, lockLimits.contendersMax)
 }
 
 export function skipTransient(error: unknown): void {

@@ -2,7 +2,7 @@
  * The stored form of a lock: transactional keys of the client's keyspace, with JSON values.
  *
  *   ('karst.lock', name, 0)        the holder: { ticket, token, value }
- *   ('karst.lock', name, ticket)   an entry for the holder and for each waiter: { beat, ttlMs }
+ *   ('karst.lock', name, ticket)   an entry for the holder and for each waiter: { beat, ttlMs, silentMs }
  *
  * Renewals write only the entry, so the transactions that read the holder's record for their fence never wait for them.
  */
@@ -18,6 +18,8 @@ export const lockLimits = {
   ttlMsMax: 3_600_000,
   /** The holder and the waiters of one lock. */
   contendersMax: 1_024,
+  /** The calls of one client that have an entry. */
+  placesMax: 4,
   fencesMax: 16,
 } as const
 
@@ -32,6 +34,8 @@ export interface Entry {
   /** The start timestamp of the transaction that wrote the entry, so it differs with each renewal. */
   readonly beat: bigint
   readonly ttlMs: number
+  /** For how long other clients have seen this beat, at least. They add it to the entry. Clients of 0.6.0 ignore it. */
+  readonly silentMs?: number
 }
 
 export const lockKeys = txnKeys('karst.lock', text, bigInteger)
@@ -40,7 +44,8 @@ export const holderKey = (name: string): Uint8Array => lockKeys.key(name, holder
 
 export const holderText = ({ ticket, token, value }: Holder): string =>
   JSON.stringify({ ticket: String(ticket), token: String(token), value })
-export const entryText = ({ beat, ttlMs }: Entry): string => JSON.stringify({ beat: String(beat), ttlMs })
+export const entryText = ({ beat, ttlMs, silentMs }: Entry): string =>
+  JSON.stringify({ beat: String(beat), ttlMs, silentMs })
 
 export const isTimestampText = (value: unknown): value is string =>
   typeof value === 'string' && /^[1-9]\d{0,18}$/.test(value)
@@ -55,9 +60,9 @@ export function toHolder(key: Uint8Array, bytes: Uint8Array | undefined): Holder
 
 /** @throws InvalidValueError */
 export function toEntry(key: Uint8Array, bytes: Uint8Array): Entry {
-  const { beat, ttlMs } = fieldsOf(key, bytes)
-  if (!isTimestampText(beat) || !isTtl(ttlMs)) throw foreign(key)
-  return { beat: BigInt(beat), ttlMs }
+  const { beat, ttlMs, silentMs = 0 } = fieldsOf(key, bytes)
+  if (!isTimestampText(beat) || !isTtl(ttlMs) || typeof silentMs !== 'number' || silentMs < 0) throw foreign(key)
+  return { beat: BigInt(beat), ttlMs, silentMs }
 }
 
 export const isTtl = (ms: unknown): ms is number =>
@@ -86,6 +91,12 @@ export function checkName(name: unknown): asserts name is string {
 export function checkValue(value: unknown): void {
   if (typeof value !== 'string') throw new InvalidArgumentError("a candidate's value must be a string")
   checkSize('electionValueBytesMax', value, lockLimits.valueBytesMax)
+}
+
+/** @param place  in a lock's queue, from 1 @throws LimitExceededError */
+export function checkPlace(place: number): void {
+  if (place > lockLimits.contendersMax)
+    throw new LimitExceededError('lockContendersMax', place, lockLimits.contendersMax)
 }
 
 function checkSize(limit: string, value: string, max: number): void {

@@ -17,6 +17,7 @@ import { checkCount, checkName, indexText } from './catalog.js'
 import type { DeclaredIndex } from './catalog.js'
 import { TableDroppedError } from './errors.js'
 import { catalogKey, indexPrefix, rowsPrefix, tablePrefix } from './keys.js'
+import { tableLimits } from './schema.js'
 import type { Schema } from './schema.js'
 import { readTable, writeTable } from './stored-table.js'
 import type { StoredIndex, StoredTable } from './stored-table.js'
@@ -47,7 +48,10 @@ function changeRecord(
 function withoutIndex(table: StoredTable, index: StoredIndex | undefined): StoredTable {
   if (index === undefined) return table
   const indexes = table.indexes.filter(one => one !== index)
-  return { ...table, indexes, droppedIndexIds: [...table.droppedIndexIds, index.id] }
+  const without = { ...table, indexes, droppedIndexIds: [...table.droppedIndexIds, index.id] }
+  if (!index.isReady) return without
+  const others = (table.formerIndexes ?? []).filter(({ name }) => name !== index.name)
+  return { ...without, formerIndexes: [...others, index].slice(-tableLimits.indexesMax) }
 }
 
 /** Deletes the keys of all dropped indexes, including those that an interrupted call has left. */

@@ -31,6 +31,8 @@ interface Progress {
 
 /** How many duplicates an error's message shows. */
 const shownMax = 3
+/** How many rows of findings are read at once. Each may have 8 MiB. */
+const recheckRows = 8
 
 /** @returns the reason why the index cannot be completed, or undefined once every row has its entry */
 export async function backfill(
@@ -59,14 +61,38 @@ async function advance(batches: Batches, txn: Transaction, layout: Layout, order
   const { prefix } = layout.rows
   const progress: Progress =
     stored === undefined ? { next: prefix, rows: 0, duplicates: [] } : (JSON.parse(fromUtf8(stored)) as Progress)
-  if (progress.next === undefined) return progress
-  const { rows, next } = await batches.read(txn, prefix, progress.next)
-  await addEntries(txn, order, rows, progress)
-  const hasFailed = progress.oversized !== undefined || progress.duplicates.length >= tableLimits.findingsMax
-  progress.next = hasFailed ? undefined : next
-  progress.rows += rows.length
-  txn.put(key, JSON.stringify(progress))
-  return progress
+  const hasEarlierFindings = hasFindings(progress)
+  if (progress.next === undefined && !hasEarlierFindings) return progress
+  if (progress.next !== undefined) {
+    const { rows, next } = await batches.read(txn, prefix, progress.next)
+    await addEntries(txn, order, rows, progress)
+    const hasFailed = progress.oversized !== undefined || progress.duplicates.length >= tableLimits.findingsMax
+    progress.next = hasFailed ? undefined : next
+    progress.rows += rows.length
+  }
+  const result =
+    progress.next === undefined && hasEarlierFindings ? await recheck(txn, layout, order, progress) : progress
+  txn.put(key, JSON.stringify(result))
+  return result
+}
+
+const hasFindings = ({ duplicates, oversized }: Progress): boolean => duplicates.length > 0 || oversized !== undefined
+
+/**
+ * Tries the rows of the findings again, which may have been corrected since. If none is left, the build makes another pass, because it
+ * may have skipped rows that it had no space to record. That pass writes only the missing entries.
+ */
+async function recheck(txn: Transaction, layout: Layout, order: KeyOrder, found: Progress): Promise<Progress> {
+  const keys = found.duplicates.map(([entry]) => layout.rows.keyOf(order.cellsOf(entry)))
+  if (found.oversized !== undefined) keys.push(found.oversized[0])
+  const progress: Progress = { rows: found.rows, duplicates: [] }
+  for (let from = 0; from < keys.length; from += recheckRows) {
+    const part = keys.slice(from, from + recheckRows)
+    const values = await txn.batchGet(part.map(bytesOf))
+    const rows = values.flatMap((value, at) => (value === undefined ? [] : [{ key: part[at]!, value }]))
+    await addEntries(txn, order, rows, progress)
+  }
+  return hasFindings(progress) ? progress : { ...progress, next: layout.rows.prefix }
 }
 
 async function addEntries(txn: Transaction, order: KeyOrder, rows: Batch['rows'], progress: Progress): Promise<void> {

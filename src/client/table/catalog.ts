@@ -96,7 +96,7 @@ export function checkIndex(
 }
 
 /** Creates the table, or checks the definition against the stored one and adds its new nullable columns. */
-export async function register(txn: Transaction, declared: Declared): Promise<Schema> {
+export async function register(txn: Transaction, declared: Declared, warnings?: Warnings): Promise<Schema> {
   const { name } = declared
   const found = await readTable(txn, name)
   let stored: StoredTable
@@ -106,7 +106,7 @@ export async function register(txn: Transaction, declared: Declared): Promise<Sc
     stored = newTable({ ...declared, id }, declared.isAlterable)
     txn.put(bytesOf(lastTableIdKey), String(id))
   } else {
-    stored = extended(found, declared)
+    stored = extended(found, declared, warnings)
   }
   if (stored.columns.length !== found?.columns.length) writeTable(txn, name, stored)
   const all = columnsOf(stored)
@@ -117,7 +117,15 @@ export async function register(txn: Transaction, declared: Declared): Promise<Sc
 export const indexText = ({ name, columns, isUnique }: StoredIndex): string =>
   `${isUnique ? 'unique ' : ''}${name} (${columns.join(', ')})`
 
-function extended(stored: StoredTable, declared: Declared): StoredTable {
+const isAsDeclared = ({ name, columns, isUnique }: StoredIndex, declared: DeclaredIndex): boolean =>
+  JSON.stringify([name, columns, isUnique]) === JSON.stringify(declared)
+
+/** Whether the table once had this index, and no other has taken its name. A repair drops an index and adds it again. */
+const wasDropped = ({ indexes, formerIndexes = [] }: StoredTable, declared: DeclaredIndex): boolean =>
+  formerIndexes.some(one => isAsDeclared(one, declared)) &&
+  indexes.every(one => one.name !== declared[0] || isAsDeclared(one, declared))
+
+function extended(stored: StoredTable, declared: Declared, warnings: Warnings | undefined): StoredTable {
   if (stored.isDropped)
     throw new TableDroppedError(declared.name, 'is being dropped: call dropTable to finish that, and open it again')
   const refuse = (difference: string): never => {
@@ -138,8 +146,8 @@ function extended(stored: StoredTable, declared: Declared): StoredTable {
     refuse(`its primary key is ${stored.primaryKey.join(', ')}`)
   }
   const ready = stored.indexes.filter(({ isReady }) => isReady)
-  const complete = new Set(ready.map(({ name, columns, isUnique }) => JSON.stringify([name, columns, isUnique])))
-  const missing = declared.indexes.find(index => !complete.has(JSON.stringify(index)))
+  const incomplete = declared.indexes.filter(index => !ready.some(one => isAsDeclared(one, index)))
+  const missing = incomplete.find(index => !wasDropped(stored, index))
   const indexes = ready.length === 0 ? 'it has no indexes' : `its indexes are ${ready.map(indexText).join(', ')}`
   if (!stored.isAlterable && (missing !== undefined || ready.length !== declared.indexes.length)) refuse(indexes)
   // Building the index here would let a program of an earlier release bring back one that was dropped.
@@ -147,6 +155,13 @@ function extended(stored: StoredTable, declared: Declared): StoredTable {
     throw new InvalidArgumentError(
       `table ${declared.name} exists without a complete index ${missing[0]} as declared; ${indexes}. ` +
         'Leave that index out of the definition, and call addIndex if you need it',
+    )
+  }
+  for (const [name, , isUnique] of incomplete) {
+    warnings?.warn(
+      'KARST_MISSING_INDEX',
+      `index ${name} of table ${declared.name} was dropped, so queries do not use it${isUnique ? ' and it refuses no duplicates' : ''}: ` +
+        'call addIndex to rebuild it, or remove it from the definition',
     )
   }
   return {

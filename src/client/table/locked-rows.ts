@@ -3,13 +3,15 @@
  *
  * The stores cannot lock while they scan. So the client finds candidates in the snapshot and locks them one by one. A lock returns the
  * row's latest version, which may no longer match, so a store then evaluates the query on that version. It is not known in advance how
- * many candidates a limit needs: the search starts small, and is repeated on the same snapshot with four times as many.
+ * many candidates a limit needs: the search starts small, and is repeated on the same snapshot with four times as many, or with enough
+ * to get past the rows that are known to be locked.
  */
 import type { Row } from '../../common/encoding/rows.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import { LockTimeoutError } from '../txn/errors.js'
 import { choosePath } from './access-path.js'
+import { HeldRows } from './held-rows.js'
 import { checkedChunk, Sources, wireKeyOf } from './sources.js'
 import { rowsOf } from './result-chunks.js'
 import type { Locking, Statement } from './statement.js'
@@ -45,8 +47,16 @@ export async function* lockedRows(given: LockingRun): AsyncGenerator<Cell[][], v
   const { statement, run } = given.sources
   let wanted = statement.limit
   let [group, bytes] = [[] as Row[], 0]
-  for await (const key of candidates(given)) {
+  let held: HeldRows | undefined
+  for await (const key of candidates(given, () => held?.size ?? 0)) {
+    if (held?.isStale === true) held = undefined
+    if ((await held?.has(key)) === true) continue
     const value = await lock(given, key)
+    if (value instanceof LockTimeoutError) {
+      held ??= new HeldRows(run, statement.layout.rows.prefix, given.locking.txn.startTs)
+      held.living.add(value.heldBy)
+      continue
+    }
     if (value === undefined) continue
     group.push({ key: wireKeyOf(run.keyspace, key), value })
     bytes += value.length
@@ -61,12 +71,15 @@ export async function* lockedRows(given: LockingRun): AsyncGenerator<Cell[][], v
 }
 
 /** The keys of the rows that match in the snapshot, in the query's order, each once. */
-async function* candidates({ sources, search, bufferRows }: LockingRun): AsyncGenerator<string, void> {
+async function* candidates(
+  { sources, search, bufferRows }: LockingRun,
+  heldCount: () => number,
+): AsyncGenerator<string, void> {
   const { statement, run, own } = sources
   const { primaryKey, rows: order } = statement.layout
   const fields = new Map(primaryKey.map(column => [column.name, columnTerm(column)]))
   const seen = new Set<string>()
-  for (let limit = statement.limit + spareRows; ; limit *= 4) {
+  for (let limit = statement.limit + spareRows; ; limit += Math.max(3 * limit, heldCount())) {
     const keys: Statement = { ...statement, fields, limit }
     let found = 0
     for await (const rows of search(new Sources(run, keys, choosePath(keys, own.length > 0), own))) {
@@ -83,14 +96,14 @@ async function* candidates({ sources, search, bufferRows }: LockingRun): AsyncGe
   }
 }
 
-/** @returns the row, or undefined if it is skipped or has been deleted */
-async function lock({ locking, each }: LockingRun, key: string): Promise<Uint8Array | undefined> {
+/** @returns the row; undefined if it has been deleted; the error if it is skipped */
+async function lock({ locking, each }: LockingRun, key: string): Promise<Uint8Array | LockTimeoutError | undefined> {
   const { txn, skipLocked } = locking
   const waitMs = skipLocked === true ? 0 : locking.waitMs
   try {
     return await txn.getForUpdate(bytesOf(key), { ...each, ...(waitMs !== undefined && { waitMs }) })
   } catch (error) {
-    if (skipLocked === true && error instanceof LockTimeoutError) return undefined
+    if (skipLocked === true && error instanceof LockTimeoutError) return error
     throw error
   }
 }

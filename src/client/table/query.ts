@@ -85,6 +85,7 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
   /**
    * Protects each row as `getForUpdate` does. A pessimistic transaction gets the rows' latest values, and only rows that still satisfy
    * the conditions. With `skipLocked`, concurrent transactions get different rows, as the workers of a queue need.
+   * It locks no gaps, so other transactions can still insert matching rows.
    */
   forUpdate(options: ForUpdateOptions = {}): QueryRows<Row> {
     const { txn, aggregation } = this.statement

@@ -13,7 +13,7 @@ import { decodeTable } from './stored-table.js'
 import { bytesOf, describe, latin1Of } from './values.js'
 import type { TableVersions } from './versions.js'
 
-export interface TableWatchOptions extends Pick<WatchOptions, 'withState' | 'withOldValues' | 'signal'> {
+export interface TableWatchOptions extends Pick<WatchOptions, 'withState' | 'withOldValues' | 'onProgress' | 'signal'> {
   /** Start after the `position` of an earlier watch of this table, or after a timestamp. Default: now. */
   readonly from?: string | bigint
 }

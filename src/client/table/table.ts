@@ -48,6 +48,7 @@ const names = {
     from: true,
     withState: true,
     withOldValues: true,
+    onProgress: true,
     signal: true,
   }),
   query: optionNames<object>('table.query', {}),
@@ -65,7 +66,7 @@ export async function openTable<const Columns extends ColumnSpecs, const Key ext
   const { warnings } = Snapshot.accessOf(client.snapshot())
   const declared = checkDefinition(definition as unknown as TableDefinition, warnings)
   const known = warnings.knownOptions(names.open, options)
-  return new Table(client, layoutOf(await client.transact(txn => register(txn, declared), known)))
+  return new Table(client, layoutOf(await client.transact(txn => register(txn, declared, warnings), known)))
 }
 
 /** An index as the table has it now. */
@@ -108,7 +109,7 @@ export class Table<Row, Key extends keyof Row> {
 
   /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. */
   insert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
-    return tracked(txn, () => this.#insert(txn, rows, this.#warnings.knownOptions(names.insert, options)))
+    return tracked(txn, () => this.#insert(txn, rows, this.#warningsOf(txn).knownOptions(names.insert, options)))
   }
 
   async #insert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
@@ -122,7 +123,7 @@ export class Table<Row, Key extends keyof Row> {
    * that this program does not declare are kept.
    */
   upsert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
-    return tracked(txn, () => this.#upsert(txn, rows, this.#warnings.knownOptions(names.upsert, options)))
+    return tracked(txn, () => this.#upsert(txn, rows, this.#warningsOf(txn).knownOptions(names.upsert, options)))
   }
 
   async #upsert(txn: Transaction, rows: unknown, options: LockOptions | undefined): Promise<void> {
@@ -163,7 +164,7 @@ export class Table<Row, Key extends keyof Row> {
 
   /** @returns undefined if no row has this primary key */
   async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: ReadOptions): Promise<Row | undefined> {
-    const [access, known] = [this.#accessOf(source), this.#warnings.knownOptions(names.get, options)]
+    const [access, known] = [this.#accessOf(source), this.#warningsOf(source).knownOptions(names.get, options)]
     const stored = await source.get(this.#keyOf(key), known)
     if (this.#layout.isAlterable) await tracked(source, () => this.#versions.forReads(access, known))
     return stored && this.#rowOf(StoredRow.decode(stored))
@@ -172,7 +173,7 @@ export class Table<Row, Key extends keyof Row> {
   /** Like `get`, and protects the row from other writers as `Transaction.getForUpdate` does. */
   getForUpdate(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<Row | undefined> {
     return tracked(txn, async () => {
-      const [access, known] = [this.#writable(txn), this.#warnings.knownOptions(names.getForUpdate, options)]
+      const [access, known] = [this.#writable(txn), this.#warningsOf(txn).knownOptions(names.getForUpdate, options)]
       const stored = await txn.getForUpdate(this.#keyOf(key), known)
       if (this.#layout.isAlterable) await this.#versions.forReads(access, known)
       return stored && this.#rowOf(StoredRow.decode(stored))
@@ -189,7 +190,9 @@ export class Table<Row, Key extends keyof Row> {
     changes: Partial<Omit<Row, Key>>,
     options?: LockOptions,
   ): Promise<Row | undefined> {
-    return tracked(txn, () => this.#update(txn, key, changes, this.#warnings.knownOptions(names.update, options)))
+    return tracked(txn, () =>
+      this.#update(txn, key, changes, this.#warningsOf(txn).knownOptions(names.update, options)),
+    )
   }
 
   async #update(
@@ -220,7 +223,7 @@ export class Table<Row, Key extends keyof Row> {
   /** @returns false if no row has this primary key */
   delete(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<boolean> {
     return tracked(txn, async () => {
-      const known = this.#warnings.knownOptions(names.delete, options)
+      const known = this.#warningsOf(txn).knownOptions(names.delete, options)
       return (await this.#change(txn, key, known, stored => ({ before: StoredRow.decode(stored) }))) !== undefined
     })
   }
@@ -231,7 +234,7 @@ export class Table<Row, Key extends keyof Row> {
    */
   query(source?: Transaction | Snapshot): Query<Row>
   query(source?: Transaction | Snapshot, options?: unknown): Query<Row> {
-    this.#warnings.checkOptions(names.query, options)
+    this.#warningsOf(source).checkOptions(names.query, options)
     const access = source === undefined ? undefined : this.#accessOf(source)
     const txn = source instanceof Transaction ? source : undefined
     return Query.of(this.#versions, this.#built, txn, () => access ?? Snapshot.accessOf(this.#client.snapshot()))
@@ -340,6 +343,10 @@ export class Table<Row, Key extends keyof Row> {
       )
     }
     return access
+  }
+
+  #warningsOf(source: unknown): Warnings {
+    return source instanceof Transaction ? Transaction.accessOf(source).warnings : this.#warnings
   }
 
   #writable(txn: unknown): ReadAccess {

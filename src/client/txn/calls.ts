@@ -224,24 +224,25 @@ export class TxnCalls {
     )
   }
 
-  /** A new timestamp from PD. */
-  timestamp(deadline: Deadline): Promise<Ts> {
+  /** A new timestamp from PD: the last of `count` consecutive ones. */
+  timestamp(deadline: Deadline, count = 1): Promise<Ts> {
     const requests = this.router.tracing?.requests
     return requests?.hasSubscribers === true
-      ? tracePromise(requests, { method: 'Tso', attempts: 0 }, () => this.#timestamp(deadline))
-      : this.#timestamp(deadline)
+      ? tracePromise(requests, { method: 'Tso', attempts: 0 }, () => this.#timestamp(deadline, count))
+      : this.#timestamp(deadline, count)
   }
 
-  async #timestamp(deadline: Deadline): Promise<Ts> {
+  async #timestamp(deadline: Deadline, count: number): Promise<Ts> {
     this.settings('read', deadline)
     let ts: Ts
     try {
-      ts = await this.within(this.#parts.pd.tso(1), deadline, pdIsSilent)
+      ts = await this.within(this.#parts.pd.tso(count), deadline, pdIsSilent)
     } catch (error) {
       const overload = error instanceof TimeoutError ? this.#parts.pd.path?.overload : undefined
       if (overload !== undefined) throw new OverloadedError(givenMsOf(deadline), 'PD', overload)
-      ts = await this.#retryAtPd(error, 'no timestamp', () => this.#parts.pd.tso(1), deadline)
+      ts = await this.#retryAtPd(error, 'no timestamp', () => this.#parts.pd.tso(count), deadline)
     }
+    if (count > 1) ts = (ts + BigInt(count - 1)) as Ts
     this.observe(ts)
     return ts
   }

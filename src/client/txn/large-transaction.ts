@@ -11,6 +11,7 @@ import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../a
 import { withCallerStack } from '../caller-stack.js'
 import { ClosedError, KarstError } from '../errors.js'
 import { checkFenceAt } from '../lock/fence-check.js'
+import { servicesFor } from '../lock/fence.js'
 import type { FenceOption } from '../lock/fence.js'
 import type { ReadOptions } from '../raw-client.js'
 import { outcomeError } from '../raw-scan.js'
@@ -90,7 +91,7 @@ export class LargeTransaction {
 
   constructor(services: TxnServices, options: LargeTxnOptions, onEnd?: OnTxnEnd) {
     this.#onEnd = onEnd
-    this.#services = services
+    this.#services = servicesFor(services, options)
     this.#options = options
     this.#activity = new Activity(services.calls)
     this.#work = new PendingWork(services.calls, services.isClosed)
@@ -118,16 +119,16 @@ export class LargeTransaction {
   put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): Promise<void>
   put(key: Plain<TxnKeyInput>, value: Bytes): Promise<void>
   put(key: TxnKeyInput, value: unknown, options?: unknown): Promise<void> {
-    this.#services.warnings.checkOptions(txnNames.put, options)
     return this.#write(key, value, (wire, bytes) => {
+      this.#services.warnings.checkOptions(txnNames.put, options)
       this.#buffer.put(wire, bytes)
     })
   }
 
   delete(key: TxnKeyInput): Promise<void>
   delete(key: TxnKeyInput, options?: unknown): Promise<void> {
-    this.#services.warnings.checkOptions(txnNames.delete, options)
     return this.#write(key, noValue, wire => {
+      this.#services.warnings.checkOptions(txnNames.delete, options)
       this.#buffer.delete(wire)
     })
   }
@@ -135,7 +136,7 @@ export class LargeTransaction {
   #write(key: TxnKeyInput, value: unknown, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
     let checking: Promise<unknown> | undefined
     try {
-      const encoded = encodeValue(key, value)
+      const encoded = encodeValue(key, value, this.#services.warnings)
       const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value')
       checking = encoded?.checking
       this.#check()
@@ -179,12 +180,12 @@ export class LargeTransaction {
   get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
   get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
-    this.#services.warnings.checkOptions(txnNames.largeGet, options)
     return this.#use(async () => {
+      this.#services.warnings.checkOptions(txnNames.largeGet, options)
       const wire = toTxnKey(this.#services.keyspace, key)
       const own = this.#own(wire)
       const deadline = this.#deadline(options)
-      const decode = decoderOf(key)
+      const decode = decoderOf(key, this.#services.warnings)
       const value = own === undefined ? (await (await this.#at(deadline)).get(wire, deadline)).value : valueOf(own)
       return decode === undefined ? value : await decode(value)
     })
@@ -195,12 +196,12 @@ export class LargeTransaction {
   batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
   batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
-    this.#services.warnings.checkOptions(txnNames.batchGet, options)
     return this.#use(async () => {
+      this.#services.warnings.checkOptions(txnNames.batchGet, options)
       checkList(keys, 'keys')
       const wire = keys.map(key => toTxnKey(this.#services.keyspace, key))
       const own = wire.map(key => this.#own(key))
-      const decode = batchDecoderOf(keys)
+      const decode = batchDecoderOf(keys, this.#services.warnings)
       const deadline = this.#deadline(options)
       const values = await (await this.#at(deadline)).batchGet(
         wire.filter((_, at) => own[at] === undefined),

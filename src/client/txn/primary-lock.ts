@@ -1,31 +1,33 @@
 import type { Ts } from '../../common/ids.js'
 import { committing } from './keeper.js'
 import type { Keeper, LockAttempts, LockHolder, LockUser } from './keeper.js'
+import type { TxnOptions } from './txn-options.js'
 
-/** Default TTLs: for pessimistic locks, which are held while the program runs, and for the locks of an optimistic commit. */
-const ttlMsDefault = { pessimistic: 20_000, optimistic: 3_000 } as const
+/**
+ * Default TTLs: for the locks of a pessimistic transaction, for those that an optimistic one takes in `add` or after a conflict, and for
+ * those of an optimistic commit. The last two expire well within the default timeout of a call that waits for them.
+ */
+const ttlMsDefault = { pessimistic: 20_000, implicit: 5_000, optimistic: 3_000 } as const
 
 /** The lock on a transaction's primary key, which the Keeper renews from when it may exist until the transaction ends. */
 export class PrimaryLock {
+  readonly pessimisticTtlMs: number
   readonly #keeper: Keeper
   readonly #startedAtMs: number
   readonly #ttlMs: number | undefined
   #holder: LockHolder | undefined
   #isStopped = false
 
-  /** @param ttlMs  replaces both default TTLs */
-  constructor(keeper: Keeper, startedAtMs: number, ttlMs: number | undefined) {
+  constructor(keeper: Keeper, startedAtMs: number, { lockTtlMs, pessimistic }: TxnOptions) {
     this.#keeper = keeper
     this.#startedAtMs = startedAtMs
-    this.#ttlMs = ttlMs
+    this.#ttlMs = lockTtlMs
+    this.pessimisticTtlMs = lockTtlMs ?? (pessimistic ? ttlMsDefault.pessimistic : ttlMsDefault.implicit)
   }
 
   /** undefined until a key is locked. */
   get key(): Uint8Array | undefined {
     return this.#holder?.primary
-  }
-  get pessimisticTtlMs(): number {
-    return this.#ttlMs ?? ttlMsDefault.pessimistic
   }
   get prewriteTtlMs(): number {
     return this.#holder?.ttlMs ?? this.#ttlMs ?? ttlMsDefault.optimistic

@@ -137,7 +137,7 @@ export class Snapshot {
     const wire = toTxnKey(this.#context.keyspace, key)
     const deadline = deadlineOf(this.#context, options)
     const extras = extrasOf(options)
-    const decode = decoderOf(key)
+    const decode = decoderOf(key, this.#context.warnings)
     try {
       const result = resultOf(await (await this.#reader(deadline)).get(wire, deadline, extras), extras, decode)
       return decode === undefined ? result : await result
@@ -155,7 +155,7 @@ export class Snapshot {
     checkList(keys, 'keys')
     const wire = keys.map(key => toTxnKey(this.#context.keyspace, key))
     const deadline = deadlineOf(this.#context, options)
-    const decode = batchDecoderOf(keys)
+    const decode = batchDecoderOf(keys, this.#context.warnings)
     try {
       const values = await (await this.#reader(deadline)).batchGet(wire, deadline)
       return decode === undefined ? values : await decode(values)

@@ -11,6 +11,7 @@ import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import { checkFenceAt, fenceCheck } from '../lock/fence-check.js'
+import { servicesFor } from '../lock/fence.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../values/typed-values.js'
 import { familyOfRange } from '../values/value-keys.js'
@@ -111,7 +112,7 @@ export class Transaction {
   constructor(services: TxnServices, options: TxnOptions, attempt: Attempt = { count: 1, contended: [] }) {
     this.#attempt = attempt
     this.attempt = attempt.count
-    this.#services = services
+    this.#services = servicesFor(services, options)
     this.#options = options
     if (options.fence !== undefined) this.#commitChecks = [fenceCheck(services.keyspace, options.fence)]
     this.#isPessimistic = options.pessimistic ?? false
@@ -120,7 +121,7 @@ export class Transaction {
     if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
       this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
     this.#startedAtMs = services.calls.nowMs
-    this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options.lockTtlMs)
+    this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options)
     const { withinMs } = options
     this.#whole = attempt.whole ?? (withinMs === undefined ? undefined : services.calls.deadline(withinMs))
     const { contended: keys } = attempt
@@ -188,10 +189,10 @@ export class Transaction {
   get<V>(key: ValueKey<TxnKey, V, never>, options?: ReadOptions): Promise<V | undefined>
   get(key: Plain<TxnKeyInput>, options?: ReadOptions): Promise<Uint8Array | undefined>
   get(key: TxnKeyInput, options?: ReadOptions): Promise<unknown> {
-    this.#services.warnings.checkOptions(txnNames.get, options)
     return this.#read(options, async deadline => {
+      this.#services.warnings.checkOptions(txnNames.get, options)
       const extras = extrasOf(options)
-      const decode = decoderOf(key)
+      const decode = decoderOf(key, this.#services.warnings)
       const wire = this.#key(key)
       this.#recordRead(wire)
       return resultOf(await this.#get(wire, deadline, extras), extras, decode)
@@ -219,11 +220,11 @@ export class Transaction {
   batchGet<const K extends readonly TxnKeyInput[]>(keys: SomeTyped<K>, options?: ReadOptions): Promise<ValuesOf<K>>
   batchGet(keys: readonly Plain<TxnKeyInput>[], options?: ReadOptions): Promise<(Uint8Array | undefined)[]>
   batchGet(keys: readonly TxnKeyInput[], options?: ReadOptions): Promise<unknown> {
-    this.#services.warnings.checkOptions(txnNames.batchGet, options)
     return this.#read(options, async deadline => {
+      this.#services.warnings.checkOptions(txnNames.batchGet, options)
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
-      const decode = batchDecoderOf(keys)
+      const decode = batchDecoderOf(keys, this.#services.warnings)
       for (const key of wire) this.#recordRead(key)
       const own = wire.map(key => this.#buffer.get(key))
       const requested = wire.filter((_, at) => !own[at]?.isKnown)
@@ -289,8 +290,8 @@ export class Transaction {
   put<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void
   put(key: Plain<TxnKeyInput>, value: Bytes): void
   put(key: TxnKeyInput, value: unknown, options?: unknown): void {
-    this.#services.warnings.checkOptions(txnNames.put, options)
     this.#write(key, value, (wire, bytes) => {
+      this.#services.warnings.checkOptions(txnNames.put, options)
       this.#plainReads?.onWrite(wire)
       this.#buffer.put(wire, bytes)
     })
@@ -302,16 +303,16 @@ export class Transaction {
   insert<In>(key: ValueKey<TxnKey, unknown, In>, value: Input<In>): void
   insert(key: Plain<TxnKeyInput>, value: Bytes): void
   insert(key: TxnKeyInput, value: unknown, options?: unknown): void {
-    this.#services.warnings.checkOptions(txnNames.insert, options)
     this.#write(key, value, (wire, bytes) => {
+      this.#services.warnings.checkOptions(txnNames.insert, options)
       this.#buffer.insert(wire, bytes)
     })
   }
   /** Buffers a delete until `commit`. */
   delete(key: TxnKeyInput): void
   delete(key: TxnKeyInput, options?: unknown): void {
-    this.#services.warnings.checkOptions(txnNames.delete, options)
     this.#write(key, noValue, wire => {
+      this.#services.warnings.checkOptions(txnNames.delete, options)
       this.#plainReads?.onWrite(wire)
       this.#buffer.delete(wire)
     })
@@ -321,7 +322,7 @@ export class Transaction {
     this.#check()
     try {
       const wire = this.#key(key)
-      const encoded = encodeValue(key, value)
+      const encoded = encodeValue(key, value, this.#services.warnings)
       const slab = this.#buffer.bytes < slabBytesMax ? this.#services.slab : undefined
       const bytes = encoded?.bytes ?? toBytes(value as Bytes, 'a value', slab)
       checkPut(wire, bytes.length)
@@ -342,8 +343,8 @@ export class Transaction {
   add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, number>, amount: number, options?: LockOptions): Promise<number>
   add(key: Plain<TxnKeyInput> | ValueKey<TxnKey, bigint>, amount: bigint, options?: LockOptions): Promise<bigint>
   add(key: TxnKeyInput, amount: unknown, options?: LockOptions): Promise<number | bigint> {
-    this.#services.warnings.checkOptions(txnNames.txnAdd, options)
     return this.#locking(options, deadline => {
+      this.#services.warnings.checkOptions(txnNames.txnAdd, options)
       const wait = { deadline, waitMs: options?.waitMs ?? deadline.timeoutMs, withValues: true }
       const parts: CounterParts = {
         calls: this.#services.calls,
@@ -376,10 +377,10 @@ export class Transaction {
   getForUpdate<V>(key: ValueKey<TxnKey, V, never>, options?: LockOptions): Promise<V | undefined>
   getForUpdate(key: Plain<TxnKeyInput>, options?: LockOptions): Promise<Uint8Array | undefined>
   getForUpdate(key: TxnKeyInput, options?: LockOptions): Promise<unknown> {
-    this.#services.warnings.checkOptions(txnNames.getForUpdate, options)
     return this.#locking(options, async deadline => {
+      this.#services.warnings.checkOptions(txnNames.getForUpdate, options)
       const wire = this.#key(key)
-      const decode = decoderOf(key)
+      const decode = decoderOf(key, this.#services.warnings)
       // An optimistic lock needs only the snapshot's timestamp, so start the read that obtains it.
       const read = !this.#isPessimistic && this.#timestamps.letsStoreStart ? this.#get(wire, deadline) : undefined
       await this.#lock([wire], deadline, options?.waitMs, read)
@@ -390,8 +391,8 @@ export class Transaction {
 
   /** Protects many keys as `getForUpdate` does. If it fails, it has locked none of them, except perhaps the transaction's first key. */
   lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void> {
-    this.#services.warnings.checkOptions(txnNames.lock, options)
     return this.#locking(options, deadline => {
+      this.#services.warnings.checkOptions(txnNames.lock, options)
       checkList(keys, 'keys')
       return this.#lock(
         keys.map(key => this.#key(key)),

@@ -51,6 +51,8 @@ const largeNames = optionNames<LargeTxnOptions>('beginLarge', {
 const snapshotNames = optionNames<SnapshotOptions>('snapshot', { readFrom: true, agoMs: true })
 const watchNames = optionNames<WatchOptions>('watch', watchFields)
 
+/** None of the program's code runs under the lock of `add`, so it needs no longer TTL than a commit. */
+const addLockTtlMs = 3_000
 /** How long `close` waits for running commits and rollbacks. */
 const closeTimeoutMs = 1_000
 
@@ -129,7 +131,7 @@ export class TxnClient {
   async add(key: TxnKeyInput, amount: unknown, options: AddOptions = {}): Promise<unknown> {
     this.#services.warnings.checkOptions(txnNames.add, options)
     checkOptions(options)
-    const { signal, fence } = options
+    const { signal } = options
     const timeoutMs = toTimeoutMs(options.timeoutMs ?? this.#services.timeoutMs)
     // A retry must not see what the caller has done to its key since.
     const copy = userKey(toTxnKey(this.#services.keyspace, key))
@@ -137,8 +139,9 @@ export class TxnClient {
     return await this.transact(txn => txn.add(own, amount as number), {
       timeoutMs,
       withinMs: timeoutMs,
+      lockTtlMs: addLockTtlMs,
       ...(signal !== undefined && { signal }),
-      ...(fence !== undefined && { fence }),
+      ...('fence' in options && { fence: options.fence }),
     })
   }
 

@@ -26,6 +26,7 @@ import { ChangeIterator, ownBatches } from './watch-iterator.js'
 import type { Batches } from './watch-iterator.js'
 import { positionText, toPosition } from './watch-position.js'
 import type { Position } from './watch-position.js'
+import { checkResumable, stateTimestamps } from './watch-resume.js'
 import { SharedFeed } from './watch-shared.js'
 import type { Listener } from './watch-shared.js'
 import { transactionBytesDefault, TransactionGrouper } from './watch-transactions.js'
@@ -41,7 +42,7 @@ export interface WatchOptions {
   readonly key?: TxnKeyInput
   /**
    * Start after this position or change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch,
-   * pass its `position` or the last change that you processed.
+   * pass its `position` or the last change that you processed. A change from the middle of an initial state is refused.
    */
   readonly from?: string | bigint | Pick<Change, 'key' | 'commitTs'>
   /**
@@ -51,6 +52,11 @@ export interface WatchOptions {
   readonly withState?: boolean
   /** Give each change its `oldValue`, which the store has to read. A store of 0.4.0 causes an UnsupportedError. */
   readonly withOldValues?: boolean
+  /**
+   * Gets the watch's `position` every 5 s, also while nothing changes. Save it, because GC passes the position of the last change. It is
+   * called only while the loop waits for its next change, and the watch waits for a promise that it returns. An exception ends the watch.
+   */
+  readonly onProgress?: (position: string) => unknown
   readonly signal?: AbortSignal
 }
 
@@ -69,12 +75,14 @@ export const watchFields: FieldsOf<WatchOptions> = {
   from: true,
   withState: true,
   withOldValues: true,
+  onProgress: true,
   signal: true,
 }
 const transactionsNames = optionNames<WatchTransactionsOptions>('watch.transactions', { bytesMax: true })
 
 /** How far in the past a shared feed may start. Watches that joined an older one would wait while it catches up, or fail with it. */
 const sharedAgeMsMax = 5_000
+const progressMs = 5_000
 
 /** What the watches of one client share. */
 export class WatchFeeds {
@@ -138,6 +146,10 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   readonly #withState: boolean
   readonly #withOldValues: boolean
   readonly #signal: AbortSignal | undefined
+  readonly #onProgress: WatchOptions['onProgress']
+  #progressAtMs = -Infinity
+  /** The option `from`, if it is a change. */
+  readonly #fromChange: Position | undefined
   readonly #begin: Promise<Ts> | Cursor
   /** Aborts the requests for the first timestamp and for the state. */
   readonly #requests = new AbortController()
@@ -160,8 +172,9 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     this.#withState = withState
     this.#withOldValues = options.withOldValues === true
     this.#signal = signal
+    this.#onProgress = options.onProgress
     const family = familyOfRange(options)
-    this.#decode = family && (valueDecoder(family) as ChangeDecoder<C>)
+    this.#decode = family && (valueDecoder(family, feeds.context.warnings) as ChangeDecoder<C>)
     const { keyspace, calls, timeoutMs } = feeds.context
     const range =
       prefix !== undefined
@@ -178,12 +191,13 @@ export class Watch<C = Change> implements AsyncIterable<C> {
       throw new InvalidArgumentError('the start of a watch must be before its end')
     if (from !== undefined) {
       this.#last = toPosition(from)
+      if (typeof from === 'object') this.#fromChange = this.#last
       this.#begin = cursorOf(this.#last, keyspace)
       return
     }
     // The watch begins now, not when it is first iterated. Until then it holds only this timestamp, so an unused watch costs nothing.
     this.#attach()
-    this.#begin = calls.timestamp(calls.deadline(timeoutMs, this.#requests.signal))
+    this.#begin = calls.timestamp(calls.deadline(timeoutMs, this.#requests.signal), withState ? stateTimestamps : 1)
     const idle = (): void => {
       if (!this.#isUsed) this.#detach()
     }
@@ -219,7 +233,8 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   /** @throws InvalidArgumentError if the watch was already iterated */
   [Symbol.asyncIterator](): AsyncIterableIterator<C> {
     this.#use()
-    if (this.#decode !== undefined) return this.#iterate(this.#decoded(this.#decode))
+    if (this.#decode !== undefined || this.#onProgress !== undefined)
+      return this.#iterate(this.#decoded(this.#decode ?? (change => change as C)))
     this.#changes = new ChangeIterator(this.#batches(), this.#taken, () => {
       this.#end(this.#reason ?? new ClosedError())
     })
@@ -294,6 +309,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
         if (decoded !== undefined) yield decoded
       }
       this.#taken(resolvedTs)
+      if (this.#onProgress !== undefined) await this.#report(this.#onProgress)
     }
   }
 
@@ -306,7 +322,17 @@ export class Watch<C = Change> implements AsyncIterable<C> {
         if (changes.length > 0 || event.type === 'ready') yield { ...event, changes }
       }
       this.#taken(batch.resolvedTs)
+      if (this.#onProgress !== undefined) await this.#report(this.#onProgress)
     }
+  }
+
+  async #report(onProgress: (position: string) => unknown): Promise<void> {
+    const { calls } = this.#feeds.context
+    if (this.#reason !== undefined || calls.nowMs < this.#progressAtMs) return
+    const { position } = this
+    if (position === undefined) return
+    await onProgress(position)
+    this.#progressAtMs = calls.nowMs + progressMs
   }
 
   async #decodeAll(changes: readonly Change[]): Promise<readonly C[]> {
@@ -371,6 +397,12 @@ export class Watch<C = Change> implements AsyncIterable<C> {
       this.#leave = () => {
         feed.close()
       }
+      if (this.#fromChange !== undefined) {
+        // The feed goes first, because its error explains a change that the cluster has lost.
+        const first = await feed.next()
+        await checkResumable(this.#feeds.context, this.#range, this.#fromChange, this.#requests.signal)
+        yield first
+      }
       for (;;) yield await feed.next()
     } catch (error) {
       throw this.#reason ?? error
@@ -422,6 +454,8 @@ function checked(options: WatchOptions): WatchOptions {
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState cannot be combined with from')
   if (withOldValues !== undefined && typeof withOldValues !== 'boolean')
     throw new InvalidArgumentError('withOldValues must be true or false')
+  if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
+    throw new InvalidArgumentError('onProgress must be a function')
   return options
 }
 

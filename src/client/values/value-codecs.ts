@@ -1,5 +1,8 @@
+import { utf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ValueIssue } from '../errors.js'
+import { isPlainObject, jsonText, parseJson } from './json-text.js'
+import { differenceOf } from './value-difference.js'
 
 /**
  * Converts the values of typed keys to bytes and back: `txnKeys('user', integer).withValues(codec)`. An exception from either function
@@ -105,53 +108,102 @@ const bigInteger: ValueCodec<bigint> = {
   decode: bytes => BigInt(checkedDigits(strictUtf8.decode(bytes))),
 }
 
-/** `JSON.stringify` would silently store these as `null` or `{}`. */
-function refuseLossy(_: string, value: unknown): unknown {
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new TypeError(`JSON cannot hold ${value}`)
-  if (value instanceof Map || value instanceof Set || value instanceof Promise)
-    throw new TypeError(`JSON cannot hold a ${value.constructor.name}`)
-  return value
-}
-
-/** The message of `JSON.parse` quotes the text, which would bring a stored value into logs and traces. */
-function parseJson(stored: string): unknown {
-  try {
-    return JSON.parse(stored)
-  } catch {
-    throw new TypeError('expected JSON')
-  }
-}
-
 const anyJson: ValueCodec<unknown> = {
-  encode: value => (JSON.stringify(value, refuseLossy) as string | undefined) ?? refuse('a JSON value', value),
+  encode: value => jsonText(value) ?? refuse('a JSON value', value),
   decode: bytes => parseJson(strictUtf8.decode(bytes)),
 }
 
-function json<V = unknown>(): ValueCodec<V>
-function json<In, V>(schema: StandardSchema<In, V>): ValueCodec<V, In>
-function json(schema?: StandardSchema): ValueCodec<unknown> {
-  return schema === undefined ? anyJson : validated(anyJson, schema)
+export interface SchemaOptions {
+  /**
+   * - `output`: store what the schema returns, with its defaults and without the fields that it strips. A value that would not read back
+   *   the same is refused. The schema must be synchronous.
+   * - `input` (the default): store the value as it was given. Defaults and transforms are then applied at each read.
+   */
+  readonly store?: 'input' | 'output'
 }
 
-/** What is stored is the schema's input, so a schema that transforms its input does so once, on each read. */
-function validated<Stored, In extends Stored, V>(
-  codec: Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>,
+type Storing<Stored> = Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>
+
+/** Names the function that decodes a value without its schema. */
+export const storedValue: unique symbol = Symbol.for('karst.storedValue')
+export type SchemaCodec = ValueCodec<unknown> & { readonly [storedValue]?: (bytes: Uint8Array) => unknown }
+
+function json<V = unknown>(): ValueCodec<V>
+function json<In, V>(schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>
+function json(schema?: StandardSchema, options?: SchemaOptions): ValueCodec<unknown> {
+  return schema === undefined && !storesOutput(options) ? anyJson : validated(anyJson, schema!, options)
+}
+
+function validated<Stored, In, V extends Stored>(
+  codec: Storing<Stored>,
   schema: StandardSchema<In, V>,
-): ValueCodec<V, In> {
+  options: { readonly store: 'output' },
+): ValueCodec<V, In>
+function validated<Stored, In extends Stored, V>(
+  codec: Storing<Stored>,
+  schema: StandardSchema<In, V>,
+  options?: SchemaOptions,
+): ValueCodec<V, In>
+function validated(codec: Storing<unknown>, schema: StandardSchema, options?: SchemaOptions): SchemaCodec {
   checkCodec(codec)
   const standard = (schema as Partial<typeof schema> | null | undefined)?.['~standard']
   if (typeof standard?.validate !== 'function') {
     throw new InvalidArgumentError('a schema must implement Standard Schema, as those of Zod, Valibot and ArkType do')
   }
-  const outputOf = (result: SchemaResult<V>): V => {
-    if (result.issues) throw new SchemaError(result.issues)
-    return result.value
+  const parse = (value: unknown): unknown => andThen(standard.validate(value), outputOf)
+  const decode = (bytes: Uint8Array): unknown => andThen(codec.decode(bytes), parse)
+  const reads = { decode, [storedValue]: (bytes: Uint8Array) => codec.decode(bytes) }
+  if (!storesOutput(options)) return { ...reads, encode: value => codec.encode(value), checksWrites: true }
+  const encode = (value: unknown): string | Uint8Array => {
+    const output = synchronous(parse(value))
+    const encoded = codec.encode(output)
+    checkReadBack(output, () => synchronous(decode(encodedBytes(encoded))))
+    return encoded
   }
-  return {
-    encode: value => codec.encode(value),
-    decode: bytes => andThen(codec.decode(bytes), value => andThen(standard.validate(value), outputOf)),
-    checksWrites: true,
+  return { ...reads, encode }
+}
+
+export const encodedBytes = (encoded: string | Uint8Array): Uint8Array =>
+  typeof encoded === 'string' ? utf8(encoded) : encoded
+
+function outputOf(result: SchemaResult<unknown>): unknown {
+  if (result.issues) throw new SchemaError(result.issues)
+  return result.value
+}
+
+/** A misspelt option is refused, because the default would store what the schema strips. */
+function storesOutput(options: unknown): boolean {
+  // `schemas.map(codecs.json)` passes an index.
+  if (options === undefined || typeof options === 'number') return false
+  if (isPlainObject(options)) {
+    const { store = 'input', ...others } = options
+    if ((store === 'input' || store === 'output') && Object.keys(others).length === 0) return store === 'output'
   }
+  throw new InvalidArgumentError("the options of a schema must be { store: 'output' } or { store: 'input' }")
+}
+
+/** `txn.put` returns at once, so it cannot wait for the bytes that it is to write. */
+function synchronous(result: unknown): unknown {
+  if (!isPromise(result)) return result
+  result.then(undefined, () => undefined)
+  throw new TypeError("store: 'output' needs a synchronous schema and codec: run asynchronous checks before the write")
+}
+
+/** @throws SchemaError */
+function checkReadBack(output: unknown, read: () => unknown): void {
+  let path: PropertyKey[] | undefined
+  try {
+    path = differenceOf(output, read())
+  } catch (error) {
+    if (!(error instanceof SchemaError)) throw error
+    throw new SchemaError(
+      error.issues.map(issue => ({ ...issue, message: `the schema would reject its stored output: ${issue.message}` })),
+    )
+  }
+  if (path === undefined) return
+  throw new SchemaError([
+    { path, message: 'it would read back as another value: the schema must leave its stored output as it is' },
+  ])
 }
 
 /** The built-in codecs for `withValues`. All of them store UTF-8 text, which `karst kv` and other languages can read. */
@@ -162,7 +214,7 @@ export const codecs = {
   integer,
   /** A bigint of up to 100 decimal digits. It reads what `integer` has written. */
   bigInteger,
-  /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema)` validates each value that is written or read. */
+  /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema, { store: 'output' })` validates each write and read. */
   json,
   /** Adds a Standard Schema validator to any codec. */
   validated,

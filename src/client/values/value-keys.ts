@@ -6,7 +6,9 @@
  * a plain key one property lookup.
  */
 import { InvalidArgumentError, InvalidValueError } from '../errors.js'
-import { isPromise, SchemaError } from './value-codecs.js'
+import type { Warnings } from '../warnings.js'
+import { SchemaWarnings } from './schema-warnings.js'
+import { isPromise, SchemaError, storedValue } from './value-codecs.js'
 import type { ValueCodec } from './value-codecs.js'
 
 /** A registered symbol, so that keys which were defined with `karst-client` also work with the client of `karst/sim`. */
@@ -53,11 +55,15 @@ export interface ValueRow<K, V> {
 
 /** The keys in [start, end), whose values share a codec. */
 export class ValueFamily {
+  readonly #schemaWarnings: SchemaWarnings | undefined
+
   constructor(
     readonly codec: ValueCodec<unknown>,
     readonly start: Uint8Array,
     readonly end: Uint8Array,
-  ) {}
+  ) {
+    if (storedValue in codec) this.#schemaWarnings = new SchemaWarnings(this)
+  }
 
   /** Attaches the codec to `key`, which must not be shared with a caller that expects plain bytes. */
   attach<K extends Uint8Array>(key: K): K {
@@ -74,14 +80,23 @@ export class ValueFamily {
   }
 
   /** @returns the value, or a promise of it if the codec is asynchronous. @throws InvalidValueError */
-  decode(key: Uint8Array, bytes: Uint8Array | undefined, during: 'read' | 'write' = 'read'): unknown {
+  decode(
+    key: Uint8Array,
+    bytes: Uint8Array | undefined,
+    during: 'read' | 'write' = 'read',
+    warnings?: Warnings,
+  ): unknown {
     if (bytes === undefined) return undefined
     const fail = (error: unknown): never => {
       throw invalidValue(key, during, error)
     }
+    const check = (value: unknown): unknown => {
+      if (warnings !== undefined) this.#schemaWarnings?.check(warnings.warn, bytes, value, during)
+      return value
+    }
     try {
       const value = this.codec.decode(bytes)
-      return isPromise(value) ? value.then(undefined, fail) : value
+      return isPromise(value) ? value.then(check, fail) : check(value)
     } catch (error) {
       return fail(error)
     }

@@ -78,6 +78,11 @@ async function write(stage: Stage<State>, fence: Fence, kind: Kind, key: string,
   )
 }
 
+function checkTakeover({ tenures }: State, token: bigint): void {
+  for (const earlier of tenures.filter(one => one.token < token && one.state === 'running'))
+    assert.ok(earlier.signal.aborted, `a running holder's signal fires before a takeover: ${earlier.token}`)
+}
+
 function actorsOf({ count, jumpClocks }: ScenarioTools): ((stage: Stage<State>) => Promise<void>)[] {
   async function writeOnce(stage: Stage<State>, token: bigint, counts: boolean): Promise<void> {
     const { random, state } = stage
@@ -100,8 +105,7 @@ function actorsOf({ count, jumpClocks }: ScenarioTools): ((stage: Stage<State>) 
     const lock = await client.lock(lockName, { ttlMs, waitMs: timeoutMs })
     const { token, signal } = lock
     log(`holds ${token}`)
-    for (const earlier of state.tenures.filter(one => one.token < token && one.state === 'running'))
-      assert.ok(earlier.signal.aborted, `a running holder's signal fires before a takeover: ${earlier.token}`)
+    checkTakeover(state, token)
     const last = state.tenures.at(-1)
     if (last !== undefined && last.state !== 'running') count(`takeovers from a ${last.state} holder`)
     const tenure: Tenure = { token, signal, state: 'running' }
@@ -159,9 +163,28 @@ function actorsOf({ count, jumpClocks }: ScenarioTools): ((stage: Stage<State>) 
     }
   }
 
+  /** Short-lived processes with more calls than places. They record the silence of holders, which must never end a lease early. */
+  async function visitors({ random, sleep, spawn }: Stage<State>): Promise<void> {
+    const visit = async ({ client, state }: Stage<State>): Promise<void> => {
+      try {
+        await client.withLock(lockName, ({ token }) => checkTakeover(state, token), { ttlMs })
+        count('grants to visitors')
+      } catch (error) {
+        if (!(error instanceof KarstError)) throw error
+      }
+    }
+    for (let left = random.below(4); left > 0; left--) {
+      await sleep(random() * 0.4 * runMs)
+      const calls = Math.floor(16 ** random())
+      const child = spawn(stage => Promise.all(Array.from({ length: calls }, () => visit(stage))))
+      await sleep(random() * 0.8 * ttlMs)
+      child.kill()
+    }
+  }
+
   const third = (stage: Stage<State>): Promise<void> =>
     stage.random.chance(0.3) ? contender(stage) : Promise.resolve()
-  return [contender, contender, third, clocks]
+  return [contender, contender, third, clocks, visitors]
 }
 
 async function check({ client, state }: Stage<State>): Promise<void> {

@@ -13,7 +13,7 @@ const wrong = (options: object) => options as never
 const call = <T>(target: T, method: keyof T, ...args: unknown[]): unknown =>
   Reflect.apply(target[method] as () => unknown, target, args)
 
-await t.test('every call reports an unknown field once, and still runs', async t => {
+await t.test('every call reports an unknown field once and still runs, but none ignores a fence', async t => {
   const { client, warnings } = warnedClient(cluster)
   const { raw } = client
   const orders = await openTable(client, ordersDefinition)
@@ -75,8 +75,38 @@ await t.test('every call reports an unknown field once, and still runs', async t
   for (const [at, run] of calls.entries()) {
     for (let round = 0; round < 2; round++) await run(wrong({ [`field${at}`]: 1 }))
     t.match(warnings.splice(0), { length: 1, 0: new RegExp(`unknown option "field${at}"`) }, String(run))
+    if (String(run).includes('rollback')) continue
+    await t.rejects(async () => await run(wrong({ fence: undefined })), { message: /fence/ }, String(run))
   }
   await Promise.all([txn.rollback(), large.rollback()])
+})
+
+await t.test('a write under a released lock rejects, and a call may repeat the fence of its transaction', async t => {
+  const { client } = warnedClient(cluster)
+  const orders = await openTable(client, { ...ordersDefinition, name: 'fenced', alterable: true })
+  const released = wrong({ fence: await client.withLock('fence', lock => lock) })
+  await using lock = await client.lock('fence')
+  const held = wrong({ fence: lock })
+  const [txn, large] = [client.begin(held), client.beginLarge()]
+  txn.put('fenced', 'v')
+  const refusals: Promise<unknown>[] = [
+    client.add('fenced', 1, wrong({ fence: await client.tryLock('fence') })),
+    client.add('fenced', 1, lock),
+    client.transact(other => other.put('fenced', 'v'), lock),
+    client.transact(other => void other.add('fenced', 1, released)),
+    client.raw.put('fenced', 'v', released),
+    client.raw.delete('fenced', released),
+    client.raw.putIfAbsent('fenced', 'v', released),
+    txn.commit(released),
+    call(large, 'put', 'fenced', 'v', released) as Promise<void>,
+    orders.upsert(txn, orderOf(1), released),
+    orders.dropIndex('byCode', released),
+  ]
+  await Promise.all(refusals.map(refusal => t.rejects(refusal, { code: 'InvalidArgument', message: /fence/ })))
+  t.same([await client.raw.get('fenced'), await client.snapshot().get('fenced')], [undefined, undefined])
+  await orders.insert(txn, orderOf(1), held)
+  await txn.commit(held)
+  t.equal(await orders.query().count(), 1)
 })
 
 await t.test('the warning names the nearest valid field', async t => {

@@ -214,6 +214,7 @@ export const watchOptions: Record<keyof WatchOptions, keyof WatchStep> = {
   from: 'start',
   withState: 'start',
   withOldValues: 'withOldValues',
+  onProgress: 'commitsAgo',
   signal: 'exit',
 }
 

@@ -65,6 +65,7 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
           ...(lendRange(session, step.range) as object),
           ...starts[step.start](),
           withOldValues: step.withOldValues === true,
+          ...(step.commitsAgo % 2 === 1 && { onProgress: () => undefined }),
           signal: session.stop.signal,
         }),
       ),

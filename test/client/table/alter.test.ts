@@ -5,6 +5,7 @@ import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { bytesOf } from '../../../src/client/table/values.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
+import { Snapshot } from '../../../src/client/txn/snapshot.js'
 import { TxnWorld } from '../txn-kit.js'
 import {
   byCode,
@@ -447,4 +448,44 @@ test('bad arguments are refused before anything changes', async t => {
   await t.rejects(dropTable(client, ''), invalid(/needs a name/))
   await t.rejects(parts.copyFrom(parts), invalid(/the same table/))
   t.same(await parts.indexes(), [])
+})
+
+test('a build that resumes reports only the duplicates that are left', async t => {
+  for (const deleted of [[1, 2], [0, 1], [0]]) {
+    const parts = await createParts(client, `corrected-${deleted.join()}`, 6)
+    await client.transact(txn =>
+      parts.upsert(
+        txn,
+        [1, 2].map(id => ({ ...partOf(id), code: 'c0' })),
+      ),
+    )
+    await t.rejects(parts.addIndex('byCode', byCode, { ...interrupting(), batchRows: 3 }), aborted)
+    await client.transact(txn => Promise.all(deleted.map(id => parts.delete(txn, { id }))))
+    const failure = await failureOf(parts.addIndex('byCode', byCode))
+    if (deleted.length === 1) t.match(failure, { duplicates: [{ keys: [{ id: 1 }, { id: 2 }] }] })
+    else t.match(await parts.check(), { isConsistent: true, indexes: ['byCode'] })
+  }
+})
+
+test('a build that has stopped at a long row resumes after the row was shortened', async t => {
+  const parts = await createParts(client, 'shortened', 6)
+  await client.transact(txn => parts.update(txn, { id: 1 }, { code: 'c'.repeat(9_000) }))
+  await t.rejects(parts.addIndex('byCode', byCode, interrupting()), aborted)
+  await client.transact(txn => parts.update(txn, { id: 1 }, { code: 'short' }))
+  await parts.addIndex('byCode', byCode)
+  t.match(await parts.check(), { isConsistent: true, indexes: ['byCode'] })
+})
+
+test('a table opens at each step of the repair of an index that its definition declares', async t => {
+  const definition = { ...partsDefinition, name: 'repaired', indexes: { byCode } }
+  const open = () => openTable(client, definition)
+  const parts = await open()
+  const warnings = t.capture(Snapshot.accessOf(client.snapshot()).warnings, 'warn')
+  await client.transact(txn => parts.insert(txn, [0, 1, 2].map(partOf)))
+  await parts.dropIndex('byCode')
+  await t.rejects((await open()).addIndex('byCode', byCode, interrupting()), aborted)
+  t.match(warnings(), [{ args: ['KARST_MISSING_INDEX', /refuses no duplicates/] }])
+  await t.rejects(openTable(client, { ...definition, indexes: { byCode: byShelf } }), invalid(/call addIndex/))
+  await (await open()).addIndex('byCode', byCode)
+  t.match(await (await open()).check(), { isConsistent: true, indexes: ['byCode'] })
 })

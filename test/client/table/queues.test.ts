@@ -1,9 +1,14 @@
 /** Upserts, locking queries and watches of rows, in virtual time. */
 import { openTable } from '../../../src/client/table/index.js'
+import { wireKeyOf } from '../../../src/client/table/sources.js'
+import { bytesOf } from '../../../src/client/table/values.js'
+import { TxnCalls } from '../../../src/client/txn/calls.js'
 import type { Transaction } from '../../../src/client/txn/transaction.js'
+import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
+import { ObservedClient } from '../observed-client.js'
 import { TxnWorld } from '../txn-kit.js'
-import { byCode, byShelf, createParts, invalid, partOf, partsDefinition } from './alter-kit.js'
+import { byCode, byShelf, createParts, invalid, keysUnder, partOf, partsDefinition, prefixOf } from './alter-kit.js'
 import { range } from './kit.js'
 
 const world = await TxnWorld.start({ queries: simulatedQueries })
@@ -157,5 +162,56 @@ test('a watch of a table that is not alterable decodes an integer key', async t 
   for await (const { key, row } of changes) {
     t.same([key, row?.code], [{ id: -3 }, 'c-3'])
     break
+  }
+})
+
+test('taking a row behind 100 locked ones costs at most 20 requests, with the commit', async t => {
+  const parts = await createParts(client, 'behind', 102)
+  const holders = range(0, 100).map(begin)
+  await Promise.all(holders.map((txn, id) => parts.getForUpdate(txn, { id })))
+  const worker = new ObservedClient(world.cluster)
+  const own = await openTable(worker.client, { ...partsDefinition, name: 'behind' })
+  const timestamps = t.capture(TxnCalls.prototype, 'timestamp', Reflect.get(TxnCalls.prototype, 'timestamp'))
+  worker.sent.length = 0
+  const take = async (txn: Transaction): Promise<number> => {
+    const part = (await own.query(txn).orderBy('id').forUpdate({ skipLocked: true }).first())!
+    await own.delete(txn, part)
+    return part.id
+  }
+  t.equal(await worker.client.transact(take, { pessimistic: true }), 100)
+  const requests = worker.sent.length + timestamps().length
+  t.ok(requests <= 20, `${requests} requests; to stores: ${worker.sent.join()}`)
+  await Promise.all(holders.map(txn => txn.rollback()))
+})
+
+test("skipLocked takes a dead transaction's rows, and passes a living one's old locks in several regions", async t => {
+  const parts = await createParts(client, 'aged', 40)
+  const rowKeys = await keysUnder(client, await prefixOf(client, 'aged'))
+  await world.split(engineKeyOf(wireKeyOf(0, rowKeys[20]!)))
+  const [dead, worker] = [new ObservedClient(world.cluster), new ObservedClient(world.cluster)]
+  const options = { pessimistic: true, lockTtlMs: 1_500 }
+  await using living = client.begin(options)
+  await living.lock(['elsewhere', ...rowKeys.slice(2).map(bytesOf)])
+  await dead.client.begin(options).lock([bytesOf(rowKeys[1]!)])
+  dead.crash()
+  await pause(2_000)
+  const unlisted = world.client(name => (name === 'KvScanLock' ? 'deaf' : 'served'))
+  for (const taker of [worker.client, unlisted]) {
+    await using txn = taker.begin({ pessimistic: true })
+    t.same(idsOf(await parts.query(txn).orderBy('id', 'desc').forUpdate({ skipLocked: true }).limit(1).toArray()), [1])
+  }
+  t.ok(worker.sent.length <= 20, worker.sent.join())
+})
+
+test('a guard key lets only one of four callers book an empty range', async t => {
+  for (const pessimistic of [false, true]) {
+    const parts = await createParts(client, `rooms-${pessimistic}`, 0)
+    const book = async (txn: Transaction, id: number): Promise<void> => {
+      if ((await parts.query(txn).first()) !== undefined) return
+      txn.put(`guard-${pessimistic}`, '')
+      await parts.insert(txn, partOf(id))
+    }
+    await Promise.all(range(0, 4).map(id => client.transact(txn => book(txn, id), { pessimistic })))
+    t.equal(await parts.query().count(), 1)
   }
 })

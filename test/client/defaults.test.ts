@@ -1,0 +1,142 @@
+/** Locks, counters and watches with their default options: bursts of callers, short-lived processes, crashes and quiet times. */
+import { entryText, lockKeys, lockLimits } from '../../src/client/lock/records.js'
+import type { Change, KarstClient, Transaction } from '../../src/index.js'
+import { rounds } from '../long.js'
+import { ObservedClient } from './observed-client.js'
+import { TxnWorld } from './txn-kit.js'
+
+const world = await TxnWorld.start()
+const { cluster } = world
+const { test, pause } = cluster
+const client = world.client()
+const commitsOf = ({ sent }: ObservedClient): number => sent.filter(name => name === 'KvPrewrite').length
+
+test('concurrent withLock calls take at most four commits each, in order, and let another process in', async t => {
+  const busy = new ObservedClient(cluster)
+  const ids = Array.from({ length: rounds(40, 1_000) }, (_, id) => id)
+  const served: number[] = []
+  const all = Promise.all(ids.map(id => busy.client.withLock('burst', () => served.push(id))))
+  while (served.length < 5) await pause(1)
+  const before = served.length
+  const passed = await client.withLock('burst', () => served.length - before)
+  t.ok(passed <= lockLimits.placesMax + 1, `the other process has waited for ${passed} grants`)
+  await all
+  t.strictSame(served, ids)
+  t.ok(commitsOf(busy) <= 4 * ids.length, `${commitsOf(busy)} commits`)
+})
+
+test('calls that wait in the client send nothing, and end by waitMs, by their signal or with the client', async t => {
+  const busy = new ObservedClient(cluster)
+  await using _held = await client.lock('parked')
+  const waiting = Promise.allSettled(Array.from({ length: 200 }, () => busy.client.lock('parked')))
+  t.equal(await busy.client.tryLock('parked'), undefined)
+  await t.rejects(busy.client.election('parked').campaign('a', { waitMs: 1_500 }), { code: 'LockBusy' })
+  await t.rejects(busy.client.lock('parked', { signal: cluster.timeout(1_500) }), {
+    message: /^aborted by the caller$/,
+  })
+  t.equal(commitsOf(busy), 2 * lockLimits.placesMax, 'an entry and one renewal for each place')
+  busy.close()
+  t.ok((await waiting).every(({ status }) => status === 'rejected'))
+})
+
+test("processes that each stay for half of the TTL get a dead holder's lock, and no earlier than the TTL", async t => {
+  const holder = new ObservedClient(cluster)
+  await holder.client.lock('cron')
+  holder.crash()
+  const errors: unknown[] = []
+  let stayedMs = 0
+  for (let isHeld = false; !isHeld && errors.length < 4; ) {
+    await pause(10_100)
+    const startMs = cluster.nowMs
+    const job = new ObservedClient(cluster)
+    const lock = await job.client.tryLock('cron', { signal: cluster.timeout(5_000) }).catch((error: unknown) => error)
+    isHeld = lock !== undefined && !(lock instanceof Error)
+    if (!isHeld) errors.push(lock)
+    // It exits at once, and leaves its own entry behind.
+    job.crash()
+    stayedMs += cluster.nowMs - startMs
+  }
+  t.match(errors, [{ code: 'Aborted', message: /must stay 50\d\d ms longer/ }, { code: 'Aborted' }])
+  t.ok(stayedMs >= 10_000, 'the time between the runs does not count')
+})
+
+test('a living holder that seems overdue keeps its lock, however many callers record its silence', async t => {
+  await using held = await client.lock('seeming', { ttlMs: 2_000 })
+  const rivals = [world.client(), world.client(), world.client()]
+  const [, entry] = await client.snapshot().scan(lockKeys.range('seeming')).toArray()
+  for (let beat = 1n; beat <= 6n; beat++) {
+    // As after a jump of PD's time.
+    await client.transact(txn => txn.put(entry!.key, entryText({ beat, ttlMs: 2_000 })))
+    t.strictSame(await Promise.all(rivals.map(rival => rival.tryLock('seeming'))), [undefined, undefined, undefined])
+  }
+  await t.resolves(client.transact(() => {}, { fence: held }))
+})
+
+test('adds outlast the locks of a process that was killed in an add, or in the retry of a transaction', async t => {
+  const conflicting = (key: string) => async (txn: Transaction) => {
+    txn.put(key, (await txn.get(key)) ?? '0')
+    if (txn.attempt === 1) await client.add(key, 0)
+  }
+  const victims: Record<string, (own: KarstClient, key: string) => Promise<unknown>> = {
+    'client.add': (own, key) => own.add(key, 5),
+    'txn.add': (own, key) => own.transact(txn => txn.add(key, 5)),
+    retry: (own, key) => own.transact(conflicting(key)),
+  }
+  await Promise.all(
+    Object.entries(victims).map(async ([key, run]) => {
+      const victim = new ObservedClient(cluster)
+      victim.deliver = name =>
+        name === 'KvPrewrite' && victim.sent.includes('KvPessimisticLock') ? { delay: 1_000 } : 'normal'
+      void run(victim.client, key)
+      await pause(300)
+      victim.crash()
+      const startMs = cluster.nowMs
+      t.equal(await client.add(key, 1), 1, key)
+      t.ok(cluster.nowMs - startMs > 2_000 && cluster.nowMs - startMs < 7_000)
+    }),
+  )
+})
+
+test('a watch does not resume from the middle of an initial state', async t => {
+  // The last commit comes directly before the watch, so it could have the watch's timestamp.
+  for (const key of ['state/b', 'state/c', 'state/a']) await client.transact(txn => txn.put(key, 'v'))
+  const changes: Change[] = []
+  for await (const change of client.watch({ prefix: 'state/', withState: true })) {
+    if (changes.push(change) === 4) break
+    if (changes.length === 3) await client.transact(txn => ['state/a', 'state/b'].forEach(key => txn.put(key, 'w')))
+  }
+  const keyAfter = async ({ key, commitTs }: Change): Promise<string | undefined> => {
+    for await (const next of client.watch({ prefix: 'state/', from: { key, commitTs } }))
+      return Buffer.from(next.key).toString()
+    return undefined
+  }
+  for (const change of changes.slice(0, 2))
+    await t.rejects(keyAfter(change), { code: 'InvalidArgument', message: /initial state/ })
+  t.equal(await keyAfter(changes[2]!), 'state/a', 'the last change of the state skips nothing')
+  t.equal(await keyAfter(changes[3]!), 'state/b')
+})
+
+test('a quiet watch reports positions that keep up with the time, and never one beyond the consumer', async t => {
+  const consume = async (prefix: string, isGrouped: boolean): Promise<void> => {
+    const positions: string[] = []
+    const onProgress = (position: string): void => {
+      if (positions.push(position) === 2) watch.close()
+    }
+    await client.transact(txn => txn.put(`${prefix}1`, 'v'))
+    const watch = client.watch({ prefix, withState: true, onProgress })
+    cluster.after(10_000, () => watch.close())
+    const quietTs = pause(3_000).then(() => client.pd.tso(1))
+    for await (const _ of isGrouped ? watch.transactions() : watch) {
+      await pause(100)
+      t.strictSame(positions, [])
+    }
+    t.ok(BigInt(/\d+/.exec(positions[1] ?? '0')![0]) > (await quietTs))
+    const { commitTs } = await client.transact(txn => txn.put(`${prefix}2`, 'v'), { withCommitTs: true })
+    using resumed = client.watch({ prefix, from: positions[1] ?? '' })
+    t.match(await resumed[Symbol.asyncIterator]().next(), { value: { commitTs } })
+  }
+  await Promise.all([consume('single/', false), consume('grouped/', true)])
+  const failing = client.watch({ prefix: 'none/', onProgress: () => Promise.reject(new Error('not saved')) })
+  await t.rejects(failing.transactions().next(), /not saved/)
+  t.throws(() => client.watch({ onProgress: 1 as never }), { code: 'InvalidArgument' })
+})
