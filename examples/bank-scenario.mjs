@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { KarstError } from 'karst'
 import { openAccounts, totalOf } from './bank.mjs'
+import { burstOf } from './draws.mjs'
 
 const names = ['ada', 'ben', 'cleo']
 
-/** @param transfer  the function under test */
-export function bankScenario(transfer) {
+/** @param transfer  the function under test @param withBurst  adds a process with many callers, which may crash */
+export function bankScenario(transfer, { withBurst = false } = {}) {
   async function teller({ client, random, sleep, log }) {
     for (let i = 0; i < 10; i++) {
       await sleep(random() * 200)
@@ -21,9 +22,10 @@ export function bankScenario(transfer) {
       }
     }
   }
+  const burst = burstOf(({ client, random }) => transfer(client, ...random.shuffled(names).slice(1), 1))
   return {
     setup: ({ client }) => openAccounts(client, names, 100),
-    actors: [teller, teller, teller],
+    actors: [teller, teller, teller, ...(withBurst ? [burst] : [])],
     check: async ({ client }) => { assert.equal(await totalOf(client, names), 300, 'money was made or lost') },
   }
 }

@@ -1,22 +1,27 @@
-// Two tellers move money while a cache follows the accounts. The cache must always show the same total, and catch up in the end.
+// Tellers move money while a cache follows the accounts. The cache must always show the same total, and catch up in the end.
 import assert from 'node:assert/strict'
-import { codecs, KarstError, text, txnKeys } from 'karst'
+import { codecs, text, txnKeys } from 'karst'
 import { Cache } from './cache.mjs'
+import { burstOf, tolerate } from './draws.mjs'
 
 const accounts = txnKeys('account', text).withValues(codecs.integer)
 const names = ['ada', 'ben', 'cleo']
 
-async function teller({ client, random, sleep, state }) {
+function transfer({ client, random }) {
+  const [from, to] = random.shuffled(names).map(name => accounts.key(name))
+  return client.transact(async txn => {
+    const [left, right] = await txn.batchGet([from, to])
+    txn.put(from, left - 10)
+    txn.put(to, right + 10)
+  })
+}
+
+async function teller(stage) {
   for (let i = 0; i < 8; i++) {
-    await sleep(random() * 200)
-    const [from, to] = random.shuffled(names).map(name => accounts.key(name))
-    await client.transact(async txn => {
-      const [left, right] = await txn.batchGet([from, to])
-      txn.put(from, left - 10)
-      txn.put(to, right + 10)
-    }).catch(error => { if (!(error instanceof KarstError)) throw error })
+    await stage.sleep(stage.random() * 200)
+    await transfer(stage).catch(tolerate)
   }
-  state.tellers--
+  stage.state.tellers--
 }
 
 async function reader({ client, random, sleep, state }) {
@@ -43,6 +48,6 @@ export const cacheScenario = {
     await client.transact(txn => { for (const name of names) txn.put(accounts.key(name), 100) })
     return { tellers: 2, cache: undefined }
   },
-  actors: [teller, teller, reader],
+  actors: [teller, teller, burstOf(transfer), reader],
   check,
 }

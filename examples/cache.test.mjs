@@ -1,8 +1,8 @@
-// node examples/cache.test.mjs: runs the cache on 20 simulated clusters, each with different faults, and passes.
+// node examples/cache.test.mjs [SEEDS]: runs the cache on 20 simulated clusters, each with different faults, and passes.
 import test from 'node:test'
 import { simulate } from 'karst/sim'
 import { cacheScenario } from './cache-scenario.mjs'
 
 test('the cache never shows half of a transfer', async () => {
-  await simulate({ seeds: 20 }, cacheScenario)
+  await simulate({ seeds: Number(process.argv[2] ?? 20) }, cacheScenario)
 })

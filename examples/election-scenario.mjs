@@ -1,27 +1,35 @@
 // Three schedulers run while their leader is paused and killed. Each job must be written once, and the observer must follow.
 import assert from 'node:assert/strict'
+import { burstOf, drawSize } from './draws.mjs'
 import { followLeader, jobs, runScheduler } from './election.mjs'
 
-async function operator({ client, sleep, spawn, state }) {
+async function operator({ client, random, sleep, spawn, state }) {
+  const everyMs = drawSize(random, 20)
   const stop = new AbortController()
-  const start = name => spawn(({ client, sleep }) => runScheduler(client, name, { signal: stop.signal, sleep, ttlMs: 1_000, everyMs: 200 }))
+  const start = name => spawn(({ client, sleep }) => runScheduler(client, name, { signal: stop.signal, sleep, everyMs }))
   const schedulers = { a: start('a'), b: start('b'), c: start('c') }
   let leader
   const unfollow = followLeader(client, name => { leader = name }, assert.fail)
   const leaderAfter = async last => {
-    while (leader === undefined || leader === last) await sleep(20)
+    while (!(leader in schedulers) || leader === last) await sleep(20)
     const name = leader
-    await sleep(300)
+    await sleep(drawSize(random, 2))
     return name
   }
   const first = await leaderAfter(undefined)
-  schedulers[first].pause(1_500)
-  const second = await leaderAfter(first)
+  // Only a pause beyond the lease of 10 s must end the leadership.
+  const pauseMs = drawSize(random, 30)
+  schedulers[first].pause(pauseMs)
+  const second = await leaderAfter(pauseMs > 12_000 ? first : undefined)
   schedulers[second].kill()
   state.leaders.push(first, second, await leaderAfter(second))
   stop.abort()
   await Promise.all(Object.values(schedulers).map(({ done }) => done))
   unfollow()
+}
+
+async function passerBy({ client }) {
+  await (await client.election('scheduler').campaign('passer-by')).resign()
 }
 
 async function check({ client, state }) {
@@ -38,6 +46,9 @@ async function check({ client, state }) {
 
 export const electionScenario = {
   setup: async ({ client }) => ({ from: await client.pd.tso(1), leaders: [] }),
-  actors: [operator],
+  actors: [operator, burstOf(passerBy)],
   check,
 }
+
+/** The simulated time for several leases, a long pause and a long job. */
+export const timeoutMs = 180_000

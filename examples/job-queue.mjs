@@ -1,54 +1,58 @@
-// A job queue in a table. Any number of workers take different jobs, and a job whose worker dies becomes free again.
-import { openTable, RetryableTxnError } from 'karst'
+// A job queue in a table. A worker claims a job with a lease, and renews the lease while it works. If it dies, the job becomes due again.
+import { openTable } from 'karst'
 
-/** @param now  returns the time in milliseconds. It decides only when a job is due, never who runs it */
-export async function openQueue(client, name, now = Date.now) {
+const leaseMs = 10_000
+const pause = ms => new Promise(resolve => { setTimeout(resolve, ms).unref?.() })
+
+/** @param now  the time in milliseconds. A worker whose clock is 5 s ahead may take over a running job; only one of them commits */
+export async function openQueue(client, name, now = Date.now, sleep = pause) {
   const jobs = await openTable(client, {
     name,
-    columns: { id: 'text', payload: 'json', dueAt: 'timestamp', failures: 'integer' },
+    columns: { id: 'text', payload: 'json', dueAt: 'timestamp', failures: 'integer', claim: 'bigint?' },
     primaryKey: ['id'],
     indexes: { byDueAt: { columns: ['dueAt'] } },
     alterable: true,
   })
+  const after = ms => new Date(now() + ms)
 
-  /** Adds a job in the caller's transaction, so it exists exactly if that commits. It replaces a waiting job with this id. */
-  const add = (txn, id, payload, delayMs = 0) => jobs.upsert(txn, { id, payload, dueAt: new Date(now() + delayMs), failures: 0 })
+  /** Adds a job in the caller's transaction, so it exists exactly if that commits. It replaces a job with this id, even a running one. */
+  const add = (txn, id, payload, delayMs = 0) => jobs.upsert(txn, { id, payload, dueAt: after(delayMs), failures: 0 })
 
-  const postpone = ({ id }) => client.transact(async txn => {
-    const job = await jobs.getForUpdate(txn, { id })
-    if (job === undefined) return
-    const delayMs = Math.min(60_000, 100 * 2 ** job.failures)
-    await jobs.update(txn, { id }, { dueAt: new Date(now() + delayMs), failures: job.failures + 1 })
+  /** Claims the job that has been due for longest. No other transaction has this start timestamp, so it identifies the claim. */
+  const claimNext = () => client.transact(async txn => {
+    const job = await jobs.query(txn).where(row => row.dueAt.lte(after(0))).orderBy('dueAt').forUpdate({ skipLocked: true }).first()
+    return job && await jobs.update(txn, job, { dueAt: after(leaseMs), claim: txn.startTs })
+  }, { pessimistic: true })
+
+  const ifClaimed = (job, write) => client.transact(async txn => {
+    if ((await jobs.getForUpdate(txn, job))?.claim === job.claim) await write(txn)
   })
 
   /**
-   * Runs the job that has been due for longest and that no other worker holds. What `handle(job, txn)` writes in `txn` commits exactly
-   * once, with the job's removal. Its other effects may be repeated. If it throws, the job is postponed, and this call throws too.
-   * @returns false if there is no such job
+   * Runs `handle(job)` outside any transaction, for as long as it takes. That may happen more than once. It may return a function
+   * `txn => …`, whose writes commit exactly once, with the job's removal. After an exception the job is postponed, and this call throws.
+   * @returns false if no job is due
    */
-  async function runNext(handle, options) {
-    let failed
+  async function runNext(handle) {
+    const job = await claimNext()
+    if (job === undefined) return false
+    let isRunning = true
+    const renew = () => ifClaimed(job, txn => jobs.update(txn, job, { dueAt: after(leaseMs) })).catch(() => {})
+    const keepLease = async () => { for (await sleep(leaseMs / 4); isRunning; await sleep(leaseMs / 4)) await renew() }
+    void keepLease()
     try {
-      return await client.transact(async txn => {
-        const job = await jobs.query(txn)
-          .where(row => row.dueAt.lte(new Date(now())))
-          .orderBy('dueAt')
-          .forUpdate({ skipLocked: true })
-          .first()
-        if (job === undefined) return false
-        // Delete it first, so that `handle` can add a job with the same id.
-        await jobs.delete(txn, { id: job.id })
-        try {
-          await handle(job, txn)
-        } catch (error) {
-          if (!(error instanceof RetryableTxnError)) failed = job
-          throw error
-        }
-        return true
-      }, { ...options, pessimistic: true })
+      const finish = await handle({ id: job.id, payload: job.payload, failures: job.failures })
+      await ifClaimed(job, async txn => {
+        await jobs.delete(txn, job)                         // first, so that `finish` can add a job with the same id
+        if (typeof finish === 'function') await finish(txn)
+      })
+      return true
     } catch (error) {
-      if (failed !== undefined) await postpone(failed)
+      const retry = { dueAt: after(Math.min(60_000, 100 * 2 ** job.failures)), failures: job.failures + 1, claim: null }
+      await ifClaimed(job, txn => jobs.update(txn, job, retry)).catch(() => {})   // or else the lease ends
       throw error
+    } finally {
+      isRunning = false
     }
   }
 

@@ -1,8 +1,8 @@
-// node examples/job-queue.test.mjs: runs the job queue on 20 simulated clusters, each with different faults, and passes.
+// node examples/job-queue.test.mjs [SEEDS]: runs the job queue on 20 simulated clusters, each with different faults, and passes.
 import test from 'node:test'
 import { simulate } from 'karst/sim'
-import { faults, jobQueueScenario } from './job-queue-scenario.mjs'
+import { faults, jobQueueScenario, timeoutMs } from './job-queue-scenario.mjs'
 
 test('each job takes effect exactly once', async () => {
-  await simulate({ seeds: 20, faults }, jobQueueScenario)
+  await simulate({ seeds: Number(process.argv[2] ?? 20), faults, timeoutMs }, jobQueueScenario)
 })

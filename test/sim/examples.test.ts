@@ -15,7 +15,7 @@ for (const name of ['election', 'cache']) {
         .split('\n').length <= 60,
     )
     const exported = (await import(new URL(`${name}-scenario.mjs`, examples).href)) as Record<string, Scenario>
-    const options = { from: 2, seeds: rounds(1, 20), stores: 3, pd: 1, faultsMs: 2_000 }
+    const options = { from: 2, seeds: rounds(1, 20), stores: 3, pd: 1, faultsMs: 2_000, timeoutMs: 180_000 }
     const { faults } = await simulate(options, exported[`${name}Scenario`]!)
     t.ok(Object.values(faults).some(count => count > 0))
   })
