@@ -3,6 +3,7 @@
 //   npm run platforms -- 24                          from `npm start` to a put, kill -9, a get, a stop
 //   npm run platforms -- 22 24 26 raft store/        the same, and these subjects of the suite on each (all: the whole suite)
 //   npm run platforms -- 24 --debian trixie engine   in a Debian of its own (root and debootstrap are needed)
+//   npm run platforms -- bun deno                    the packed client on these runtimes, with TLS; also the default
 //   --dir FOLDER    keeps Node, checkout and Debian there, so that the next time is quicker (else a temporary folder, removed)
 // Node and npm come from the npm registry. Each version has a checkout of its own. The last lines are rows for docs/evaluate/testing.md.
 import { spawn, spawnSync } from 'node:child_process'
@@ -12,6 +13,7 @@ import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { checkRuntime, isRuntime } from './package/check-runtimes.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const putMsMax = 60_000
@@ -146,11 +148,13 @@ const { values, positionals } = parseArgs({
 })
 if (values.inside) process.exit(await inside(positionals))
 const versions = positionals.filter(word => /^\d+(\.\d+)*$/.test(word))
-const subjects = positionals.filter(word => !versions.includes(word))
-if (versions.length === 0) fail('usage: npm run platforms -- VERSION … [SUBJECT …] [--debian SUITE] [--dir FOLDER]')
+const runtimes = positionals.length === 0 && values.debian === undefined ? ['bun', 'deno'] : positionals.filter(isRuntime)
+const subjects = positionals.filter(word => !versions.includes(word) && !isRuntime(word))
+if (versions.length === 0 && (runtimes.length === 0 || subjects.length > 0)) fail('usage: npm run platforms -- VERSION|bun|deno … [SUBJECT …] [--debian SUITE] [--dir FOLDER]')
 const dir = resolve(values.dir ?? mkdtempSync(join(tmpdir(), 'karst-platforms-')))
 let failed = 0
 try {
+  for (const runtime of runtimes) await checkRuntime(runtime, dir)
   for (const version of versions) failed += runOn(version, { suite: values.debian, dir, subjects }).status === 0 ? 0 : 1
 } finally {
   if (values.dir === undefined) rmSync(dir, { recursive: true, force: true })

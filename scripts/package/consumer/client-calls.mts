@@ -1,4 +1,4 @@
-// Usage: client-calls PD, after esbuild has compiled it
+// Usage: client-calls PD [TLS_FOLDER], on Bun or Deno, or after esbuild has compiled it
 // Uses typed values, counters, locks, watches and alterable tables through `karst-client`. The install check also compiles its types,
 // without @types/node, and test/releases runs it against the servers of an earlier release. Each run needs an empty cluster.
 import { codecs, connect, dropTable, integer, InvalidValueError, LockLostError, openTable, rawKeys, text, txnKeys } from 'karst-client'
@@ -16,7 +16,7 @@ interface User { readonly name: string }
 const userSchema: StandardSchema<User> = {
   '~standard': { version: 1, validate: value => (value as User).name ? { value: value as User } : { issues: [{ message: 'no name' }] } },
 }
-const users = txnKeys('user', integer).withValues(codecs.json(userSchema))
+const users = txnKeys('user', integer).withValues(codecs.json(userSchema, { store: 'output' }))
 const counters = txnKeys('counter', text).withValues(codecs.integer)
 
 async function values(client: KarstClient): Promise<void> {
@@ -99,7 +99,9 @@ async function tables(client: KarstClient): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  await using client = await connect(process.argv[2] ?? '', { timeoutMs: 60_000, signal: new AbortController().signal })
+  const [pd = '', folder] = process.argv.slice(2)
+  const tls = { caPath: `${folder}/ca.pem`, certPath: `${folder}/writer.pem`, keyPath: `${folder}/writer-key.pem` }
+  await using client = await connect(pd, { timeoutMs: 60_000, signal: new AbortController().signal, ...(folder !== undefined && { tls }) })
   for (const [name, part] of Object.entries({ values, locks, watches, tables })) {
     await part(client)
     console.log(`ok ${name}`)
