@@ -38,6 +38,30 @@ declare class PackedKeys {
     };
 }
 
+type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_SCHEMA_CHANGES_VALUE';
+type WarningSink = (code: WarningCode, text: string) => void;
+/** The fields that an options object may have. */
+interface OptionNames {
+    /** What takes the options, for the warning: `raw.put`. */
+    readonly owner: string;
+    readonly names: ReadonlySet<string>;
+    /** The call must not fail, and has nothing to protect. */
+    readonly ignoresFence?: boolean;
+}
+declare class Warnings {
+    #private;
+    constructor(sink?: WarningSink);
+    /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
+    fenced(isEnforced: (fence: unknown) => boolean): Warnings;
+    has(code: WarningCode): boolean;
+    /** Reports a warning, unless the same text was reported before. */
+    readonly warn: WarningSink;
+    /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. @throws InvalidArgumentError */
+    checkOptions(known: OptionNames, options: unknown): void;
+    /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields, so that no other call reports them */
+    knownOptions<T extends object | undefined>(known: OptionNames, options: T): T;
+}
+
 /**
  * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:
  *
@@ -85,7 +109,8 @@ interface TimeLimit {
 /** The caller's signal was aborted. A write that fails with this error was not applied. */
 declare class AbortedError extends KarstError {
     readonly name = "AbortedError";
-    constructor(options?: ErrorOptions);
+    /** @param obstacle  what the call was waiting for */
+    constructor(options?: ErrorOptions, obstacle?: string);
 }
 /** A size or count exceeds a limit. `limit` is the limit's name, such as `keyBytesMax` (see `limits`). */
 declare class LimitExceededError extends KarstError {
@@ -204,10 +229,21 @@ interface SchemaIssue {
         readonly key: PropertyKey;
     })[] | undefined;
 }
+interface SchemaOptions {
+    /**
+     * - `output`: store what the schema returns, with its defaults and without the fields that it strips. A value that would not read back
+     *   the same is refused. The schema must be synchronous.
+     * - `input` (the default): store the value as it was given. Defaults and transforms are then applied at each read.
+     */
+    readonly store?: 'input' | 'output';
+}
+type Storing<Stored> = Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>;
 declare function json<V = unknown>(): ValueCodec<V>;
-declare function json<In, V>(schema: StandardSchema<In, V>): ValueCodec<V, In>;
-/** What is stored is the schema's input, so a schema that transforms its input does so once, on each read. */
-declare function validated<Stored, In extends Stored, V>(codec: Pick<ValueCodec<unknown, Stored>, 'encode' | 'decode'>, schema: StandardSchema<In, V>): ValueCodec<V, In>;
+declare function json<In, V>(schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>;
+declare function validated<Stored, In, V extends Stored>(codec: Storing<Stored>, schema: StandardSchema<In, V>, options: {
+    readonly store: 'output';
+}): ValueCodec<V, In>;
+declare function validated<Stored, In extends Stored, V>(codec: Storing<Stored>, schema: StandardSchema<In, V>, options?: SchemaOptions): ValueCodec<V, In>;
 /** The built-in codecs for `withValues`. All of them store UTF-8 text, which `karst kv` and other languages can read. */
 declare const codecs: {
     /** A string. */
@@ -216,7 +252,7 @@ declare const codecs: {
     readonly integer: ValueCodec<number, number>;
     /** A bigint of up to 100 decimal digits. It reads what `integer` has written. */
     readonly bigInteger: ValueCodec<bigint, bigint>;
-    /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema)` validates each value that is written or read. */
+    /** JSON. `json<T>()` trusts the stored values to be of type `T`. `json(schema, { store: 'output' })` validates each write and read. */
     readonly json: typeof json;
     /** Adds a Standard Schema validator to any codec. */
     readonly validated: typeof validated;
@@ -274,6 +310,7 @@ interface ValueRow<K, V> {
 }
 /** The keys in [start, end), whose values share a codec. */
 declare class ValueFamily {
+    #private;
     readonly codec: ValueCodec<unknown>;
     readonly start: Uint8Array;
     readonly end: Uint8Array;
@@ -283,7 +320,7 @@ declare class ValueFamily {
     /** @throws InvalidValueError */
     encode(key: Uint8Array, value: unknown): string | Uint8Array;
     /** @returns the value, or a promise of it if the codec is asynchronous. @throws InvalidValueError */
-    decode(key: Uint8Array, bytes: Uint8Array | undefined, during?: 'read' | 'write'): unknown;
+    decode(key: Uint8Array, bytes: Uint8Array | undefined, during?: 'read' | 'write', warnings?: Warnings): unknown;
 }
 
 /** A key or a value. A string is encoded as UTF-8. */
@@ -5015,6 +5052,11 @@ declare class WindowSize {
     /** Call it before a request is sent. An earlier load must not limit the next burst. @param isFull  the request takes the last place */
     onSend(nowMs: number, isFull: boolean): void;
     observe(nowMs: number, sample: Sample): void;
+    /**
+     * Stops an open window at its present use if a request that is sent now would be late. Until a late response shows that, a flood
+     * would send more than the server can finish in time.
+     */
+    anticipate(nowMs: number, { ahead, serverMs, targetMs }: Sample, inFlight: number): void;
     /** The server has refused a request for overload. The refusals of one round count once. */
     cut(nowMs: number, inFlight: number): void;
 }
@@ -5257,7 +5299,7 @@ interface CallSettings extends LaneChoice {
     readonly priority?: Priority$1 | undefined;
     /** For a request that may decide a commit: it is not sent if its response would probably come too late. */
     readonly responseTime?: ResponseTime | undefined;
-    /** Called for each attempt of a write whose outcome is unknown. */
+    /** Called for each attempt whose outcome is unknown. */
     readonly onUndetermined?: (() => void) | undefined;
 }
 /** Builds the request for one region. Returns undefined if the region no longer matches the caller's plan. */
@@ -5342,26 +5384,6 @@ interface Explained<T> {
     readonly value: T;
     /** The timing of the successful attempt. undefined if no request was sent, or if the store does not time requests. */
     readonly waterfall: Waterfall | undefined;
-}
-
-type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE';
-type WarningSink = (code: WarningCode, text: string) => void;
-/** The fields that an options object may have. */
-interface OptionNames {
-    /** What takes the options, for the warning: `raw.put`. */
-    readonly owner: string;
-    readonly names: ReadonlySet<string>;
-}
-declare class Warnings {
-    #private;
-    constructor(sink?: WarningSink);
-    has(code: WarningCode): boolean;
-    /** Reports a warning, unless the same text was reported before. */
-    readonly warn: WarningSink;
-    /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. */
-    checkOptions(known: OptionNames, options: unknown): void;
-    /** Like `checkOptions`, for options that are passed on to other calls. @returns the known fields, so that no other call reports them */
-    knownOptions<T extends object | undefined>(known: OptionNames, options: T): T;
 }
 
 interface ScanShape {
@@ -5672,13 +5694,13 @@ declare class TxnCalls {
     /** @throws AbortedError, TimeoutError */
     reading(deadline: Deadline, readFrom: ReadSource | undefined, kind?: CallKind): CallSettings;
     /** Sends a request to the region of the wire key `key`. */
-    ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadSource): Promise<Responses[N]>;
+    ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadSource, onUndetermined?: () => void): Promise<Responses[N]>;
     /** Sends requests to the regions of many keys concurrently. Rejects with an unknown outcome if any, else with the first failure. */
     batch<N extends TxnRpc>(shape: BatchShape<N>, deadline: Deadline, readFrom?: ReadSource): Promise<void>;
     /** Like `batch`, but ignores the responses. For cleanup that another client can finish. */
     each<N extends TxnRpc>(name: N, keys: readonly Uint8Array[], request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N], deadline: Deadline): Promise<void>;
-    /** A new timestamp from PD. */
-    timestamp(deadline: Deadline): Promise<Ts>;
+    /** A new timestamp from PD: the last of `count` consecutive ones. */
+    timestamp(deadline: Deadline, count?: number): Promise<Ts>;
     /** The GC safe point. No store has collected versions above it. */
     safePoint(deadline: Deadline): Promise<Ts>;
     /** See Waits.within. */
@@ -5776,6 +5798,11 @@ interface LockHolder {
     readonly ttlMs: number;
     readonly user: LockUser;
 }
+/** Reports the attempts of the request for a transaction's first lock. */
+interface LockAttempts {
+    readonly onSent: () => void;
+    readonly onUndetermined: () => void;
+}
 /** Sends heartbeats for transactions that hold locks, and rolls back idle ones. One timer serves all of them. */
 declare class Keeper {
     #private;
@@ -5786,6 +5813,13 @@ declare class Keeper {
      * @param lockedAtMs  the time from which the lock's TTL counts
      */
     keep(txn: LockHolder, lockedAtMs?: number): void;
+    /**
+     * Runs `lock`, which takes the primary lock. After an attempt with an unknown outcome the lock may exist, so it gets heartbeats until
+     * `lock` ends. It may also not exist yet, so their errors are ignored.
+     *
+     * @returns the time from which the lock's TTL counts, for `keep`
+     */
+    whileLocking(txn: LockHolder, lock: (attempts: LockAttempts) => Promise<void>): Promise<number>;
     leave(txn: LockHolder): void;
     close(): void;
 }
@@ -6122,7 +6156,7 @@ interface TxnOptions extends FenceOption {
     readonly withinMs?: number;
     /** Aborts the running operation and all later ones. Call `rollback` to end the transaction itself. */
     readonly signal?: AbortSignal;
-    /** How long its locks remain if this process dies. Default 20 s, or 3 s for an optimistic commit. Minimum 1 s. */
+    /** How long its locks remain if this process dies. Default 20 s if it is pessimistic, and otherwise 3 to 5 s. Minimum 1 s. */
     readonly lockTtlMs?: number;
     /** A transaction that holds locks and is unused for this long is rolled back with a warning. Default 60 s. */
     readonly idleMs?: number;
@@ -6365,7 +6399,7 @@ interface WatchOptions {
     readonly key?: TxnKeyInput;
     /**
      * Start after this position or change, or after everything committed up to this timestamp. Default: now. To resume an earlier watch,
-     * pass its `position` or the last change that you processed.
+     * pass its `position` or the last change that you processed. A change from the middle of an initial state is refused.
      */
     readonly from?: string | bigint | Pick<Change, 'key' | 'commitTs'>;
     /**
@@ -6375,6 +6409,11 @@ interface WatchOptions {
     readonly withState?: boolean;
     /** Give each change its `oldValue`, which the store has to read. A store of 0.4.0 causes an UnsupportedError. */
     readonly withOldValues?: boolean;
+    /**
+     * Gets the watch's `position` every 5 s, also while nothing changes. Save it, because GC passes the position of the last change. It is
+     * called only while the loop waits for its next change, and the watch waits for a promise that it returns. An exception ends the watch.
+     */
+    readonly onProgress?: (position: string) => unknown;
     readonly signal?: AbortSignal;
 }
 /** The options of a watch whose key or range has a codec. */
@@ -6432,6 +6471,23 @@ declare class Watch<C = Change> implements AsyncIterable<C> {
     [Symbol.dispose](): void;
 }
 
+/**
+ * The places that one client may take in a lock's queue.
+ *
+ * An entry in the queue costs a transaction for each renewal, and every waiting client receives it. So only a few calls of a client have
+ * one. The others wait here, in order and without a request, and then join at the end of the queue. That also keeps a burst of one
+ * process from delaying another process by more than these few grants.
+ */
+
+declare class Places {
+    #private;
+    constructor(env: Env);
+    /** @returns false if no place was free within `waitMs`, or the call has left. @throws LimitExceededError */
+    take(call: object, waitMs: number): Promise<boolean>;
+    /** Ends the call's wait, or passes its place on. */
+    leave(call: object): void;
+}
+
 interface Holder {
     readonly ticket: bigint;
     readonly token: bigint;
@@ -6442,6 +6498,8 @@ interface Entry {
     /** The start timestamp of the transaction that wrote the entry, so it differs with each renewal. */
     readonly beat: bigint;
     readonly ttlMs: number;
+    /** For how long other clients have seen this beat, at least. They add it to the entry. Clients of 0.6.0 ignore it. */
+    readonly silentMs?: number;
 }
 
 /** A lock's records in one snapshot. */
@@ -6463,16 +6521,19 @@ declare class QueueView {
      * appears there later is overtaken until a watch reports it, which affects only the order.
      */
     get floor(): bigint;
-    /** When the next entry expires, in monotonic time. A holder without an entry has expired. */
-    get expiresAtMs(): number;
+    /** When the next entry expires or becomes suspect, in monotonic time. A holder without an entry has expired. */
+    get dueAtMs(): number;
     load({ ts, holder, entries }: QueueState, nowMs: number): void;
     set(ticket: bigint, entry: Entry | undefined, nowMs: number): void;
+    isSuspect(ticket: bigint, { beat }: Entry, nowMs: number): boolean;
+    /** The time until an entry expires, unless it is renewed. */
+    leftMs(ticket: bigint, nowMs: number): number;
     /** For a client that may not write: records that the entries which had expired at `atMs` are dead, although they remain. */
     markDead(atMs: number): void;
     /** Whether this version of an entry may be deleted. */
     hasExpired(ticket: bigint, { beat }: Entry, nowMs: number): boolean;
     /**
-     * Whether an entry is probably dead. This is the only use of PD's time. It makes a caller stay to find out, and never expires anything.
+     * Whether an entry is probably dead. It makes a caller stay to find out, and never expires anything.
      * @param aboutTs  an estimate of PD's time
      */
     isOverdue(ticket: bigint, nowMs: number, aboutTs: bigint): boolean;
@@ -6483,14 +6544,16 @@ declare class LockQueue {
     readonly name: string;
     readonly services: TxnServices;
     readonly view: QueueView;
+    readonly places: Places;
     constructor(services: TxnServices, feeds: WatchFeeds, name: string);
     get nowMs(): number;
-    /** @throws LimitExceededError */
     enter(ticket: bigint): void;
     exit(ticket: bigint): void;
     /** Whether the lock seems free for one of this client's tickets. */
     isTurn(ticket: bigint): boolean;
     isOverdue(ticket: bigint): boolean;
+    /** For the error of a call that leaves now: what it has been waiting for, if the holder is probably dead. */
+    get expiryText(): string | undefined;
     /** Whether the holder and all waiters before `ticket` are probably dead. */
     isAbandoned(ticket: bigint): boolean;
     /** Dead contenders do not count, or nobody could join to evict them. @throws LimitExceededError */
@@ -6630,7 +6693,7 @@ declare class Election {
     /** @internal */
     constructor(locks: Locks, name: string);
     /**
-     * Waits until this candidate is the leader. Candidates win in the order of their calls.
+     * Waits until this candidate is the leader. Candidates win in order, as the waiters of a lock do.
      * @param value  what observers see, such as this process's address; at most 4 KiB
      * @throws LockBusyError after `waitMs`
      */
@@ -6840,4 +6903,4 @@ declare class KarstClient {
 }
 
 export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, Election, InvalidArgumentError, InvalidValueError, KarstClient, KarstError, KeyExistsError, LargeTransaction, Leadership, LimitExceededError, Lock, LockTimeoutError, MissedIngestError, OverloadedError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, SnapshotReads, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError$1 as UndeterminedError, UnsupportedError, Warnings, Watch, WriteConflictError, codecs };
-export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };
+export type { AcquireOptions, AddOptions, Bytes, CasOptions, Change, ClientOptions, CommitTsOption, Committed, Deadline, DeadlockEdge, DestroyOptions, Entry$1 as Entry, Env, ExplainOption, Explained, Fence, FenceOption, HardState, KarstErrorCode, KeyRange, KeyRangeInput, Labels, LargeTxnOptions, Leader, LeaderWatch, LockOptions, LogFields, LogIndex, LogLevel, Network, ObserveOptions, PdClient, Priority$1 as Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RequestMessage, RpcChannel, ScanOptions, SchemaOptions, SnapshotOptions, StandardSchema, Swap, Term, TransactOptions, TransactionMessage, TryLockOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, TxnTicketJson, ValueCodec, ValueIssue, ValueKey, ValueOf, ValuePair, ValueRange, ValueRow, ValueWatch, ValueWatchOptions, Versioned, WatchEvent, WatchOptions, WatchTransactionsOptions, Waterfall, WriteOptions };

@@ -548,6 +548,7 @@ declare class QueryRows<Row> implements AsyncIterable<Row> {
     /**
      * Protects each row as `getForUpdate` does. A pessimistic transaction gets the rows' latest values, and only rows that still satisfy
      * the conditions. With `skipLocked`, concurrent transactions get different rows, as the workers of a queue need.
+     * It locks no gaps, so other transactions can still insert matching rows.
      */
     forUpdate(options?: ForUpdateOptions): QueryRows<Row>;
     /** It reads nothing. For an alterable table it assumes the indexes that the `Table` has last seen. */
@@ -582,7 +583,7 @@ declare class Query<Row> extends QueryRows<Row> {
     count(options?: QueryOptions): Promise<number>;
 }
 
-interface TableWatchOptions extends Pick<WatchOptions, 'withState' | 'withOldValues' | 'signal'> {
+interface TableWatchOptions extends Pick<WatchOptions, 'withState' | 'withOldValues' | 'onProgress' | 'signal'> {
     /** Start after the `position` of an earlier watch of this table, or after a timestamp. Default: now. */
     readonly from?: string | bigint;
 }

@@ -36,7 +36,7 @@ export interface StoredTable {
   readonly lastIndexId: number
   /** The ids of dropped indexes whose keys have not all been deleted yet. */
   readonly droppedIndexIds: readonly number[]
-  /** The latest complete indexes that were dropped, which definitions may still declare. Clients of 0.6.0 keep the list, but add nothing. */
+  /** The latest complete indexes that were dropped, which definitions may still declare. Clients of 0.6.0 only keep the list. */
   readonly formerIndexes?: readonly StoredIndex[]
   /** The table was dropped. Its record is deleted after its keys. */
   readonly isDropped: boolean
