@@ -12,6 +12,7 @@ import { wireKey } from '../../rawkv/codec.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import type { RunUntil } from '../cut.js'
+import { DrawnKnobs } from '../drawn-knobs.js'
 import { OracleFailure } from '../failure.js'
 import { rawKeyspaceOf } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
@@ -42,6 +43,8 @@ const progressMin = 0.5
 const recoveryMs = 2_000
 /** Another keyspace uses a tenth of the capacity throughout. */
 const bystander = { keyspace: 7, load: 0.1 } as const
+/** A store that applies one entry at a time falls behind a burst of writes, however little CPU time they take. */
+const usualApply = { 'store.apply.region-bytes': 'usual', 'store.apply.turn-bytes': 'usual' } as const
 const keys = 16
 const stepMs = 250
 
@@ -61,7 +64,8 @@ export function withOverload(plan: ClusterPlan, random: SimRandom): ClusterPlan 
   // Some gateways have memory for only a few requests, and refuse the others before admission sees them.
   const windowless = (plan.gateway?.memoryBytes ?? 0) < 1 << 20 ? 'channel' : 'gateway'
   const sender = work === 'transactions' ? 'library' : random.pick(['library', windowless, windowless] as const)!
-  return { ...charged, burst: { work, sender } }
+  const knobs = plan.knobs && work !== 'gets' && new DrawnKnobs(plan.knobs.seed, usualApply)
+  return { ...charged, ...(knobs && { knobs }), burst: { work, sender } }
 }
 
 export const describeOverload = ({ requestMs, burst }: ClusterPlan): string =>
