@@ -34,6 +34,7 @@ const readKeysPerRegion = 8
 /** So many that transactions on few regions do not conflict either. */
 const writtenKeysPerRegion = 1_000_000
 const setUpLanes = 64
+const transferLanes = 256
 const setUpMsMax = 600_000
 /** Longer than a region stays awake by default. */
 const settleMsMax = 8_000
@@ -73,6 +74,8 @@ export class SpreadCluster {
     const boundaries = this.#regions.all.slice(1).map(keyOf)
     await cluster.replicated(keyOf(0))
     await (mode === 'raw' ? cluster.split(boundaries) : cluster.splitTxns(boundaries))
+    // One store leads most regions after the splits, and PD moves only a few leaders at a time.
+    await cluster.dealLeadersOnce(this.#regions.all.map(keyOf), mode, transferLanes)
     await cluster.leadersSpread()
     await cluster.dealLeaders(this.#regions.few.map(keyOf), mode)
     if (mode === 'txn') return

@@ -220,18 +220,22 @@ export class KarstCluster {
    * that, so it is repeated until they have ended, for at most `dealsMax` seconds.
    */
   async dealLeaders(keys: readonly string[], mode: 'raw' | 'txn' = 'raw'): Promise<void> {
-    const engineKeys = keys.map(key =>
-      mode === 'raw' ? this.#engineKey(key) : engineKeyOf(toTxnKey(this.keyspace, key)),
-    )
     for (let deals = 0; deals < dealsMax; deals++, await pause(1_000)) {
       // The first release does not list its operators.
-      let isDealt = (await this.runningOperators().catch(() => 0)) === 0
-      await inParallel(keys.length, 16, async at => {
-        if (await this.moveLeader(engineKeys[at]!, voters => voters[at % voters.length]!)) isDealt = false
-      })
-      if (isDealt) return
+      const isPdIdle = (await this.runningOperators().catch(() => 0)) === 0
+      if (!(await this.dealLeadersOnce(keys, mode, 16)) && isPdIdle) return
     }
     process.stderr.write(`karst: PD still moves leaders after ${dealsMax} s, so the stores may lead unequal shares\n`)
+  }
+
+  /** @param lanes  the transfers at a time @returns whether a leader had to move */
+  async dealLeadersOnce(keys: readonly string[], mode: 'raw' | 'txn', lanes: number): Promise<boolean> {
+    let hasMoved = false
+    await inParallel(keys.length, lanes, async at => {
+      const key = mode === 'raw' ? this.#engineKey(keys[at]!) : engineKeyOf(toTxnKey(this.keyspace, keys[at]!))
+      if (await this.moveLeader(key, voters => voters[at % voters.length]!)) hasMoved = true
+    })
+    return hasMoved
   }
 
   async runningOperators(): Promise<number> {
