@@ -20,10 +20,10 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const seedMsMax = 180_000
 
 /** In a process of its own: says which seed it is at, then what it came to. */
-async function work({ bundle, runs, disksFail }) {
+async function work({ bundle, runs, disksFail, hasStoreLeases }) {
   const planted = await import(pathToFileURL(bundle).href)
   const clean = await import(pathToFileURL(join(root, 'dist/src/sim/run.js')).href)
-  const options = { untilMs: undefined, print: undefined, disksFail }
+  const options = { untilMs: undefined, print: undefined, disksFail, hasStoreLeases }
   for (const { level, from, seeds } of runs) {
     for (let seed = from; seed < from + seeds; seed++) {
       process.send({ level, seed })
@@ -37,7 +37,7 @@ async function work({ bundle, runs, disksFail }) {
 }
 
 /** @returns where the plant was found; no seed: nowhere */
-function hunt(bundle, runs, disksFail) {
+function hunt(bundle, runs, disksFail, hasStoreLeases) {
   return new Promise(done => {
     const worker = fork(fileURLToPath(import.meta.url), ['--worker'])
     let found
@@ -61,7 +61,7 @@ function hunt(bundle, runs, disksFail) {
       clearTimeout(timer)
       done(found ?? { ...at, rule: `the simulator itself ended (${signal ?? code})` })
     })
-    worker.send({ bundle, runs, disksFail })
+    worker.send({ bundle, runs, disksFail, hasStoreLeases })
   })
 }
 
@@ -100,7 +100,7 @@ async function huntOne(plant, folder, flags) {
   const levels = flags.level === undefined ? levelsOf(plant) : [flags.level]
   const runs = levels.map(level => ({ level, from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }))
   if (flags.from === undefined && levels.includes(plant.known?.level)) runs.unshift(plant.known)
-  const { isOver, ...found } = await hunt(bundle, runs, plant.disks || flags.disks === true)
+  const { isOver, ...found } = await hunt(bundle, runs, plant.disks || flags.disks === true, plant.storeLeases)
   const seconds = ((performance.now() - started) / 1_000).toFixed(1)
   return isOver ? { status: 'not found', level: levels.join('+'), seconds } : { status: 'found', ...found, seconds }
 }
@@ -111,7 +111,7 @@ async function replay(plant, folder, flags) {
   await buildPlanted(plant, bundle, 'inline')
   const { runSeed, report } = await import(pathToFileURL(bundle).href)
   const print = flags.log ? text => { console.log(text) } : undefined
-  const outcome = await runSeed(flags.level ?? levelsOf(plant)[0], { seed: Number(flags.seed), untilMs: undefined, print, disksFail: plant.disks || flags.disks === true })
+  const outcome = await runSeed(flags.level ?? levelsOf(plant)[0], { seed: Number(flags.seed), untilMs: undefined, print, disksFail: plant.disks || flags.disks === true, hasStoreLeases: plant.storeLeases })
   console.log(report(outcome, `this+${plant.name}`))
 }
 

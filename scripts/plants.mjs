@@ -4,6 +4,7 @@
 //   what = "a leader commits an entry of an older term by counting replicas"
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
+//   store-leases = true                             it shows only with `karst sim --store-leases`
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
 //   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it,
 //                                                   and "reads": the differential test of the read path
@@ -28,7 +29,7 @@ export function readPlants(folder) {
 }
 
 function readPlant(path) {
-  const plant = { name: basename(path, '.toml'), path, what: '', oracle: undefined, disks: false, changes: [], mistakes: [] }
+  const plant = { name: basename(path, '.toml'), path, what: '', oracle: undefined, disks: false, storeLeases: false, changes: [], mistakes: [] }
   const mistake = text => { plant.mistakes.push(text) }
   let said
   try {
@@ -37,9 +38,10 @@ function readPlant(path) {
     mistake(`line ${error.lineNumber ?? '?'}: ${error.message}`)
     return plant
   }
-  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'seed', 'level', 'test', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
+  for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'store-leases', 'seed', 'level', 'test', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
   for (const key of ['name', 'what', 'oracle']) if (typeof said[key] === 'string') plant[key] = said[key]
   plant.disks = said.disks === true
+  plant.storeLeases = said['store-leases'] === true
   if (typeof said.test === 'string') plant.test = said.test
   plant.isForModel = said.level === 'model'
   plant.isForReads = said.level === 'reads'

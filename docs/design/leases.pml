@@ -1,157 +1,165 @@
 /*
- * A spin model of leases between stores. leases.md describes the protocol, and how to check the model.
+ * A spin model of leases between stores. store-leases.md describes the protocol, and how to check the model.
  *
  * A region has three voters. The leader is on store A, and a follower on store B. The third, the rival, is the worst
  * case: it promises nothing, and may campaign at any time. So the lease and the next election both depend on the follower.
  *
  * Any enabled step may come next, so a store may pause for any time. Receiving does not consume a message, so each
- * may arrive late, out of order, repeatedly or never. Times count down, which keeps the states finite in endless runs.
+ * may arrive late, out of order, repeatedly or never. Support and guards last for one tick.
  *
  * Each BUG_ macro breaks one rule, and must make an assertion fail.
  */
-#define DURATION 2 /* ticks of support for one heartbeat */
-#define EPOCHS 3
+#define HEARTBEATS 4 /* enough to learn the epoch, request a promise, release it, and request it again */
+#define EPOCHS 2
 #define SESSIONS 2
-#define SLOTS 2 /* heartbeats in flight; one response is in flight */
 
-typedef Heartbeat {
-  byte session; /* 0: no message */
-  byte left; /* DURATION less the time since A sent it; in the protocol, A looks that up by a sequence number */
-  bool hasRelease;
-  bool isAfterLeadership /* only for the assertion */
+#define REQUEST 1
+#define RELEASE 2
+
+/* A heartbeat and its latest response. The index is the sequence number, from 1. */
+typedef Exchange {
+  byte session;
+  byte namedEpoch;
+  byte notice;
+  bool isFresh; /* no tick has passed since it was sent */
+  bool isInFlight; /* A awaits the outcome of its notice */
+  bool mayGrant; /* A has not released the promise since it sent this request */
+  byte responseEpoch; /* 0: no response */
+  bool isRefused
 }
-
-/* The network. */
-Heartbeat heartbeats[SLOTS];
-Heartbeat response;
-byte responseEpoch;
-bool promiseRequested[EPOCHS + 1];
-bool promiseSent[EPOCHS + 1];
+Exchange sent[HEARTBEATS + 1];
 bool timeoutNowSent;
 
 /* Store A and the leader. */
 byte session = 1;
+byte sequence;
+byte respondedSequence;
 byte supportEpoch;
-byte supportLeft;
-byte countedPromise; /* its epoch, or 0 */
-bool leads = true;
-bool owesRelease;
+bool isSupported;
+bool wantsPromise = true; /* false after the leadership has ended, or while the setting is off */
+bool isGranted;
+bool isDue;
 
 /* Store B and the follower. */
 byte knownSession;
+byte knownSequence;
 byte epoch = 1;
-byte epochLeft;
-byte guardLeft;
-bool isPromised; /* in the current epoch; a promise in a withdrawn epoch is a part of guardLeft */
-bool isReleased;
+bool isEpochRunning;
+bool isGuarded;
+bool isPromised;
 bool hasLaterTerm;
 
 bool isRivalElected;
+hidden byte at;
 
-#define hasQuorum (leads && countedPromise == supportEpoch && supportLeft > 0)
 #ifdef BUG_LEASE_KEPT_IN_TRANSFER
-#define hasLease hasQuorum
+#define hasLease (isGranted && isSupported)
 #else
-#define hasLease (hasQuorum && !timeoutNowSent)
+#define hasLease (isGranted && isSupported && !timeoutNowSent)
 #endif
-
-#define countDown(time) time = (time > 0 -> time - 1 : 0)
-#define larger(one, other) (one > other -> one : other)
+#define owesNotice (isDue || sent[1].isInFlight || sent[2].isInFlight || sent[3].isInFlight || sent[4].isInFlight)
 
 inline tick() {
-  countDown(heartbeats[0].left);
-  countDown(heartbeats[1].left);
-  countDown(response.left);
-  countDown(supportLeft);
-  countDown(epochLeft);
-  countDown(guardLeft)
+  for (at : 1 .. HEARTBEATS) { sent[at].isFresh = false };
+  isSupported = false;
+  isEpochRunning = false;
+  isGuarded = false
 }
 
 /* Store A. */
 
-inline sendHeartbeat(sent) {
-  sent.session = session;
-  sent.left = DURATION;
-  sent.hasRelease = owesRelease;
-  sent.isAfterLeadership = !leads;
-#ifdef BUG_RELEASE_SENT_ONCE
-  owesRelease = false
-#endif
+inline sendHeartbeat() {
+  sequence++;
+  sent[sequence].session = session;
+  sent[sequence].namedEpoch = supportEpoch;
+  sent[sequence].notice = (isDue -> (wantsPromise -> REQUEST : RELEASE) : 0);
+  sent[sequence].isFresh = true;
+  sent[sequence].isInFlight = isDue;
+  sent[sequence].mayGrant = isDue && wantsPromise;
+  isDue = false
 }
 
-inline receiveResponse() {
+inline resendUpTo(last) {
+  for (at : 1 .. last) {
+#ifndef BUG_RELEASE_SENT_ONCE
+    isDue = isDue || sent[at].isInFlight;
+#endif
+    sent[at].isInFlight = false;
+    sent[at].mayGrant = false
+  }
+}
+
+#define awaits(n) (sent[n].responseEpoch != 0 && sent[n].session == session && n > respondedSequence)
+
+inline receiveResponse(n) {
   if
-  :: leads ->
+  :: sent[n].responseEpoch != supportEpoch ->
+    resendUpTo(HEARTBEATS);
+    supportEpoch = sent[n].responseEpoch;
+    isGranted = false;
+    isDue = isDue || wantsPromise
+  :: else
+  fi;
+  isGranted = (isGranted || sent[n].mayGrant) && !sent[n].isRefused;
+  sent[n].isInFlight = false;
+  resendUpTo(n);
+  respondedSequence = n;
 #ifdef BUG_SUPPORT_FROM_RECEIPT
-    supportLeft = DURATION;
+  isSupported = true
 #else
-    supportLeft = (responseEpoch == supportEpoch -> larger(supportLeft, response.left) : response.left);
+  isSupported = sent[n].isFresh
 #endif
-    supportEpoch = responseEpoch
-  :: else -> owesRelease = owesRelease && !response.hasRelease
-  fi
 }
 
-inline forgetSupport() {
-  supportEpoch = 0;
-  supportLeft = 0;
-  countedPromise = 0
+inline release() {
+  for (at : 1 .. HEARTBEATS) { sent[at].mayGrant = false };
+  wantsPromise = false;
+  isGranted = false;
+  isDue = supportEpoch != 0
 }
 
-inline stepDown() {
-  leads = false;
-  forgetSupport();
-  owesRelease = true
-}
-
+/* A has lost contact. After release(), this is also a restart of A. */
 inline startSession() {
+  resendUpTo(HEARTBEATS);
+#ifndef BUG_SESSION_REUSED
   session++;
-  forgetSupport();
-  owesRelease = false
-}
-
-inline restartA() {
-  leads = false;
-  startSession();
-#ifdef BUG_SESSION_REUSED
-  session--
 #endif
+  supportEpoch = 0;
+  isGranted = false;
+  isDue = false
 }
 
 /* Store B. */
 
 inline withdraw() {
-  guardLeft = (isPromised -> larger(guardLeft, epochLeft) : guardLeft);
+  isGuarded = isGuarded || (isPromised && isEpochRunning);
   isPromised = false;
-  epochLeft = 0;
+  isEpochRunning = false;
+  knownSession = 0;
+  knownSequence = 0;
   epoch++
 }
 
-#define isNewSession(received) (knownSession != 0 && received.session > knownSession)
-#define accepts(received) (received.session >= larger(knownSession, 1) && (epoch < EPOCHS || !isNewSession(received)))
-
-inline receiveHeartbeat(received) {
-  if
-  :: isNewSession(received) -> withdraw()
-  :: else
-  fi;
-  knownSession = received.session;
-  if
-  :: received.hasRelease -> isPromised = false; isReleased = true
-  :: else
-  fi;
-  epochLeft = DURATION;
-#ifndef ONLY_SAFETY
-  /* Liveness: a store that no longer leads does not keep the follower from voting. */
-  assert(!(isPromised && received.isAfterLeadership))
+/* A heartbeat of another session is a withdraw() followed by this step. */
+#ifdef BUG_OVERTAKEN_HEARTBEAT_ACCEPTED
+#define accepts(n) (n <= sequence && (knownSession == 0 || knownSession == sent[n].session))
+#else
+#define accepts(n) (n <= sequence && (knownSession == 0 || knownSession == sent[n].session) && n > knownSequence)
 #endif
-}
 
-inline respond(received) {
-  response.session = received.session;
-  response.left = received.left;
-  response.hasRelease = received.hasRelease;
-  responseEpoch = epoch
+inline receiveHeartbeat(n) {
+  knownSession = sent[n].session;
+  knownSequence = n;
+  isEpochRunning = true;
+  sent[n].responseEpoch = epoch;
+  sent[n].isRefused = false;
+  if
+  :: sent[n].namedEpoch == epoch && sent[n].notice == RELEASE -> isPromised = false
+  :: sent[n].namedEpoch == epoch && sent[n].notice == REQUEST ->
+    isPromised = isPromised || !hasLaterTerm;
+    sent[n].isRefused = hasLaterTerm
+  :: else
+  fi
 }
 
 inline learnLaterTerm() {
@@ -162,48 +170,49 @@ inline learnLaterTerm() {
 }
 
 inline restartB() {
-  isPromised = false;
-  isReleased = false;
-  knownSession = 0;
-  epochLeft = 0;
+  withdraw();
   hasLaterTerm = isRivalElected; /* only a vote is sure to be durable */
-#ifndef BUG_EPOCH_REUSED
-  epoch++;
+#ifdef BUG_EPOCH_REUSED
+  epoch--;
 #endif
 #ifdef BUG_PROMISE_FORGOTTEN_AT_RESTART
-  guardLeft = 0
+  isGuarded = false
 #else
-  guardLeft = DURATION
+  isGuarded = true
 #endif
 }
+
+#define deliveries(n) \
+  :: d_step { accepts(n) -> receiveHeartbeat(n) } \
+  :: d_step { awaits(n) -> receiveResponse(n) }
 
 active proctype region() {
   do
   :: d_step { tick() }
+  deliveries(1)
+  deliveries(2)
+  deliveries(3)
+  deliveries(4)
 
-  :: d_step { sendHeartbeat(heartbeats[0]) }
-  :: d_step { sendHeartbeat(heartbeats[1]) }
-  :: d_step { response.session == session && responseEpoch >= supportEpoch -> receiveResponse() }
-  :: d_step { leads && supportEpoch != 0 -> promiseRequested[supportEpoch] = true }
-  :: d_step { leads && promiseSent[supportEpoch] -> countedPromise = supportEpoch }
-  :: d_step { leads -> timeoutNowSent = true }
-  :: d_step { leads -> stepDown() }
-  :: d_step { session < SESSIONS -> startSession() }
-  :: d_step { session < SESSIONS -> restartA() }
+  :: d_step { sequence < HEARTBEATS -> sendHeartbeat() }
+  :: d_step { wantsPromise -> release() }
+  :: d_step { wantsPromise = true; isDue = supportEpoch != 0 }
+  :: d_step { isGranted -> timeoutNowSent = true }
+  :: d_step { session < SESSIONS && supportEpoch != 0 -> startSession() }
 
-  :: d_step { accepts(heartbeats[0]) -> receiveHeartbeat(heartbeats[0]); respond(heartbeats[0]) }
-  /* The response to this one is lost, so an older response can still arrive. */
-  :: d_step { accepts(heartbeats[1]) -> receiveHeartbeat(heartbeats[1]) }
-  :: d_step { promiseRequested[epoch] && !hasLaterTerm && !isReleased -> isPromised = true; promiseSent[epoch] = true }
-  :: d_step { epoch < EPOCHS -> withdraw() }
-  :: d_step { epoch < EPOCHS -> restartB() }
+  :: d_step { epoch < EPOCHS && knownSession != 0 -> withdraw() }
+  :: d_step { epoch < EPOCHS && knownSession != 0 -> restartB() }
   :: d_step { learnLaterTerm() }
   /* The follower votes for the rival. The target of a transfer bypasses promises and guards. */
-  :: d_step { (!isPromised && guardLeft == 0) || timeoutNowSent -> hasLaterTerm = true; isRivalElected = true }
+  :: d_step { (!isPromised && !isGuarded) || timeoutNowSent -> hasLaterTerm = true; isRivalElected = true }
   /* A message from the new leader ends the promise. */
   :: d_step { isRivalElected -> isPromised = false }
 
   /* Safety. */
   :: d_step { hasLease -> assert(!isRivalElected) }
+#ifndef ONLY_SAFETY
+  /* Liveness: A's heartbeats extend an unwanted promise only while A is still trying to release it. */
+  :: d_step { !wantsPromise && !owesNotice && knownSession == session -> assert(!isPromised) }
+#endif
   od
 }

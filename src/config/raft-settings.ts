@@ -62,6 +62,7 @@ export function raftConfig(values: ConfigValues): StoreConfig {
     hibernateAfterMs: values.boolean('raftstore.hibernate-regions')
       ? raftstore('hibernate-timeout')
       : Number.MAX_SAFE_INTEGER,
+    storeLeases: values.boolean('raftstore.hibernate-regions') && values.boolean('raftstore.store-leases'),
     peerStaleMs: raftstore('peer-stale-state-check-interval'),
     reserveDiskBytes: Math.min(
       values.number('storage.reserve-space'),

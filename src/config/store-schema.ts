@@ -407,6 +407,12 @@ const heartbeatFields: readonly Field[] = [
     doc: 'Time without reads or writes after which a region hibernates.',
   },
   {
+    key: 'raftstore.store-leases',
+    kind: 'boolean',
+    default: initial.storeLeases,
+    doc: 'Experimental. Keep leases with one heartbeat per pair of stores, not per region. Needs `hibernate-regions`.',
+  },
+  {
     key: 'raftstore.consistency-check-interval',
     kind: 'duration',
     default: initial.consistencyCheckMs,
@@ -520,6 +526,7 @@ const liveKeys = new Set([
   'raftstore.pd-store-heartbeat-tick-interval',
   'raftstore.peer-stale-state-check-interval',
   'raftstore.hibernate-timeout',
+  'raftstore.store-leases',
   'server.snap-io-max-bytes-per-sec',
   'raftstore.consistency-check-interval',
   'import.max-bytes-per-sec',

@@ -1,6 +1,7 @@
 import type { Clock, Random } from '../common/env.js'
 import type { Term } from '../common/ids.js'
 import type { RaftConfig } from './config.js'
+import type { PromiseRequest } from './raft-promise.js'
 import { RawNode } from './raw-node.js'
 import type { ReadState } from './raw-node.js'
 import { Lease, ReadRounds } from './read-rounds.js'
@@ -32,10 +33,12 @@ export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | keyo
 }
 
 /** For this many ticks after a connection broke, messages that were sent before the break may still arrive. */
-const lateMessageTicks = 2
+export const lateMessageTicks = 2
 /** Timeouts grow by this many round trips, which covers a packet that is lost twice, and by at most `slackTicksMax`. */
 const slackRoundTrips = 4
 const slackTicksMax = 30
+export const slackTicksFor = (roundTripTicks: number): number =>
+  Math.min(slackTicksMax, Math.floor(slackRoundTrips * roundTripTicks))
 /** The head start of a preferred voter in an early campaign: two attempts, plus their round trips. */
 const headStartTicks = 7
 const nearby: Locality = { roundTripTicks: () => 0, yields: () => false }
@@ -90,7 +93,7 @@ export class Driver {
    * a data center.
    */
   get slackTicks(): number {
-    return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#roundTripTicks))
+    return slackTicksFor(this.#roundTripTicks)
   }
 
   get #roundTripTicks(): number {
@@ -112,11 +115,18 @@ export class Driver {
    * @param ticks  random delay of the first attempt, counted from the end of the vote guard
    */
   campaignEarly(ticks: number, tries = 10): void {
-    if (this.isLeader) return
+    if (this.isLeader || this.node.promisedTerm !== 0) return
     this.#earlyTicksLeft = ticks + (this.#locality.yields() ? headStartTicks + this.slackTicks : 0)
     this.#earlyTriesLeft = tries
     this.#earlyTicksElapsed = this.#earlyElections = 0
     this.#earlyTerm = this.node.term
+  }
+
+  /** Like RawNode.promise. A promise also cancels an early campaign. */
+  promise(request: PromiseRequest): boolean {
+    if (!this.node.promise(request)) return false
+    this.#earlyTicksLeft = undefined
+    return true
   }
 
   /** Like RawNode.dueTick, but 0 while an early campaign is scheduled. */
@@ -208,9 +218,12 @@ export class Driver {
     return this.#lease.isValid(this.node.term, this.now(), this.leaseMs - marginMs)
   }
 
-  /** True if no other leader can have been elected. False once a transfer starts: its target bypasses the vote guard, however late. */
-  leadsAlone(isSoleVoter: boolean): boolean {
+  /**
+   * True if no other leader can have been elected. False once a transfer starts: its target bypasses the vote guard, however late.
+   * @param hasQuorum  a quorum is known to refuse votes now: this node is the sole voter, or has enough promises
+   */
+  leadsAlone(hasQuorum: boolean): boolean {
     if (this.node.leadTransferee !== 0 || this.node.timeoutNowSent) return false
-    return isSoleVoter || this.hasLease()
+    return hasQuorum || this.hasLease()
   }
 }

@@ -9,7 +9,7 @@ import type { VoteGuard } from './vote-guard.js'
  * The default idle heartbeat interval and election timeout, on which members with different settings meet: a slower
  * leader speeds up to them, and a faster member waits for as long. So a slow leader does not delay its own failover.
  */
-const common = { heartbeatMs: 500, electionMs: 1_000 } as const
+export const commonTiming = { heartbeatMs: 500, electionMs: 1_000 } as const
 /** A leader's heartbeat interval, as a share of a voter's guard. */
 const heartbeatShare = 0.85
 /** A follower's vote guard and election timeout, in heartbeat intervals of a slower leader. */
@@ -57,7 +57,7 @@ export class GroupTiming {
   extraTicks(role: Role): number {
     if (role === 'follower') return this.#followerExtraTicks
     const { tickMs, electionTicks } = this.#guard.timing
-    const most = Math.max(0, Math.ceil(common.electionMs / tickMs) - electionTicks)
+    const most = Math.max(0, Math.ceil(commonTiming.electionMs / tickMs) - electionTicks)
     if (role === 'leader') return this.#hasSlowerVoter ? most : 0
     // A candidate whose timeout is shorter than the voters need to respond would start elections for ever.
     return role === 'candidate' ? Math.min(most, (2 ** (this.#elections - 1) - 1) * electionTicks) : 0
@@ -87,7 +87,7 @@ export class GroupTiming {
       if (id === self || isLearner) continue
       if (guardMs !== 0) this.shortestGuardMs = Math.min(this.shortestGuardMs, guardMs)
       if (guardMs < reportedMs)
-        intervalMs = Math.min(intervalMs, Math.max(common.heartbeatMs, heartbeatShare * guardMs))
+        intervalMs = Math.min(intervalMs, Math.max(commonTiming.heartbeatMs, heartbeatShare * guardMs))
       if (guardMs === 0 || guardMs > reportedMs) this.#hasSlowerVoter = true
     }
     this.heartbeatTicksMax = Math.min(timing.idleHeartbeatTicks, Math.floor(intervalMs / timing.tickMs))
@@ -111,7 +111,7 @@ export class GroupTiming {
     const { tickMs, leaseTicks, electionTicks, idleHeartbeatTicks, guardMs } = this.#guard.timing
     const isSlower = intervalMs > Math.ceil(idleHeartbeatTicks * tickMs)
     // The leader shortens an even longer interval as soon as it has this node's report.
-    const ticks = isSlower ? Math.min(intervalMs, Math.max(common.heartbeatMs, guardMs)) / tickMs : 0
+    const ticks = isSlower ? Math.min(intervalMs, Math.max(commonTiming.heartbeatMs, guardMs)) / tickMs : 0
     this.guardTicks = Math.max(leaseTicks, Math.ceil(intervals.guard * ticks))
     this.#followerExtraTicks = Math.max(0, Math.ceil(intervals.election * ticks) - electionTicks)
   }

@@ -12,6 +12,7 @@ import type { ConfState, Message, NodeId, RaftSnapshot } from './types.js'
 export function followLeader(raft: Raft, message: Message): void {
   raft.electionSince = raft.ticks.now
   raft.lead = message.from
+  if (message.term > raft.promisedTerm) raft.promisedTerm = 0
   raft.timing?.onLeader(message)
   raft.slowVotes?.reset()
   raft.restartGuard()

@@ -58,6 +58,13 @@ export function broadcastAppend(raft: Raft): void {
   for (const progress of raft.tracker.members) if (progress.id !== raft.id) sendAppend(raft, progress)
 }
 
+/** Sends the commit index to the followers for which it was deferred. */
+export function sendCommit(raft: Raft): void {
+  if (raft.role !== 'leader') return
+  for (const to of raft.tracker.members)
+    if (to.id !== raft.id && to.canBumpCommit(raft.log.committed)) sendAppend(raft, to)
+}
+
 /** Pauses appends to `ids`, but only if all other voters are replicating and no membership change or leader transfer is pending. */
 export function withhold(raft: Raft, ids: readonly NodeId[]): void {
   const { members, config } = raft.tracker

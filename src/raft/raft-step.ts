@@ -22,6 +22,7 @@ export function tick(raft: Raft): void {
     tickLeader(raft)
     return
   }
+  if (raft.promisedTerm !== 0) return
   if (!raft.awaitsVotes && raft.hasTimedOut(raft.randomizedElectionTicks)) campaignByTimeout(raft)
 }
 
@@ -29,7 +30,7 @@ export function tick(raft: Raft): void {
 export function dueTick(raft: Raft): number {
   const since = raft.electionSince + raft.extraTicks
   if (raft.role === 'leader') return Math.min(raft.heartbeatTick, since + raft.config.electionTicks)
-  return raft.promotable() ? since + raft.randomizedElectionTicks : Infinity
+  return raft.promotable() && raft.promisedTerm === 0 ? since + raft.randomizedElectionTicks : Infinity
 }
 
 /** Restarts the timers after hibernation, as if no time had passed for the group. */

@@ -99,6 +99,8 @@ export class Raft {
   guardUntil = 0
   /** The tick of the last message from a leader. */
   leaderContactAt = -1
+  /** The term whose leader has this node's promise (raft-promise.ts), or 0. A later term alone does not end it. */
+  promisedTerm = 0
 
   constructor(config: RaftConfig) {
     checkConfig(config)
@@ -135,7 +137,7 @@ export class Raft {
   }
   /** Strict guard only: ticks for which (pre-)votes are still refused. */
   get guardTicksLeft(): number {
-    return Math.max(0, this.guardUntil - this.ticks.now)
+    return Math.max(this.promisedTerm === 0 ? 0 : this.leaseTicks, this.guardUntil - this.ticks.now)
   }
 
   /** The number of ticks by the clock, including those that a late timer missed. */
@@ -268,6 +270,7 @@ export class Raft {
     assert(this.role !== 'follower', 'a follower does not become leader')
     this.#reset(this.term)
     this.lead = this.id
+    this.promisedTerm = 0
     this.#become('leader')
     const own = this.tracker.get(this.id)
     assert(own !== undefined, 'a leader is a member')

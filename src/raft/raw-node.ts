@@ -16,10 +16,14 @@ import {
 } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import { implausibility, isPlausibleSteady } from './outside.js'
+import { jointCommittedIndex } from './quorum/joint.js'
+import type { AckedIndexes } from './quorum/majority.js'
 import { applyConfChange, confChangeRefusal } from './raft-confchange.js'
 import type { ConfChangeRefusal } from './raft-confchange.js'
-import { maybeSendSnapshot, sendWithheld, withhold } from './raft-replication.js'
+import { maybeSendSnapshot, sendCommit, sendWithheld, withhold } from './raft-replication.js'
 import { proposeData } from './raft-leader.js'
+import { endPromise, promise } from './raft-promise.js'
+import type { PromiseRequest } from './raft-promise.js'
 import { dueTick, resume, step, tick } from './raft-step.js'
 import { Raft } from './raft.js'
 import type { ReadState, StepResult } from './raft.js'
@@ -222,6 +226,29 @@ export class RawNode {
     resume(this.#raft)
   }
 
+  /** Like `resume` on a leader, but its next heartbeats follow only after a whole interval. */
+  restartTimers(): void {
+    this.#raft.electionSince = this.#raft.ticks.now
+    this.#raft.heartbeatSince = this.#raft.clockTick
+  }
+
+  /** The term whose leader has this node's promise, or 0. */
+  get promisedTerm(): Term {
+    return asTerm(this.#raft.promisedTerm)
+  }
+  /** Keeps the vote guard on until `endPromise`, or until a later term has a leader. @returns false if the request is refused */
+  promise(request: PromiseRequest): boolean {
+    return promise(this.#raft, request)
+  }
+  endPromise(contactTick: number): void {
+    endPromise(this.#raft, contactTick)
+  }
+
+  /** The highest value that a quorum of the voters has reached. */
+  quorumValue(values: AckedIndexes): number {
+    return jointCommittedIndex(this.#raft.tracker.config, values)
+  }
+
   /** Starts an election now, unless this node leads, is not promotable, has an unapplied configuration change or is in its vote guard. */
   campaign(): void {
     step(this.#raft, message({ type: MessageType.Hup }))
@@ -309,6 +336,12 @@ export class RawNode {
     step(this.#raft, message({ type: MessageType.Unreachable, from: id }))
   }
 
+  /** On a leader that sends no heartbeats: reports whether a member counts as having responded since the last quorum check. */
+  reportActive(id: NodeId, isActive: boolean): void {
+    const progress = this.#raft.tracker.get(id)
+    if (progress !== undefined) progress.recentActive = isActive
+  }
+
   /** On the leader: sends a follower a snapshot although the log could serve it. @returns false if one is in flight or none is available */
   sendSnapshot(id: NodeId): boolean {
     const raft = this.#raft
@@ -344,6 +377,11 @@ export class RawNode {
     if (!isDeferred) sendWithheld(this.#raft)
   }
 
+  /** Sends a deferred commit index now. */
+  sendCommit(): void {
+    sendCommit(this.#raft)
+  }
+
   get defersCommits(): boolean {
     return this.#raft.defersCommits
   }
@@ -362,6 +400,12 @@ export class RawNode {
   /** On a leader: the last index that this member has acknowledged. */
   matchOf(id: NodeId): number {
     return this.#raft.tracker.get(id)?.match ?? 0
+  }
+
+  /** On a leader: whether this member has acknowledged the whole log, and awaits no snapshot. */
+  isCaughtUp(id: NodeId): boolean {
+    const progress = this.#raft.tracker.get(id)
+    return progress?.match === this.#raft.log.lastIndex() && progress.state !== 'snapshot'
   }
 
   /** Entries up to this index are applied and, on a leader, replicated to all followers. Raft will not read them again in this role. */

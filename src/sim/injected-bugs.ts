@@ -15,11 +15,13 @@ export interface Simulator {
   readonly hasBugs: boolean
   /** One of the bugs shows only with `--disks`. */
   readonly needsDiskFaults: boolean
+  readonly needsStoreLeases: boolean
 }
 
 interface Bug {
   readonly name: string
   readonly disks: boolean
+  readonly storeLeases: boolean
   readonly changes: readonly unknown[]
   readonly mistakes: string[]
 }
@@ -59,7 +61,8 @@ async function loadTools(): Promise<BugTools | undefined> {
 /** The simulator that the options of `sim` select. @throws CommanderError if the bugs cannot be injected */
 export async function simulatorFor(sim: Command): Promise<Simulator> {
   const { plant } = sim.opts<{ plant?: string }>()
-  if (plant === undefined) return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false }
+  if (plant === undefined)
+    return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false, needsStoreLeases: false }
   const tools =
     (await loadTools()) ??
     sim.error(
@@ -78,6 +81,7 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
   const all: Bug = {
     name: names.join(),
     disks: bugs.some(bug => bug.disks),
+    storeLeases: bugs.some(bug => bug.storeLeases),
     changes: bugs.flatMap(bug => bug.changes),
     mistakes: [],
   }
@@ -100,6 +104,7 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
       report: (...args) => `${built.report(...args)} --plant ${all.name}`,
       hasBugs: true,
       needsDiskFaults: all.disks,
+      needsStoreLeases: all.storeLeases,
     }
   } finally {
     rmSync(folder, { recursive: true, force: true })

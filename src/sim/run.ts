@@ -13,6 +13,8 @@ export interface SeedOptions {
   /** At cluster level, also corrupt and fill disks. A seed runs differently with and without it. */
   readonly disksFail?: boolean
   readonly isOneZone?: boolean
+  /** At cluster level, stores start with `raftstore.store-leases` on. */
+  readonly hasStoreLeases?: boolean
   /** At cluster level, most seeds draw the values of knobs. Without it all are usual, as for the recorded seeds of injected bugs. */
   readonly drawsKnobs?: boolean
 }
@@ -43,6 +45,11 @@ const lastDrills = new Map([
 
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */
 export async function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
+  const outcome = await runWithDrills(level, options)
+  return options.hasStoreLeases === true ? { ...outcome, hasStoreLeases: true } : outcome
+}
+
+async function runWithDrills(level: Level, options: SeedOptions): Promise<Outcome> {
   const clock = performance
   const wallMs = (): number => clock.now()
   if (level === 'raft') return await runRaftLevel({ ...options, wallMs })

@@ -34,6 +34,7 @@ export const defaultStoreConfig: StoreConfig = {
   storeHeartbeatMs: 5_000,
   peerStaleMs: 300_000,
   hibernateAfterMs: 5_000,
+  storeLeases: false,
   stopQuietMs: 150,
   reserveDiskBytes: 256 * mebibyte,
   regionSplitBytes: 256 * mebibyte,
@@ -58,7 +59,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
   }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
-    if (name === 'checksInvariants') continue
+    if (name === 'checksInvariants' || name === 'storeLeases') continue
     const least = mayBeZero.includes(name) ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }
@@ -144,7 +145,7 @@ export const storeLimits = {
   replicaLagEntriesMax: 100,
   /** A replica rejects a read if it does not reach the read index within this time. */
   replicaWaitMsMax: 1_000,
-  /** A region without reads or writes for this long is quiet: its leader lets the lease lapse and sends fewer heartbeats. */
+  /** A region without reads or writes for this long is idle: its leader lets the lease lapse and sends fewer heartbeats. */
   quietMs: 1_000,
   /** Chunks per snapshot that may wait for the receiver's disk: one window, plus those left by broken streams. */
   snapshotUnwrittenMax: 16,

@@ -12,6 +12,7 @@ import { Quarantine } from './health/quarantine.js'
 import { Operators } from './heartbeat/operators.js'
 import { RegionHeartbeats } from './heartbeat/region-heartbeats.js'
 import { Ingests } from './ingest/ingests.js'
+import { StoreLeases } from './liveness/store-leases.js'
 import { JointExit } from './membership/joint-exit.js'
 import { Lifecycle } from './membership/lifecycle.js'
 import { Merges } from './merge/merges.js'
@@ -52,6 +53,7 @@ export class StoreParts {
   readonly splitChecker: SplitChecker
   readonly loads: LoadSplits
   readonly hibernation: Hibernation
+  readonly leases: StoreLeases
   readonly handOver: HandOver
   readonly lifecycle: Lifecycle
   readonly merges: Merges
@@ -88,6 +90,7 @@ export class StoreParts {
     this.splitChecker = new SplitChecker(shared, splits)
     const loads = (this.loads = new LoadSplits(shared, splits))
     const hibernation = (this.hibernation = new Hibernation(shared))
+    const leases = (this.leases = new StoreLeases(shared, markDirty))
     const handOver = (this.handOver = new HandOver(shared, turn))
     this.#jointExit = new JointExit(shared, turn, handOver)
     const lifecycle = (this.lifecycle = new Lifecycle(shared, context, turn, changed))
@@ -102,7 +105,7 @@ export class StoreParts {
     }))
 
     const reader = new ContainedReader(deps.env, shared.engine)
-    const source: ViewSource = { reader, shared, failed: (id, error) => quarantine.readFailed(id, error) }
+    const source: ViewSource = { reader, shared, markDirty, failed: (id, error) => quarantine.readFailed(id, error) }
     const viewOf = (peer: Peer, request: RequestContext): RegionView =>
       new PeerView(source, peer, request, shared.ttlClock.nowMs())
     this.leaderReads = new LeaderReads(shared, turn, loads, viewOf)
@@ -128,9 +131,16 @@ export class StoreParts {
       onIngested: peer => this.#onIngested(peer),
       write: (...call) => this.writes.write(...call),
     }))
-    this.router = new RaftRouter({ shared, turn, lifecycle, hibernation, heartbeats, ingests, disk })
+    this.router = new RaftRouter({ shared, turn, lifecycle, hibernation, leases, heartbeats, ingests, disk })
     this.checks = new CheckPoints(shared, turn, quarantine)
-    this.unsafeRecovery = new UnsafeRecovery({ shared, turn, lifecycle, context, installer: this.snapshots.installer })
+    this.unsafeRecovery = new UnsafeRecovery({
+      shared,
+      turn,
+      lifecycle,
+      leases,
+      context,
+      installer: this.snapshots.installer,
+    })
     this.sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
     this.versions = deps.versions && new VersionCollector(shared, deps.versions, shared.foreground, deps.env.knobs)
   }

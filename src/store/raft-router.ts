@@ -1,9 +1,11 @@
 import type { StoreId } from '../common/ids.js'
 import { MessageType } from '../raft/types.js'
+import { isLeaseEnvelope } from '../wire/lease-heartbeat.js'
 import type { RaftEnvelope } from '../wire/messages.js'
 import type { DiskWatch } from './health/disk-watch.js'
 import type { RegionHeartbeats } from './heartbeat/region-heartbeats.js'
 import type { Ingests } from './ingest/ingests.js'
+import type { StoreLeases } from './liveness/store-leases.js'
 import type { Lifecycle } from './membership/lifecycle.js'
 import type { Hibernation } from './peer/hibernation.js'
 import type { Peer } from './peer/peer.js'
@@ -14,10 +16,11 @@ import type { Turn } from './turn.js'
 const logEach = 1_000
 
 export interface RouterPorts {
-  readonly shared: Pick<StoreShared, 'counters' | 'disks' | 'env' | 'guarded' | 'neighbours'>
+  readonly shared: Pick<StoreShared, 'counters' | 'disks' | 'env' | 'guarded' | 'neighbours' | 'timetable'>
   readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly hibernation: Hibernation
+  readonly leases: StoreLeases
   readonly heartbeats: RegionHeartbeats
   readonly ingests: Ingests
   readonly disk: DiskWatch
@@ -33,7 +36,11 @@ export class RaftRouter {
 
   onRaft(envelope: RaftEnvelope): void {
     this.#ports.shared.guarded(() => {
-      const { shared, turn, lifecycle, ingests, disk } = this.#ports
+      const { shared, turn, lifecycle, ingests, disk, leases } = this.#ports
+      if (isLeaseEnvelope(envelope)) {
+        if (!leases.receive(envelope)) this.#countRefused(envelope, 'a malformed lease heartbeat')
+        return
+      }
       shared.counters.messagesIn++
       // Snapshot messages arrive only through the snapshot RPCs, together with their rows.
       if (envelope.message.type === MessageType.Snapshot) return
@@ -56,7 +63,10 @@ export class RaftRouter {
     const { shared, turn, hibernation, heartbeats } = this.#ports
     const damaged = peer.damagedMembers.size
     hibernation.beforeStep(peer, envelope.message)
+    const wasPromised = peer.isPromised
     const defect = peer.step(envelope)
+    // A later leader has ended the promise, so the election timer runs again.
+    if (wasPromised && !peer.isPromised) shared.timetable.plan(peer)
     if (defect !== undefined) return this.#countRefused(envelope, defect)
     hibernation.afterStep(peer, envelope)
     shared.disks.onMessage(envelope.from.storeId, envelope.message)
@@ -79,8 +89,9 @@ export class RaftRouter {
   }
 
   onLinkDown(storeId: StoreId): void {
-    const { shared, turn, hibernation } = this.#ports
+    const { shared, turn, hibernation, leases } = this.#ports
     shared.neighbours.onLinkDown(storeId)
+    leases.onLinkDown(storeId)
     shared.guarded(() => {
       hibernation.onLinkDown(storeId, peer => {
         turn.markDirty(peer)
@@ -88,7 +99,8 @@ export class RaftRouter {
     })
   }
 
-  onLinkUp(storeId: StoreId): void {
+  onLinkUp(storeId: StoreId, features: bigint): void {
+    this.#ports.leases.onLinkUp(storeId, features)
     this.#ports.shared.neighbours.onLinkUp(storeId)
     this.#ports.hibernation.onLinkUp(storeId)
   }

@@ -41,6 +41,8 @@ export interface StoreConfig {
   readonly peerStaleMs: number
   /** A region without reads or writes for this long hibernates (peer/hibernation.ts). */
   readonly hibernateAfterMs: number
+  /** Whether this store's leaders use leases between stores (liveness/store-leases.ts) instead of hibernation. */
+  readonly storeLeases: boolean
   /** How long another store must respond again after an outage before leaders are transferred to it. Default: 10 s. */
   readonly stableMs?: number
   /** Checks peer/invariants.ts after every turn. It is for the simulator and tests, and no user setting turns it on. */

@@ -63,6 +63,9 @@ export interface StoreCounters {
   /** Raft messages that failed validation. */
   messagesRefused: number
   messagesOut: number
+  /** Lease heartbeats and their responses, which `messagesOut` does not include. */
+  leaseMessagesOut: number
+  supportWithdrawals: number
   splits: number
   merges: number
   /** Regions that unsafe recovery has created on this store. */
@@ -153,6 +156,8 @@ export class StoreShared {
     messagesIn: 0,
     messagesRefused: 0,
     messagesOut: 0,
+    leaseMessagesOut: 0,
+    supportWithdrawals: 0,
     splits: 0,
     merges: 0,
     snapshotsSent: 0,

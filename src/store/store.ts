@@ -7,6 +7,7 @@ import type { PeerRef, Region } from '../common/cluster/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { knobValue } from '../common/knobs.js'
+import { ownFeatures } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
@@ -209,13 +210,14 @@ class Store implements StoreApi {
   onLinkDown(storeId: StoreId): void {
     this.#parts.router.onLinkDown(storeId)
   }
-  onLinkUp(storeId: StoreId): void {
-    this.#parts.router.onLinkUp(storeId)
+  onLinkUp(storeId: StoreId, features = ownFeatures): void {
+    this.#parts.router.onLinkUp(storeId, features)
   }
 
   // --- PD and settings ----------------------------------------------------------------------------------------------
 
   onConfigChanged(): void {
+    this.#parts.leases.onConfigChanged()
     for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#parts.splitChecker.note(peer)
   }
   onPdForgot(): void {

@@ -95,7 +95,7 @@ export class StoreTimers {
 
   /** @param interval  in ms; or a function or the name of a setting, if it may change while the store runs */
   #every(
-    interval: number | (() => number) | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants'>,
+    interval: number | (() => number) | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants' | 'storeLeases'>,
     run: () => void,
   ): void {
     const { shared } = this.#ports
@@ -123,7 +123,7 @@ export class StoreTimers {
       shared.backlog.update(stats)
     }
     this.#ticks.next(lateness)
-    return pressure.refusal !== undefined
+    return this.#ports.leases.tick() || pressure.refusal !== undefined
   }
 
   #poll(): void {

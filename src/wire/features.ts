@@ -63,13 +63,15 @@ export const features = {
   events: 1n << 39n,
   /** PD stores the registry, such as the names of keyspaces, and stores enforce it. */
   registry: 1n << 41n,
+  /** A store responds to lease heartbeats. They store nothing, so stores read this bit from each other's Hello, and PD never enables it. */
+  storeLeases: 1n << 42n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
 export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, bit) => sum | bit, 0n)
 
 /** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
-export const onDemandFeatures: bigint = features.registry
+export const onDemandFeatures: bigint = features.registry | features.storeLeases
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 

@@ -1,5 +1,6 @@
 import type { ConfState, Entry, Message, MessageType, RaftSnapshot } from '../raft/types.js'
 import { BodyDamage } from './body-reader.js'
+import { isLeaseEnvelope, leaseContextBytesMax } from './lease-heartbeat.js'
 import type { RaftEnvelope } from './messages.js'
 
 /**
@@ -65,20 +66,24 @@ export function checkMessageType(type: number): void {
 }
 
 /** @throws BodyDamage */
-export function checkEnvelope({ from, to, message, startKey, endKey, isTombstone }: RaftEnvelope): void {
+export function checkEnvelope(envelope: RaftEnvelope): void {
+  const { from, to, message, startKey, endKey, isTombstone } = envelope
   must(startKey.length <= boundaryBytesMax && endKey.length <= boundaryBytesMax, 'envelope.keys')
   must(from.peerId <= peerIdMax && to.peerId <= peerIdMax, 'envelope.peer')
   // A tombstone notice may echo the message that it responds to, so the addresses can differ.
   if (!isTombstone) must(message.from === from.peerId && message.to === to.peerId, 'envelope.from')
   checkMessage(message)
+  must(
+    message.context.length <= (isLeaseEnvelope(envelope) ? leaseContextBytesMax : contextBytesMax),
+    'message.context',
+  )
 }
 
 function checkMessage(message: Message): void {
-  const { type, term, logTerm, index, commit, rejectHint, entries, snapshot, context } = message
+  const { type, term, logTerm, index, commit, rejectHint, entries, snapshot } = message
   must(message.from > 0 && message.from <= peerIdMax && message.to > 0 && message.to <= peerIdMax, 'message.from')
   must(term <= numberMax && logTerm <= numberMax && message.vote <= peerIdMax, 'message.term')
   must(index <= numberMax && commit <= numberMax && rejectHint <= numberMax, 'message.index')
-  must(context.length <= contextBytesMax, 'message.context')
   must((snapshot !== undefined) === (type === types.Snapshot), 'message.snapshot')
   // Only a forwarded proposal has no term.
   must((term === 0) === (type === types.Propose), 'message.term')

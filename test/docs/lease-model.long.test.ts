@@ -1,4 +1,4 @@
-// Checks the spin model of docs/design/leases.md, and that it detects each of its injected bugs.
+// Checks the spin model of docs/design/store-leases.md, and that it detects each of its injected bugs.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,13 +9,14 @@ const model = new URL('../../../docs/design/leases.pml', import.meta.url)
 const skip = spawnSync('spin', ['-V']).status !== 0 && 'needs spin'
 
 const safety = /assertion violated.*isRivalElected/
-const liveness = /assertion violated.*isAfterLeadership/
+const liveness = /assertion violated.*isPromised/
 const bugs = {
   BUG_PROMISE_FORGOTTEN_AT_RESTART: safety,
   BUG_EPOCH_REUSED: safety,
   BUG_LEASE_KEPT_IN_TRANSFER: safety,
   BUG_SUPPORT_FROM_RECEIPT: safety,
   BUG_TERM_ENDS_PROMISE: safety,
+  BUG_OVERTAKEN_HEARTBEAT_ACCEPTED: safety,
   BUG_RELEASE_SENT_ONCE: liveness,
   BUG_SESSION_REUSED: liveness,
 }

@@ -69,6 +69,7 @@ export interface Machine {
   engine: MemEngine | undefined
   /** Of its latest start. */
   log?: RaftLog
+  config?: StoreConfig
   env: TestEnv
   store: StoreApi | undefined
   /** The engine applies nothing more, until `release`. */
@@ -166,6 +167,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     if (machine.engine === undefined) machine.engine = new MemEngine(options)
     else machine.engine.reopen(options)
     machine.log = machine.disk.open(env)
+    machine.config = { ...defaultStoreConfig, ...small, ...this.config }
     const store = createStore({
       env,
       storeId: machine.id,
@@ -174,7 +176,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       evaluator: this.evaluatorOf(machine),
       expiring: rawExpiring,
       versions: versionedRows,
-      config: { ...defaultStoreConfig, ...small, ...this.config },
+      config: machine.config,
       pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
       bulkChannel: to => this.#channel(machine, to),

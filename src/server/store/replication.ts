@@ -162,8 +162,8 @@ function openRaftLinks(
     onSuperseded: () => {
       onSuperseded(storeId)
     },
-    onUp: to => {
-      running()?.store.onLinkUp(to)
+    onUp: (to, theirs) => {
+      running()?.store.onLinkUp(to, theirs.features ?? 0n)
     },
     onDown: to => {
       running()?.store.onLinkDown(to)

@@ -30,13 +30,17 @@ export interface DrillScript {
 /** The rule that a drill breaks if it throws anything but an OracleFailure, or takes too long. */
 export const endsRuleOf = (title: string): string => `${title} runs to its end`
 
-export async function runDrill(script: DrillScript, { seed, print, wallMs }: RunOptions): Promise<Outcome> {
+export async function runDrill(
+  script: DrillScript,
+  { seed, print, wallMs, hasStoreLeases }: RunOptions,
+): Promise<Outcome> {
   const { title, file, msMax } = script
   const startedAt = wallMs()
   const random = new SimRandom(seed, script.stream)
   const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: 1 }, undefined))
   const trace = new Trace(print)
-  const world = new ClusterWorld({ ...calm, store: defaultStoreConfig }, random, trace)
+  const store = { ...defaultStoreConfig, ...(hasStoreLeases === true && { storeLeases: true }) }
+  const world = new ClusterWorld({ ...calm, store }, random, trace)
   const { scheduler } = world
   const state = { isOver: false, failure: undefined as OracleFailure | undefined }
   const fail = (error: unknown): void => {

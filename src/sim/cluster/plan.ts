@@ -75,6 +75,8 @@ export interface ClusterPlan {
   readonly gateway?: GatewayPlan
   /** If undefined, no consumer follows the change feed. */
   readonly feed?: FeedPlan
+  /** With leases between stores: the mean ms between switches of a store's setting (0 for none), and the regions without requests. */
+  readonly storeLeases?: { readonly switchMs: number; readonly quietRegions: number }
   /** If undefined, all knobs have their usual values. */
   readonly knobs?: DrawnKnobs | undefined
 }

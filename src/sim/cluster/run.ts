@@ -22,6 +22,7 @@ import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
+import { createQuietRegions, describeStoreLeases, switchStoreLeases, withStoreLeases } from './store-leases.js'
 import { describeTimings, longestElectionMs, withTimings } from './timings.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
@@ -52,13 +53,15 @@ const describers = [
   describeFeed,
   describeSlowdown,
   describeOverload,
+  describeStoreLeases,
 ]
 
 /** Runs one cluster seed: bootstrap, faults, degraded machines, healing, an idle period, the history check, and a slowdown or burst. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
-  const plan = drawPlan(random, options)
+  const drawn = drawPlan(random, options)
+  const plan = options.hasStoreLeases === true ? withStoreLeases(drawn, random.fork('lease-plan')) : drawn
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan))
   if (plan.feed !== undefined) world.feeds = new (await import('../feed/feeds.js')).SimFeeds(world, plan.feed)
@@ -83,7 +86,10 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   try {
     world.boot()
     await form(world, runUntil, isCut)
+    if (plan.storeLeases !== undefined)
+      await runUnlessCut(runUntil, isCut, run => createQuietRegions(world, () => run(world.scheduler.now + stepMs)))
     world.startFaults()
+    switchStoreLeases(world)
     await runUntil(world.scheduler.now + plan.safetyMs)
     state.phase = 'liveness'
     await runUnlessCut(runUntil, isCut, run => demandProgress(world, run, () => describeState(world)))

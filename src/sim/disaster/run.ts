@@ -258,13 +258,15 @@ const toFailure = (error: unknown): OracleFailure =>
     ? error
     : new OracleFailure('the disaster drill runs to its end', file, (error as Error).stack ?? String(error))
 
-export async function runDisasterDrill({ seed, print, wallMs, untilMs, drawsKnobs }: RunOptions): Promise<Outcome> {
+export async function runDisasterDrill(options: RunOptions): Promise<Outcome> {
+  const { seed, print, wallMs, untilMs, drawsKnobs, hasStoreLeases } = options
   const startedAt = wallMs()
   const random = new SimRandom(seed, 'disaster')
   const plan = drawDisasterPlan(random.fork('plan'))
   const cluster = drawsKnobs === true ? withKnobs(plan.cluster, random.fork('knob-plan')) : plan.cluster
   const trace = new Trace(print)
-  const world = new DisasterWorld(cluster, random, trace, untilMs)
+  const store = { ...cluster.store, ...(hasStoreLeases === true && { storeLeases: true }) }
+  const world = new DisasterWorld({ ...cluster, store }, random, trace, untilMs)
   const drill = new Drill(world, plan)
   const onRejection = (error: unknown): void => {
     world.guarded(() => {

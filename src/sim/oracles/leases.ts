@@ -80,9 +80,12 @@ export class LeaseWatch {
     this.#of(regionId).grantedAtMs.set(leader, nowMs)
   }
 
-  /** Checks a leader that would serve a read from its lease now. */
-  checkExpiry(node: string, regionId: number, leader: number, nowMs: number): void {
-    const ageMs = nowMs - (this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
+  /**
+   * Checks a leader that would serve a read from its lease now.
+   * @param supportedAtMs  when the store of a follower last responded to a lease heartbeat of the leader's store
+   */
+  checkExpiry(node: string, regionId: number, leader: number, nowMs: number, supportedAtMs = -Infinity): void {
+    const ageMs = nowMs - Math.max(supportedAtMs, this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
     if (ageMs * clockRateMin < this.leaseMsOf(node)) return
     throw new OracleFailure(
       'a lease expires on time',

@@ -39,6 +39,8 @@ export class LazyFollowers {
     const { node, region, queue } = peer
     const { lazyAppendMs } = this.#shared.config
     if (!node.defersCommits || lazyAppendMs === 0 || region === undefined || peer.isPreparingTransfer) return
+    // Only a stream shows which follower is slow. A lone write could wait for that one every time.
+    if (peer.load?.hasLoneWrites === true) return
     let choice = peer.followers
     if (
       choice === undefined ||

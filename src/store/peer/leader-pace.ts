@@ -21,7 +21,7 @@ export class LeaderPace {
   #tickedAtMs = -Infinity
   #writtenAtMs = -Infinity
   /** Whether this peer leads and has had no reads or writes for `quietMs`. */
-  #isQuiet = false
+  #isIdle = false
 
   constructor(driver: Driver, context: PaceContext) {
     this.#driver = driver
@@ -30,12 +30,12 @@ export class LeaderPace {
 
   /** Whether the leader needs every tick. */
   isActive(lastReadMs: number): boolean {
-    return !this.#isQuiet || lastReadMs > this.#tickedAtMs || this.#driver.node.lastIndex !== this.#seenIndex
+    return !this.#isIdle || lastReadMs > this.#tickedAtMs || this.#driver.node.lastIndex !== this.#seenIndex
   }
 
-  /** The time since the last read or write of a quiet leader; otherwise 0. */
+  /** The time since the last read or write of an idle leader; otherwise 0. */
   idleMs(nowMs: number, lastReadMs: number): number {
-    return this.#driver.isLeader && this.#isQuiet ? nowMs - Math.max(lastReadMs, this.#writtenAtMs) : 0
+    return this.#driver.isLeader && this.#isIdle ? nowMs - Math.max(lastReadMs, this.#writtenAtMs) : 0
   }
 
   /** Call it before each tick of Raft, in any role. */
@@ -43,12 +43,12 @@ export class LeaderPace {
     const driver = this.#driver
     const { node } = driver
     this.#tickedAtMs = nowMs
-    this.#isQuiet = false
+    this.#isIdle = false
     if (!driver.isLeader) return
     if (node.lastIndex !== this.#seenIndex) this.#writtenAtMs = nowMs
     const isRead = nowMs - lastReadMs < storeLimits.quietMs
     const isUnwritten = nowMs - this.#writtenAtMs > storeLimits.quietMs && node.committed === node.lastIndex
-    this.#isQuiet = !isRead && isUnwritten
+    this.#isIdle = !isRead && isUnwritten
     // On a busy store, the rounds that renew the lease do the work of heartbeats. With many stores, each needs its own frames.
     const isRenewing = isRead && isUnwritten && (this.#context.busy.percent ?? 0) >= busyPercentMin
     // While a stream of writes commits, its appends do the work of heartbeats.
@@ -56,7 +56,7 @@ export class LeaderPace {
     this.#seenIndex = node.lastIndex
     this.#seenCommit = node.committed
     const { heartbeatTicks, idleHeartbeatTicks } = this.#context.voteGuard.timing
-    const isSlow = this.#isQuiet || isStreaming || isRenewing
+    const isSlow = this.#isIdle || isStreaming || isRenewing
     node.setHeartbeatTicks(isSlow ? idleHeartbeatTicks : heartbeatTicks, isRenewing)
     if (isRead && node.leadTransferee === 0) driver.keepLease(this.#context.ticks.lag)
   }

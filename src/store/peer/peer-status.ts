@@ -5,6 +5,7 @@
  */
 import { assert } from '../../common/assert.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
+import type { LeaderPromises } from '../liveness/leader-promises.js'
 
 /**
  * What controls the replica's log and rows.
@@ -65,6 +66,7 @@ export abstract class PeerStatus {
   #sleepIndex = 0
   /** On a leader: the members that have confirmed hibernation at `sleepIndex`. */
   #sleepers: Set<PeerId> | undefined
+  #promises: LeaderPromises | undefined
 
   /** All four states, for error messages. */
   get statusText(): string {
@@ -111,12 +113,14 @@ export abstract class PeerStatus {
   claimForMerge(): void {
     this.#assertMay('be claimed by a merge', this.isRunning)
     this.#lifecycle = 'claimed'
+    this.releasePromises()
   }
 
   /** An installation cannot be cancelled, so `Lifecycle.destroy` waits for it. */
   markRemoved(): void {
     this.#assertMay('be removed', this.hasRowsInPlace)
     this.#lifecycle = 'removed'
+    this.releasePromises()
   }
 
   // --- merge --------------------------------------------------------------------------------------------------------
@@ -170,6 +174,25 @@ export abstract class PeerStatus {
   /** Allowed in every state: a Raft snapshot has replaced all rows. */
   markIntact(): void {
     this.#health = 'intact'
+  }
+
+  // --- promises -----------------------------------------------------------------------------------------------------
+
+  /** Set on a leader that uses leases between stores. It does not hibernate meanwhile. */
+  get promises(): LeaderPromises | undefined {
+    return this.#promises
+  }
+
+  usePromises(promises: LeaderPromises): void {
+    this.releasePromises()
+    this.withdrawSleep()
+    this.#promises = promises
+  }
+
+  /** Allowed in every state. It must follow every end of a leadership, because the followers elect no other leader before. */
+  releasePromises(): void {
+    this.#promises?.release()
+    this.#promises = undefined
   }
 
   // --- hibernation --------------------------------------------------------------------------------------------------

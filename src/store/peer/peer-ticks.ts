@@ -3,6 +3,7 @@ import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import { pendingPeersOf } from './followers.js'
 import type { Hibernation } from './hibernation.js'
+import type { StoreLeases } from '../liveness/store-leases.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import type { Peer } from './peer.js'
 import type { Quarantine } from '../health/quarantine.js'
@@ -15,6 +16,7 @@ export interface TickPorts {
   readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'disks' | 'elections' | 'env' | 'timetable'>
   readonly turn: Turn
   readonly hibernation: Hibernation
+  readonly leases: StoreLeases
   readonly quarantine: Quarantine
   readonly heartbeats: RegionHeartbeats
   readonly lifecycle: Lifecycle
@@ -45,13 +47,15 @@ export class PeerTicks {
       shared: { counters, elections, timetable },
       turn,
       hibernation,
+      leases,
       quarantine,
       heartbeats,
     } = this.#ports
     counters.regionTicks++
     peer.deferral.end()
-    if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
-    if (peer.isLeader) hibernation.afterTick(peer, now)
+    const isQuiet = leases.review(peer)
+    if (!isQuiet && elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
+    if (peer.isLeader && peer.promises === undefined) hibernation.afterTick(peer, now)
     if (peer.isStuck) quarantine.evictLeader(peer)
     // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
     if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) heartbeats.changed(peer)

@@ -104,6 +104,8 @@ export class Peer extends PeerStatus implements Locality {
   watch: WriteWatch | undefined
   /** write-watch.ts: the index of the last transactional write or ingest that was proposed here. */
   lastTxnIndex = 0
+  /** SupportGiven: the store whose leader has this peer's promise, while `isPromised`. */
+  promisedStore: StoreId | undefined
 
   #state: ReplicaState | undefined
   /** The term in which this leader saw an entry of its own become visible. */
@@ -338,6 +340,29 @@ export class Peer extends PeerStatus implements Locality {
     this.#hasUnknownOperator = false
   }
 
+  // --- leases between stores ----------------------------------------------------------------------------------------
+
+  get #hasStoreLease(): boolean {
+    return this.promises !== undefined && this.driver.now() < this.promises.untilMs
+  }
+
+  get isPromised(): boolean {
+    return this.node.promisedTerm !== 0
+  }
+  /** Whether this follower has something to report to a leader that may be quiet: damaged rows, or a later term. */
+  get needsHeartbeats(): boolean {
+    return this.isPromised && (this.isDamaged || this.node.term !== this.node.promisedTerm)
+  }
+  /** Continues as if the leader's last heartbeat had arrived at this tick. Call `Timetable.plan` afterwards. */
+  endPromise(contactTick: number): void {
+    this.node.endPromise(contactTick)
+    this.#leaderContactTick = Math.max(this.#leaderContactTick, contactTick)
+  }
+  /** Whether Raft's timers are stopped, by hibernation or by promises. */
+  get isDormant(): boolean {
+    return this.isAsleep || this.isPromised || this.promises?.isQuiet === true
+  }
+
   // --- snapshots ----------------------------------------------------------------------------------------------------
 
   /** The peers of merged regions whose rows the incoming Raft snapshot replaces, along with this peer's. */
@@ -371,18 +396,19 @@ export class Peer extends PeerStatus implements Locality {
   /** The next tick that this peer needs (timetable.ts): 0 if it needs every tick, Infinity if it needs none. */
   get dueTick(): number {
     if (!this.runsRaft) return Infinity
-    if (this.#isBusy) return 0
-    if (this.isAsleep) return Infinity
+    if (this.promises !== undefined) return this.promises.needsTick ? 0 : Infinity
+    if (this.#isBusy || this.needsHeartbeats) return 0
+    if (this.isDormant) return Infinity
     return this.isLeader ? this.driver.dueTick : Math.min(this.driver.dueTick, this.#staleTick)
   }
 
   /** The tick of the last message from a leader, or of the last membership check with PD. */
   get leaderContactTick(): number {
-    return Math.max(this.#leaderContactTick, this.#membershipCheckTick)
+    return Math.max(this.#context.ticks.now - this.leaderlessTicks, this.#membershipCheckTick)
   }
   /** The ticks since the last message from a leader. */
   get leaderlessTicks(): number {
-    return this.#context.ticks.now - this.#leaderContactTick
+    return this.isPromised ? 0 : this.#context.ticks.now - this.#leaderContactTick
   }
   restartStaleTimer(): void {
     this.#membershipCheckTick = this.#context.ticks.now
@@ -415,16 +441,18 @@ export class Peer extends PeerStatus implements Locality {
 
   /** Whether the peer has pending work that rules out hibernation. */
   get isUnsettled(): boolean {
+    return this.hasOwnWork || this.damagedMembers.size > 0 || this.#hasPendingReplicas
+  }
+  /** Whether the peer has pending work, other than waiting for a member that lags or is damaged. */
+  get hasOwnWork(): boolean {
     return (
       this.#hasRequests ||
       !this.hasRowsInPlace ||
       this.isDamaged ||
-      this.damagedMembers.size > 0 ||
       this.#isPreparingTransfer ||
       this.isFreezing ||
       this.isMerging ||
       this.#isProbingVoters ||
-      this.#hasPendingReplicas ||
       this.node.leadTransferee !== 0
     )
   }
@@ -436,6 +464,7 @@ export class Peer extends PeerStatus implements Locality {
 
   /** Ends hibernation, as if all members had just sent a message. Call `Timetable.plan` afterwards. */
   wake(): void {
+    this.promises?.wake({ isUrgent: true })
     if (!this.isAsleep) return
     this.endSleep()
     this.node.resume()
@@ -446,7 +475,7 @@ export class Peer extends PeerStatus implements Locality {
 
   tick(now: number): void {
     this.wake()
-    this.#pace.tick(now, this.#lastReadMs)
+    this.#pace.tick(now, this.#hasStoreLease ? -Infinity : this.#lastReadMs)
     this.driver.tick(this.isDamaged)
   }
 
@@ -581,7 +610,7 @@ export class Peer extends PeerStatus implements Locality {
     if (!this.isLeader || this.#state === undefined || this.isMerging) return false
     if (this.#state.visibleTerm !== this.node.term) return false
     if (this.#state.visibleIndex < Math.max(this.#shapeIndex, this.#grownIndex)) return false
-    return this.driver.leadsAlone(this.isSoleVoter)
+    return this.driver.leadsAlone(this.#hasStoreLease || this.isSoleVoter)
   }
 
   /**
@@ -597,6 +626,7 @@ export class Peer extends PeerStatus implements Locality {
   /** Clears leader-only state, which would otherwise prevent hibernation: this peer's proposals may be overwritten. */
   onDeposed(): void {
     this.driver.endLease()
+    this.releasePromises()
     this.#shapeIndex = logIndex(0)
     this.#hasPendingReplicas = false
   }
@@ -612,11 +642,12 @@ export class Peer extends PeerStatus implements Locality {
 
   /** The time of each member's last message. */
   get lastContactMs(): ReadonlyMap<PeerId, number> {
+    this.promises?.recordContacts()
     return this.#lastContactMs
   }
   /** Counts a member's silence from now on, as for one that has just joined. */
   noteAlive(id: PeerId, nowMs: number): void {
-    this.#lastContactMs.set(id, nowMs)
+    this.#lastContactMs.set(id, Math.max(nowMs, this.#lastContactMs.get(id) ?? nowMs))
   }
   /** The other members that have reported damaged rows. */
   get damagedMembers(): ReadonlySet<PeerId> {
@@ -688,7 +719,7 @@ export class Peer extends PeerStatus implements Locality {
 
   /** Whether a member has sent a message within silentMsMax. The leader itself and the members of a sleeping group always count. */
   isAlive(id: PeerId, nowMs: number, silentMsMax: number): boolean {
-    return id === this.peerId || this.isAsleep || nowMs - (this.#lastContactMs.get(id) ?? -Infinity) <= silentMsMax
+    return id === this.peerId || this.isAsleep || nowMs - (this.lastContactMs.get(id) ?? -Infinity) <= silentMsMax
   }
 
   /** Adds the store's signals to an outgoing heartbeat or heartbeat response: damaged rows, and the index at which to hibernate. */

@@ -14,6 +14,7 @@ import type { Pins } from './pins.js'
 export interface ViewSource {
   readonly reader: EngineReader
   readonly shared: { readonly pins: Pins; readonly traffic: TrafficMeter }
+  readonly markDirty: (peer: Peer) => void
   readonly failed: (regionId: RegionId, error: StorageError) => ServerError
 }
 
@@ -50,6 +51,11 @@ export class PeerView implements RegionView {
   indexForReplica(): LogIndex {
     this.#peer.load?.onReplicaRead()
     this.#peer.node.deferCommits(false)
+    if (this.#peer.promises !== undefined) {
+      // The follower would otherwise wait for the notice of the next tick.
+      this.#peer.node.sendCommit()
+      if (this.#peer.hasWork) this.#source.markDirty(this.#peer)
+    }
     return this.visibleIndex
   }
 

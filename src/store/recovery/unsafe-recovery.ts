@@ -22,6 +22,7 @@ import type { ReplicaReport } from '../../wire/maintenance-messages.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { Applier } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
+import type { StoreLeases } from '../liveness/store-leases.js'
 import { noMerges } from '../merge/merge-records.js'
 import { peerInfo } from '../metrics.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
@@ -59,6 +60,7 @@ interface UnsafeRecoveryPorts {
   readonly shared: Shared
   readonly turn: Turn
   readonly lifecycle: Lifecycle
+  readonly leases: StoreLeases
   readonly context: PeerContext
   readonly installer: SnapshotInstaller
 }
@@ -182,6 +184,7 @@ export class UnsafeRecovery {
       action: step.action,
       new: regions.map(one => one.regionId).join(),
     })
+    if (peer !== undefined) this.#ports.leases.beforeUnsafeRecovery(peer)
     if (peer === undefined || step.action === 'refound') return this.#createRegions(regions, peer, now, done)
     if (step.action === 'drop') this.#ports.lifecycle.destroy(peer, 'unsafe recovery')
     else this.#replay(peer)

@@ -45,6 +45,7 @@ export class LoadSplits {
       this.#shared.activeLeaders.add(peer)
     }
     const wasStreaming = load.isStreaming(this.#regionWritesMin)
+    const isFirstWrite = peer.promises !== undefined && !load.isStreaming(1)
     load.count(range.start, this.#shared.env.random, writtenBytes)
     if (this.#dividers.size > 0) this.#dividers.get(peer)?.divider.count(range)
     // Reads are metered where their bytes are known (RegionView.countRead).
@@ -53,7 +54,7 @@ export class LoadSplits {
     if (++this.#writes === streamWritesMin.store && this.#regionWritesMin > 1) {
       this.#regionWritesMin = 1
       for (const one of this.#shared.activeLeaders) this.#paceCommits(one)
-    } else if (!wasStreaming && load.isStreaming(this.#regionWritesMin)) this.#paceCommits(peer)
+    } else if (isFirstWrite || (!wasStreaming && load.isStreaming(this.#regionWritesMin))) this.#paceCommits(peer)
   }
 
   /**
@@ -117,9 +118,15 @@ export class LoadSplits {
     return key !== undefined && regionContains(region, key) ? key : undefined
   }
 
-  /** Under a stream of writes, followers learn the commit index from the next append, which halves the messages per entry. */
+  /**
+   * Under a stream of writes, followers learn the commit index from the next append, which halves the messages per entry.
+   * With leases between stores a single write is enough, because a notice carries the last commit index.
+   */
   #paceCommits(peer: Peer): void {
-    peer.node.deferCommits(peer.isLeader && !peer.isChanging && peer.load?.isStreaming(this.#regionWritesMin) === true)
+    const { load, promises } = peer
+    if (load !== undefined) load.hasLoneWrites = !load.isStreaming(this.#regionWritesMin)
+    const writesMin = promises === undefined ? this.#regionWritesMin : 1
+    peer.node.deferCommits(peer.isLeader && !peer.isChanging && load?.isStreaming(writesMin) === true)
   }
 
   #cut(peer: Peer, sampled: Uint8Array): void {

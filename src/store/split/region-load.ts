@@ -19,6 +19,8 @@ export class RegionLoad {
   #requests = 0
   /** Requests in the last full second. */
   perSecond = 0
+  /** LoadSplits: the writes are too few to count as a stream. */
+  hasLoneWrites = false
   /** Writes in the current second and in the last full one. */
   #writes = 0
   #writesBefore = 0

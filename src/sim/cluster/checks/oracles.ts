@@ -8,6 +8,7 @@ import type { ConfState, Message } from '../../../raft/types.js'
 import { applyKey, decodeApplyState, decodeLogRecord } from '../../../store/apply/state-records.js'
 import { isIngest } from '../../../store/ingest/ingest-entry.js'
 import type { StoreApi } from '../../../store/api.js'
+import { isLeaseEnvelope } from '../../../wire/lease-heartbeat.js'
 import type { PeerInfo, RaftEnvelope } from '../../../wire/messages.js'
 import { OracleFailure } from '../../failure.js'
 import { checkPromise } from '../../oracles/durability.js'
@@ -93,6 +94,8 @@ export class ClusterOracles {
   readonly #storeOf = new Map<number, StoreId>()
   /** Peers whose log was removed for a partly applied Raft snapshot. Earlier leaders still assume that they have it. */
   readonly #amnesic = new Set<number>()
+  /** For each pair of stores, `from>to`, when the last response to a lease heartbeat was sent. */
+  readonly #supportedAtMs = new Map<string, number>()
   #newLeaders: { readonly host: StoreMachine; readonly regionId: RegionId; readonly message: Message }[] = []
 
   constructor(readonly view: ClusterView) {
@@ -149,7 +152,10 @@ export class ClusterOracles {
     if (term !== undefined) this.pdSafety.checkLeaderCompleteness(node, regionId, message.term, disk.log)
   }
 
-  onStoreSent(host: StoreMachine, { regionId, message, from, to, isTombstone }: RaftEnvelope): void {
+  onStoreSent(host: StoreMachine, envelope: RaftEnvelope): void {
+    const { regionId, message, from, to, isTombstone } = envelope
+    if (isLeaseEnvelope(envelope) && message.type === MessageType.HeartbeatResponse)
+      this.#supportedAtMs.set(`${from.storeId}>${to.storeId}`, this.view.nowMs())
     if (isTombstone || !this.isOn) return
     const { disk, node } = host
     this.#storeOf.set(from.peerId, from.storeId)
@@ -260,6 +266,11 @@ export class ClusterOracles {
     )
   }
 
+  #lastSupportMs({ region, peerId }: PeerInfo): number {
+    const own = this.#storeOf.get(peerId)
+    return Math.max(...region.peers.map(({ storeId }) => this.#supportedAtMs.get(`${storeId}>${own}`) ?? -Infinity))
+  }
+
   #onInfo(host: StoreMachine, info: PeerInfo): void {
     const { node, disk } = host
     const { regionId } = info.region
@@ -299,7 +310,7 @@ export class ClusterOracles {
     const nowMs = this.view.nowMs()
     if (!isSteady || info.region.peers.length - votersOf(info, 'learner').length === 1)
       this.leases.onGrant(regionId, info.peerId, nowMs)
-    if (info.leaseValid) this.leases.checkExpiry(node.name, regionId, info.peerId, nowMs)
+    if (info.leaseValid) this.leases.checkExpiry(node.name, regionId, info.peerId, nowMs, this.#lastSupportMs(info))
     if (!isLeader || !isSteady || committed === before.committed) return
     const entryTerm = disk.log.term(regionId, committed as never)
     if (entryTerm === undefined) return

@@ -1,0 +1,67 @@
+/** Runs with leases between stores (`karst sim --store-leases`): stores that switch the setting, and many regions without requests. */
+import { engineKeyOf } from '../../rawkv/codec.js'
+import { OracleFailure } from '../failure.js'
+import { rawKeyOf } from '../gateway/stored-keys.js'
+import type { SimRandom } from '../random.js'
+import type { ClusterPlan } from './plan.js'
+import type { ClusterWorld } from './world.js'
+
+const file = 'sim/cluster/store-leases.ts'
+/** A seed with this many regions costs as much as several others, so few seeds have them. */
+const many = { regions: 200, share: 0.06, safetyMs: 12_000 }
+const splitMsMax = 60_000
+
+export function withStoreLeases(plan: ClusterPlan, random: SimRandom): ClusterPlan {
+  const switchMs = random.pick([0, 0, 400, 3_000])!
+  const quietRegions = random.chance(many.share) ? many.regions : random.pick([0, 0, 8])!
+  const leased = { ...plan, store: { ...plan.store, storeLeases: true }, storeLeases: { switchMs, quietRegions } }
+  if (quietRegions < many.regions) return leased
+  // PD could not merge, move or replace so many regions within the deadlines of a run.
+  const limits = { mergeScheduleLimit: 0, leaderScheduleLimit: 0, regionScheduleLimit: 0, maxStoreDownMs: 3_600_000 }
+  return {
+    ...leased,
+    safetyMs: many.safetyMs,
+    schedulersMs: 0,
+    placement: undefined,
+    pd: { ...plan.pd, ...limits },
+    faults: { ...plan.faults, rates: { ...plan.faults.rates, wipe: 0 } },
+    diskFaults: { ...plan.diskFaults, log: 0 },
+  }
+}
+
+export const describeStoreLeases = ({ storeLeases }: ClusterPlan): string =>
+  storeLeases === undefined
+    ? ''
+    : `; store leases switch=${storeLeases.switchMs}ms quiet-regions=${storeLeases.quietRegions}`
+
+/** Splits off the plan's regions without requests. @param pass  lets some time pass */
+export async function createQuietRegions(world: ClusterWorld, pass: () => Promise<void>): Promise<void> {
+  const { plan, scheduler } = world
+  const keys = Array.from({ length: plan.storeLeases?.quietRegions ?? 0 }, (_, at) =>
+    engineKeyOf(rawKeyOf(plan, `q${String(at).padStart(3, '0')}`)),
+  )
+  const split = { isDone: keys.length === 0, untilMs: scheduler.now + splitMsMax }
+  while (!split.isDone && world.leaders().length <= keys.length) {
+    if (scheduler.now > split.untilMs) throw new OracleFailure('a fresh cluster splits', file, `at ${keys.length} keys`)
+    for (const { region } of world.leaders()) {
+      world.onLeaderOf(region.regionId, (store, { peerId }) => {
+        store.splitRegion({ regionId: region.regionId, epoch: region.epoch, peerId, timeoutMs: 0 }, keys, ({ ok }) => {
+          split.isDone ||= ok
+        })
+      })
+    }
+    await pass()
+  }
+}
+
+/** Until the faults end, single stores switch the setting. They keep their last value, so some clusters heal with both. */
+export function switchStoreLeases(world: ClusterWorld): void {
+  const { plan, scheduler, random } = world
+  const meanMs = plan.storeLeases?.switchMs ?? 0
+  if (meanMs === 0) return
+  scheduler.after(random.exponential(meanMs), () => {
+    if (world.isHealed) return
+    random.pick(world.storeHosts)!.setStoreLeases(random.chance(0.6))
+    switchStoreLeases(world)
+  })
+}

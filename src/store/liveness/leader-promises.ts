@@ -1,0 +1,155 @@
+import { isJoint } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
+import { logIndex } from '../../common/ids.js'
+import type { PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
+import type { RawNode } from '../../raft/raw-node.js'
+import type { Notice } from '../../wire/lease-heartbeat.js'
+import type { ReplicaState } from '../apply/applier.js'
+import type { FollowerPromise, SupportReceived } from './support-received.js'
+
+/** The parts of a Peer that this file needs. */
+interface Leader {
+  readonly regionId: RegionId
+  readonly node: RawNode
+  readonly state: ReplicaState | undefined
+  readonly hasOwnWork: boolean
+  readonly damagedMembers: ReadonlySet<PeerId>
+  noteAlive(id: PeerId, atMs: number): void
+}
+
+/**
+ * The promises that a leader has in one term. A quorum of them is a lease, and lets the leader be *quiet*: its Raft node gets no
+ * ticks, and so sends no heartbeats. A quiet leader still replicates. It wakes only if a tick finds that work unfinished.
+ */
+export class LeaderPromises {
+  readonly regionId: RegionId
+  readonly #leader: Leader
+  readonly #term: Term
+  #members: readonly PeerRef[] = []
+  #promises: readonly FollowerPromise[] = []
+  #isQuiet = false
+  /** The last log index when the leader was last found to have no work. */
+  #quietIndex = 0
+
+  constructor(leader: Leader) {
+    this.regionId = leader.regionId
+    this.#leader = leader
+    this.#term = leader.node.term
+  }
+
+  /** Whether the replica still leads the term of these promises. */
+  get isCurrent(): boolean {
+    const { node } = this.#leader
+    return node.role === 'leader' && node.term === this.#term
+  }
+  get isQuiet(): boolean {
+    return this.#isQuiet && this.isCurrent
+  }
+  get needsTick(): boolean {
+    return !this.isQuiet || this.#leader.node.lastIndex !== this.#quietIndex || this.#leader.hasOwnWork
+  }
+
+  /** The end of the lease; -Infinity without a quorum of promises. It is not cached, so it always follows the applied configuration. */
+  // Hot path: measure changes with bench regions spread.
+  get untilMs(): number {
+    return this.isCurrent ? this.#leader.node.quorumValue(this) : -Infinity
+  }
+
+  get hasQuorum(): boolean {
+    return this.untilMs > -Infinity
+  }
+
+  /** For `quorumValue`: the time until which a voter elects no other leader. */
+  ackedIndex(id: number): number {
+    if (id === this.#leader.node.id) return Infinity
+    for (const { follower, status, support } of this.#promises)
+      if (follower === id && status === 'granted') return support.untilMs
+    return -Infinity
+  }
+
+  /** Call it before each tick. It requests the missing promises. @returns whether the leader is quiet, and skips the tick */
+  review(members: readonly PeerRef[], supportOf: (id: StoreId) => SupportReceived): boolean {
+    const { node } = this.#leader
+    if (members !== this.#members) this.#follow(members, supportOf)
+    for (const promise of this.#promises)
+      if (promise.status === 'none' && node.matchOf(promise.follower) > 0) promise.support.notify(promise)
+    if (!this.#isSettled()) {
+      this.wake({ isUrgent: false })
+      return false
+    }
+    // Even without new entries: a follower may have caught up, and its last notice had a lower commit index.
+    if (!this.#isQuiet || node.lastIndex !== this.#quietIndex)
+      for (const promise of this.#promises) promise.support.notify(promise)
+    this.#quietIndex = node.lastIndex
+    this.#isQuiet = true
+    this.#reportActivity()
+    return true
+  }
+
+  #follow(members: readonly PeerRef[], supportOf: (id: StoreId) => SupportReceived): void {
+    const known = this.#promises
+    for (const promise of known)
+      if (!members.some(({ peerId }) => peerId === promise.follower)) promise.support.release(promise)
+    this.#members = members
+    this.#promises = members
+      .filter(({ peerId }) => peerId !== this.#leader.node.id)
+      .map(
+        ({ peerId: follower, storeId }): FollowerPromise =>
+          known.find(one => one.follower === follower) ?? {
+            leader: this,
+            follower,
+            support: supportOf(storeId),
+            status: 'none',
+          },
+      )
+    for (const promise of this.#promises) promise.support.add(promise)
+  }
+
+  /** Whether no work is pending, and the followers in contact are a quorum, have all promised, and have the whole log. */
+  #isSettled(): boolean {
+    const { node, state, hasOwnWork, damagedMembers } = this.#leader
+    if (hasOwnWork || node.timeoutNowSent || state?.visibleIndex !== node.lastIndex || isJoint(this.#members))
+      return false
+    for (const { follower, status, support } of this.#promises) {
+      if (!support.isInContact) continue
+      if (status !== 'granted' || damagedMembers.has(follower) || !node.isCaughtUp(follower)) return false
+    }
+    return this.hasQuorum
+  }
+
+  /** Restarts Raft's timers. @param isUrgent  send heartbeats at the next tick, and not only if the work outlasts their interval */
+  wake({ isUrgent }: { readonly isUrgent: boolean }): void {
+    if (!this.isQuiet) return
+    this.recordContacts()
+    this.#reportActivity()
+    this.#isQuiet = false
+    if (isUrgent) this.#leader.node.resume()
+    else this.#leader.node.restartTimers()
+  }
+
+  /** A quiet leader gets no Raft responses. A follower that has promised then counts as responding whenever its store does. */
+  recordContacts(): void {
+    if (!this.#isQuiet) return
+    for (const { follower, status, support } of this.#promises)
+      if (status === 'granted') this.#leader.noteAlive(follower, support.respondedAtMs)
+  }
+
+  #reportActivity(): void {
+    for (const { follower, support } of this.#promises) this.#leader.node.reportActive(follower, support.isInContact)
+  }
+
+  /** The commit index stops at what is visible here, so that no follower learns of its removal too early (membership/removals.ts). */
+  noticeFor(follower: PeerId): Notice | undefined {
+    if (!this.isCurrent) return undefined
+    const { node, state } = this.#leader
+    const commit = logIndex(Math.min(node.matchOf(follower), state?.visibleIndex ?? 0))
+    return { regionId: this.regionId, leader: node.id, follower, term: this.#term, commit }
+  }
+
+  /** Ends the lease, and releases the followers. A replica that still leads goes on with Raft heartbeats. */
+  release(): void {
+    this.wake({ isUrgent: true })
+    for (const promise of this.#promises) promise.support.release(promise)
+    this.#promises = []
+  }
+}

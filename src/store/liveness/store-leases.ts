@@ -1,0 +1,168 @@
+import type { RegionId, StoreId } from '../../common/ids.js'
+import { hasFeature } from '../../wire/features.js'
+import { decodeLease, encodeLease } from '../../wire/lease-heartbeat.js'
+import type { LeaseHeartbeat, LeaseResponse } from '../../wire/lease-heartbeat.js'
+import type { RaftEnvelope } from '../../wire/messages.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+import { LeaderPromises } from './leader-promises.js'
+import type { PairTiming } from './lease-timing.js'
+import { SupportGiven } from './support-given.js'
+import { SupportReceived } from './support-received.js'
+import { WakeQueue } from './wake-queue.js'
+
+type Shared = Pick<
+  StoreShared,
+  'config' | 'counters' | 'deps' | 'disks' | 'env' | 'neighbours' | 'peers' | 'timetable' | 'timing' | 'voteGuard'
+>
+
+/**
+ * Leases between stores (docs/design/store-leases.md). One heartbeat for each pair of stores replaces those of all their regions.
+ *
+ *   leader ── LeaderPromises ── SupportReceived ── heartbeat, notices ──► SupportGiven ── follower
+ *                                               ◄── epoch, refusals ───
+ *
+ * The setting controls only this store's leaders. A store always gives support, so the stores need not agree on it.
+ */
+export class StoreLeases {
+  readonly #shared: Shared
+  readonly #markDirty: (peer: Peer) => void
+  readonly #received = new Map<StoreId, SupportReceived>()
+  readonly #given = new Map<StoreId, SupportGiven>()
+  readonly #wakes: WakeQueue
+  /** The stores that ran a release without this protocol when they last connected. Their regions hibernate by agreement. */
+  readonly #older = new Set<StoreId>()
+  #isOn: boolean
+
+  constructor(shared: Shared, markDirty: (peer: Peer) => void) {
+    this.#shared = shared
+    this.#markDirty = markDirty
+    this.#wakes = new WakeQueue(shared)
+    this.#isOn = shared.config.storeLeases
+  }
+
+  // --- ticks --------------------------------------------------------------------------------------------------------
+
+  /** Call it before a replica's tick. @returns whether the replica is a quiet leader, which skips the tick */
+  review(peer: Peer): boolean {
+    if (peer.needsHeartbeats) this.#given.get(peer.promisedStore!)?.requestHeartbeats(peer.regionId)
+    const members = this.#isOn && peer.isLeader ? peer.region?.peers : undefined
+    if (members !== undefined && !members.some(({ storeId }) => this.#older.has(storeId)))
+      return promisesOf(peer).review(members, this.#supportOf)
+    peer.releasePromises()
+    return false
+  }
+
+  /** Call it after the replicas' ticks. @returns whether it needs another tick */
+  tick(): boolean {
+    if (this.#received.size === 0 && this.#given.size === 0 && this.#wakes.isEmpty) return false
+    for (const [storeId, support] of this.#given) if (support.hasExpired) this.#withdraw(storeId, 'no heartbeats')
+    for (const [storeId, support] of this.#received) {
+      const heartbeat = support.tick()
+      if (support.isUnused) this.#received.delete(storeId)
+      else if (heartbeat !== undefined && !this.#older.has(storeId)) this.#send(storeId, heartbeat)
+    }
+    this.#wakes.tick()
+    return true
+  }
+
+  readonly #supportOf = (storeId: StoreId): SupportReceived => {
+    let support = this.#received.get(storeId)
+    if (support === undefined) {
+      const recheck = (id: RegionId): void => this.#wakes.add(id)
+      const wake = (id: RegionId): void => void this.#wakes.wakeNow(id)
+      support = new SupportReceived({ ...this.#timingOf(storeId), env: this.#shared.env, recheck, wake })
+      this.#received.set(storeId, support)
+    }
+    return support
+  }
+
+  #timingOf(storeId: StoreId): PairTiming {
+    const { timing, timetable, neighbours } = this.#shared
+    return { timing, ticks: timetable.ticks, rttMs: () => neighbours.rttMs(storeId) }
+  }
+
+  // --- messages -----------------------------------------------------------------------------------------------------
+
+  /** @returns false if the envelope is malformed, and has no effect */
+  receive(envelope: RaftEnvelope): boolean {
+    const { storeId } = envelope.from
+    const body = decodeLease(envelope)
+    if (body === undefined || envelope.to.storeId !== this.#shared.deps.storeId) return false
+    if ('notices' in body) this.#onHeartbeat(storeId, body)
+    else if (this.#received.get(storeId)?.onResponse(body) === true)
+      this.#shared.disks.onMessage(storeId, envelope.message)
+    return true
+  }
+
+  #onHeartbeat(storeId: StoreId, heartbeat: LeaseHeartbeat): void {
+    const shared = this.#shared
+    // After a restart, only the recorded guard keeps the promises of this process.
+    if (!shared.voteGuard.isDurable) return
+    let support = this.#given.get(storeId)
+    if (support?.session !== heartbeat.session) {
+      this.#withdraw(storeId, 'new session')
+      support = new SupportGiven({ ...this.#timingOf(storeId), shared, markDirty: this.#markDirty }, storeId, heartbeat)
+      this.#given.set(storeId, support)
+      shared.timetable.onNeeded()
+    }
+    const response = support.onHeartbeat(heartbeat)
+    if (response !== undefined) this.#send(storeId, response)
+  }
+
+  #send(to: StoreId, body: LeaseHeartbeat | LeaseResponse): void {
+    const { deps, disks, counters } = this.#shared
+    const envelope = encodeLease({ from: deps.storeId, to }, body)
+    counters.leaseMessagesOut++
+    deps.links.send(to, { ...envelope, message: disks.marked(envelope.message) })
+    deps.links.flush()
+  }
+
+  #withdraw(storeId: StoreId, reason: 'no heartbeats' | 'new session' | 'unsafe recovery'): void {
+    const promises = this.#given.get(storeId)?.withdraw({ isRenewed: reason !== 'no heartbeats' }) ?? 0
+    this.#given.delete(storeId)
+    if (promises === 0) return
+    this.#shared.counters.supportWithdrawals++
+    this.#shared.env.log('info', 'store.support-withdrawn', { store: storeId, promises, reason })
+  }
+
+  // --- events -------------------------------------------------------------------------------------------------------
+
+  /** Unsafe recovery takes a replica's keys without a vote. A leader that is still alive must not count its promise any longer. */
+  beforeUnsafeRecovery(peer: Peer): void {
+    if (peer.isPromised) this.#withdraw(peer.promisedStore!, 'unsafe recovery')
+  }
+
+  onLinkDown(storeId: StoreId): void {
+    this.#given.get(storeId)?.onLinkDown()
+  }
+
+  onLinkUp(storeId: StoreId, features: bigint): void {
+    const isOlder = !hasFeature(features, 'storeLeases')
+    if (isOlder === this.#older.has(storeId)) return
+    if (isOlder) this.#older.add(storeId)
+    else this.#older.delete(storeId)
+    this.#received.get(storeId)?.startSession()
+    if (this.#isOn) this.#wakeLeaders(peer => peer.region?.peers.some(one => one.storeId === storeId) === true)
+  }
+
+  onConfigChanged(): void {
+    if (this.#isOn === this.#shared.config.storeLeases) return
+    this.#isOn = !this.#isOn
+    this.#wakeLeaders(() => true)
+  }
+
+  #wakeLeaders(isAffected: (peer: Peer) => boolean): void {
+    const { peers, timetable } = this.#shared
+    for (const peer of peers.values()) if (peer.isLeader && isAffected(peer)) this.#wakes.add(peer.regionId)
+    timetable.onNeeded()
+  }
+}
+
+function promisesOf(leader: Peer): LeaderPromises {
+  if (leader.promises?.isCurrent === true) return leader.promises
+  const promises = new LeaderPromises(leader)
+  leader.wake()
+  leader.usePromises(promises)
+  return promises
+}

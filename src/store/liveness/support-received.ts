@@ -1,0 +1,190 @@
+import type { Env } from '../../common/env.js'
+import type { PeerId, RegionId } from '../../common/ids.js'
+import { noticesMax, releaseOf } from '../../wire/lease-heartbeat.js'
+import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
+import { drawId, intervalTicks, isSilent } from './lease-timing.js'
+import type { PairTiming } from './lease-timing.js'
+
+/** The most heartbeats with notices that await a response. Further notices wait, at most one for each region. */
+const batchesMax = 4
+
+/** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
+export interface FollowerPromise {
+  readonly leader: {
+    readonly regionId: RegionId
+    readonly hasQuorum: boolean
+    /** undefined if the replica has stopped leading. */
+    noticeFor(follower: PeerId): Notice | undefined
+    recordContacts(): void
+  }
+  readonly follower: PeerId
+  readonly support: SupportReceived
+  /** `granted` always refers to the current epoch of `support`. */
+  status: 'none' | 'requested' | 'granted'
+}
+
+interface Batch {
+  readonly sequence: number
+  readonly notices: readonly Notice[]
+  readonly requested: readonly FollowerPromise[]
+}
+
+interface Ports extends PairTiming {
+  readonly env: Pick<Env, 'clock' | 'random'>
+  /** The leader of this region must check whether it may stay quiet. */
+  readonly recheck: (id: RegionId) => void
+  readonly wake: (id: RegionId) => void
+}
+
+/**
+ * The support that one other store gives to this store's leaders, and the notices on their way to it.
+ *
+ * A notice is built when it is sent, from the region's state at that time, and the receiver ignores a heartbeat that a later one
+ * has overtaken. So the last notice that it gets for a region is the true one, and a lost notice is simply built again.
+ */
+export class SupportReceived {
+  readonly #ports: Ports
+  readonly #promises = new Map<RegionId, FollowerPromise>()
+  readonly #due = new Set<RegionId>()
+  #inFlight: Batch[] = []
+  #session = 0
+  #sessionStartMs = 0
+  #sequence = 0
+  #respondedSequence = 0
+  /** 0 while the store is out of contact. */
+  #epoch = 0
+  #leaseMs: number
+  #sentClockTick = -Infinity
+  #respondedTick = 0
+  #respondedAtMs = -Infinity
+  #untilMs = -Infinity
+
+  constructor(ports: Ports) {
+    this.#ports = ports
+    this.#leaseMs = ports.timing.leaseMs
+    this.startSession()
+  }
+
+  /** Whether the store has responded within an election timeout. */
+  get isInContact(): boolean {
+    return this.#epoch !== 0
+  }
+  get respondedAtMs(): number {
+    return this.#respondedAtMs
+  }
+  /** The time until which the store's followers keep their granted promises. */
+  get untilMs(): number {
+    return this.#untilMs
+  }
+  get isUnused(): boolean {
+    return this.#promises.size === 0 && this.#due.size === 0 && this.#inFlight.length === 0
+  }
+
+  add(promise: FollowerPromise): void {
+    this.#promises.set(promise.leader.regionId, promise)
+  }
+
+  /** Requests the promise, or sends the commit index to a follower that has granted it. */
+  notify(promise: FollowerPromise): void {
+    if (!this.isInContact) return
+    if (promise.status === 'none') promise.status = 'requested'
+    this.#due.add(promise.leader.regionId)
+  }
+
+  /** A store that is out of contact needs no release, because the new session ends all its promises. */
+  release({ leader }: FollowerPromise): void {
+    this.#promises.delete(leader.regionId)
+    if (this.isInContact) this.#due.add(leader.regionId)
+  }
+
+  /** @returns the heartbeat to send in this tick, if one is due or there are notices */
+  tick(): LeaseHeartbeat | undefined {
+    const { ticks, timing, env } = this.#ports
+    if (this.isInContact && isSilent(this.#ports, this.#respondedTick)) this.startSession()
+    const clockTick = ticks.now + ticks.missed
+    const hasNotices = this.#due.size > 0 && this.#inFlight.length < batchesMax
+    const isDue = clockTick + ticks.lag >= this.#sentClockTick + intervalTicks(this.#ports, this.#leaseMs)
+    if (!hasNotices && !isDue) return undefined
+    this.#sentClockTick = clockTick
+    this.#sequence++
+    return {
+      session: this.#session,
+      sequence: this.#sequence,
+      sentMs: Math.floor(env.clock.monotonicMs() - this.#sessionStartMs),
+      epoch: this.#epoch,
+      electionMs: Math.floor(timing.electionTicks * timing.tickMs),
+      notices: hasNotices ? this.#takeNotices() : [],
+    }
+  }
+
+  #takeNotices(): readonly Notice[] {
+    const notices: Notice[] = []
+    const requested: FollowerPromise[] = []
+    for (const id of this.#due) {
+      this.#due.delete(id)
+      const promise = this.#promises.get(id)
+      const notice = promise?.leader.noticeFor(promise.follower)
+      if (promise !== undefined && notice !== undefined) requested.push(promise)
+      if (notices.push(notice ?? releaseOf(id)) === noticesMax) break
+    }
+    this.#inFlight.push({ sequence: this.#sequence, notices, requested })
+    return notices
+  }
+
+  /** @returns false if the response is out of date, and has no effect */
+  onResponse({ session, sequence, sentMs, epoch, guardMs, refused }: LeaseResponse): boolean {
+    const { env, ticks, timing, recheck } = this.#ports
+    if (session !== this.#session || sequence <= this.#respondedSequence || sequence > this.#sequence) return false
+    if (epoch !== this.#epoch) this.#enterEpoch(epoch)
+    this.#respondedSequence = sequence
+    this.#respondedTick = ticks.now
+    this.#respondedAtMs = env.clock.monotonicMs()
+    this.#leaseMs = Math.min(timing.leaseMs, guardMs)
+    this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
+    const refusals = new Set(refused)
+    for (const batch of this.#inFlight) {
+      if (batch.sequence < sequence) this.#resend(batch)
+      if (batch.sequence !== sequence) continue
+      for (const promise of batch.requested) if (!refusals.has(promise.leader.regionId)) promise.status = 'granted'
+    }
+    this.#inFlight = this.#inFlight.filter(batch => batch.sequence > sequence)
+    for (const id of refusals) {
+      const promise = this.#promises.get(id)
+      if (promise === undefined) continue
+      revoke(promise)
+      recheck(id)
+    }
+    return true
+  }
+
+  #resend({ notices }: Batch): void {
+    for (const { regionId } of notices) this.#due.add(regionId)
+  }
+
+  /** Requests all promises again at once, because the followers' election timers are running. */
+  #enterEpoch(epoch: number): void {
+    this.#epoch = epoch
+    for (const batch of this.#inFlight.splice(0)) this.#resend(batch)
+    for (const [id, promise] of this.#promises) {
+      revoke(promise)
+      this.notify(promise)
+      this.#ports.recheck(id)
+    }
+  }
+
+  /** The store may still receive heartbeats that it cannot respond to. A new session keeps those from extending its promises. */
+  startSession(): void {
+    const { random, clock } = this.#ports.env
+    this.#session = drawId(random)
+    this.#sessionStartMs = clock.monotonicMs()
+    this.#enterEpoch(0)
+    this.#due.clear()
+    // A leader without a quorum must step down soon: the followers that it still reaches elect no other before.
+    for (const [id, { leader }] of this.#promises) if (!leader.hasQuorum) this.#ports.wake(id)
+  }
+}
+
+function revoke(promise: FollowerPromise): void {
+  promise.leader.recordContacts()
+  promise.status = 'none'
+}

@@ -1,0 +1,53 @@
+import type { RegionId } from '../../common/ids.js'
+import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
+
+type Shared = Pick<StoreShared, 'peers' | 'timetable'>
+
+const placesMax = 256
+/** A leader that is still awake after this many ticks gives up its place. Its follower may be waiting for a Raft snapshot. */
+const placeTicksMax = 10
+
+/**
+ * Wakes leaders a few at a time after an event that concerns thousands, such as the return of a store whose replicas must catch up.
+ * A leader with nothing to do is quiet again at its next tick, without a message. Requests do not wait for this queue.
+ */
+export class WakeQueue {
+  readonly #shared: Shared
+  readonly #waiting = new Set<RegionId>()
+  /** Each leader that has a place, with the tick at which it woke. */
+  readonly #awake = new Map<Peer, number>()
+
+  constructor(shared: Shared) {
+    this.#shared = shared
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0 && this.#awake.size === 0
+  }
+
+  add(id: RegionId): void {
+    this.#waiting.add(id)
+  }
+
+  tick(): void {
+    const { now } = this.#shared.timetable.ticks
+    for (const [peer, since] of this.#awake)
+      if (peer.promises?.isQuiet !== false || now - since >= placeTicksMax) this.#awake.delete(peer)
+    for (const id of this.#waiting) {
+      if (this.#awake.size === placesMax) return
+      this.#waiting.delete(id)
+      const peer = this.wakeNow(id)
+      if (peer !== undefined) this.#awake.set(peer, now)
+    }
+  }
+
+  /** Wakes a leader without a place. @returns undefined if the replica is awake or does not lead */
+  wakeNow(id: RegionId): Peer | undefined {
+    const peer = this.#shared.peers.get(id)
+    if (peer?.isLeader !== true || !peer.isDormant) return undefined
+    peer.wake()
+    this.#shared.timetable.plan(peer)
+    return peer
+  }
+}
