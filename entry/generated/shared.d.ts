@@ -511,6 +511,8 @@ type BusyCode =
 type DialRefusal = 
 /** The TLS handshake failed, a certificate is not valid, or only one side uses TLS. */
 'Tls'
+/** The server has refused the client's certificate: it is missing, has expired, was withdrawn, or is from another CA. */
+ | 'CertificateRefused'
 /** The server does not admit the name in the client's certificate. */
  | 'NameRefused'
 /** The two sides have different cluster secrets. */
@@ -581,7 +583,7 @@ interface GrantedSpace extends KeyRange {
     readonly mode: KeyMode;
     readonly keyspace: number;
 }
-interface Bounds {
+interface Bounds$1 {
     readonly startKey: Uint8Array;
     readonly endKey: Uint8Array;
 }
@@ -617,7 +619,7 @@ declare class Tenant {
      * to the edge of the tenant's own. The region still has the same keys of the tenant, so its clients route as before.
      * @returns undefined if the region has none of its keys
      */
-    region<Region extends Partial<Record<keyof Bounds, Uint8Array | undefined>>>(region: Region): (Region & Bounds) | undefined;
+    region<Region extends Partial<Record<keyof Bounds$1, Uint8Array | undefined>>>(region: Region): (Region & Bounds$1) | undefined;
     /** Whether a GC barrier is one of its own. */
     ownsBarrier(owner: string): boolean;
 }
@@ -1748,6 +1750,7 @@ interface SchemaKinds {
     GetRegistry: 260;
     RestoreRegistry: 261;
     SyncRegistry: 262;
+    GetHistory: 290;
     GetScheduling: 58;
     ChangeScheduling: 59;
     GetOperators: 60;
@@ -1871,6 +1874,7 @@ interface SchemaRequests {
     GetRegistry: Empty;
     RestoreRegistry: RestoreRegistryRequest;
     SyncRegistry: SyncRegistryRequest;
+    GetHistory: GetHistoryRequest;
     GetScheduling: Empty;
     ChangeScheduling: ChangeSchedulingRequest;
     GetOperators: GetOperatorsRequest;
@@ -1994,6 +1998,7 @@ interface SchemaResponses {
     GetRegistry: GetRegistryResponse;
     RestoreRegistry: RestoreRegistryResponse;
     SyncRegistry: Empty;
+    GetHistory: GetHistoryResponse;
     GetScheduling: SchedulingResponse;
     ChangeScheduling: Empty;
     GetOperators: OperatorsResponse;
@@ -2142,12 +2147,14 @@ interface GrantChange {
 }
 interface SetGrantsRequest {
     readonly changes: readonly (GrantChange)[];
+    readonly despiteRoles?: boolean | undefined;
 }
 interface SetGrantsResponse {
     readonly unconfirmed: readonly number[];
 }
 interface CheckGrantsRequest {
     readonly names: readonly string[];
+    readonly despiteRoles?: boolean | undefined;
 }
 interface StageRowsRequest {
     readonly context: RequestContext;
@@ -2323,6 +2330,7 @@ interface SyncLogBackupRequest {
     readonly failure: Uint8Array;
     readonly endReason?: string | undefined;
     readonly flushIntervalMs?: number | undefined;
+    readonly storedRegistryTs?: bigint | undefined;
 }
 interface SyncLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -2339,6 +2347,7 @@ interface ControlLogBackupRequest {
     readonly startTs: bigint;
     readonly wantedTs: bigint;
     readonly baseTs?: string | undefined;
+    readonly isBasePending?: boolean | undefined;
 }
 interface ControlLogBackupResponse {
     readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined;
@@ -2347,6 +2356,7 @@ interface ControlLogBackupResponse {
     readonly recoveredMs?: number | undefined;
     readonly tsoGapsMs?: readonly number[] | undefined;
     readonly rewoundMs?: number | undefined;
+    readonly baseProblem?: string | undefined;
 }
 interface BackgroundJobs$1 {
     readonly group: string;
@@ -2364,6 +2374,7 @@ interface GetMembersResponse {
     readonly clusterId: bigint;
     readonly members: readonly (Member)[];
     readonly generation: number;
+    readonly historyMark?: number | undefined;
 }
 interface BootstrappedResponse {
     readonly bootstrapped: boolean;
@@ -2471,6 +2482,7 @@ interface TsoResponse {
     readonly physicalMs: number;
     readonly logical: number;
     readonly count: number;
+    readonly historyMark?: number | undefined;
 }
 interface AddOperatorRequest {
     readonly operator: ReceivedOperator;
@@ -2648,9 +2660,20 @@ interface GetRegistryResponse {
 interface RestoreRegistryRequest {
     readonly registry: Uint8Array;
     readonly isCheck: boolean;
+    readonly renumbers?: boolean | undefined;
+    readonly unnamedIds?: readonly number[] | undefined;
 }
 interface RestoreRegistryResponse {
     readonly warnings: readonly string[];
+    readonly renumbered?: number | undefined;
+}
+interface GetHistoryRequest {
+    readonly keyspace: number;
+}
+interface GetHistoryResponse {
+    readonly beganTs: bigint;
+    readonly pointTs: bigint;
+    readonly tokensFromTs: bigint;
 }
 interface SyncRegistryRequest {
     readonly revision: number;
@@ -3642,6 +3665,14 @@ interface LogTask {
     readonly endReason?: string | undefined;
     /** The timestamps of this cluster's backups beside the log, oldest first, in decimal. The list is complete after its first entry. */
     readonly bases?: readonly string[] | undefined;
+    /** The newest base whose manifest is written; 0 if there is none. */
+    readonly baseTs?: Ts | undefined;
+    /** `recovery`, or `copy` if another cluster has continued the log. Release 0.6.0 does not record it. */
+    readonly endCause?: string | undefined;
+    /** The timestamp of the last logged change of keyspaces or grants, or 0. Absent: they are not logged. */
+    readonly registryTs?: Ts | undefined;
+    /** For a store that writes the checkpoint: the changes up to `registryTs` that the storage may lack (meta/registry-journal.ts). */
+    readonly registrySteps?: readonly string[] | undefined;
 }
 interface LogBackupRequests {
     /** A store reports its progress, and gets the task. */
@@ -3665,6 +3696,8 @@ interface LogBackupRequests {
         readonly endReason?: string | undefined;
         /** How often the store flushes this task. */
         readonly flushIntervalMs?: number | undefined;
+        /** The `registryTs` of the last checkpoint that this store has written. */
+        readonly storedRegistryTs?: Ts | undefined;
     };
     /** Shows or changes the task. */
     ControlLogBackup: {
@@ -3680,6 +3713,8 @@ interface LogBackupRequests {
         readonly wantedTs: Ts;
         /** Adds a backup's timestamp to the task's `bases`, if the task still has this revision. */
         readonly baseTs?: string | undefined;
+        /** That backup has no manifest yet. The command sends `baseTs` again when it has. */
+        readonly isBasePending?: boolean | undefined;
     };
 }
 interface LogBackupResponses {
@@ -3705,6 +3740,8 @@ interface LogBackupResponses {
         /** As in the response to StoreHeartbeat. */
         readonly tsoGapsMs?: readonly number[] | undefined;
         readonly rewoundMs?: number | undefined;
+        /** That the log has no base, or only an old one. */
+        readonly baseProblem?: string | undefined;
     };
 }
 
@@ -4365,6 +4402,7 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly clusterId: bigint;
         readonly members: readonly Member[];
         readonly generation: number;
+        readonly historyMark?: number | undefined;
     };
     IsBootstrapped: {
         readonly bootstrapped: boolean;
@@ -4446,6 +4484,7 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly physicalMs: number;
         readonly logical: number;
         readonly count: number;
+        readonly historyMark?: number | undefined;
     };
     AddOperator: Empty;
     GetHealth: ClusterHealth;
@@ -4594,6 +4633,10 @@ interface PdPath {
     readonly roundTripMs: number | undefined;
     /** Why the leader has refused a request for overload in the last seconds; undefined if it has not. */
     readonly overload?: string | undefined;
+    /** The leader's last `history_mark`, which changes with every restore or rewind. Undefined if it is older than 0.7.0. */
+    readonly historyMark?: number | undefined;
+    /** Why PD refuses this client's certificate; undefined if a member has responded since. */
+    readonly certificateRefusal?: string | undefined;
     /** How many requests went through another member. */
     readonly forwardedRequests: number;
     /** The stores according to any member that responds, with or without a leader. Never rejects. */
@@ -4713,7 +4756,15 @@ interface PdClient {
     /** @param labels  an empty value removes a label; labels that are not listed stay unchanged */
     setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>;
     /** @returns the stores that have not confirmed the change */
-    setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]>;
+    setGrants(changes: Requests['SetGrants']['changes'], options?: {
+        readonly despiteRoles?: boolean;
+    }): Promise<readonly number[]>;
+    /** When the present history of a keyspace began. */
+    getHistory(keyspace: number): Promise<{
+        readonly beganTs: bigint;
+        readonly pointTs: bigint;
+        readonly tokensFromTs: bigint;
+    }>;
     /** The encoded registry (meta/registry.ts), which has the keyspaces and the grants. */
     getRegistry(): Promise<Uint8Array>;
     close(): void;
@@ -5054,7 +5105,7 @@ declare class WindowSize {
     observe(nowMs: number, sample: Sample): void;
     /**
      * Stops an open window at its present use if a request that is sent now would be late. Until a late response shows that, a flood
-     * would send more than the server can finish in time.
+     * would send more than the server can finish in time. Only a wait for admission is known to grow with the requests ahead.
      */
     anticipate(nowMs: number, { ahead, serverMs, targetMs }: Sample, inFlight: number): void;
     /** The server has refused a request for overload. The refusals of one round count once. */
@@ -5179,7 +5230,9 @@ declare class StorePool {
      */
     connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void;
     /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
-    nameRefusalOf(storeId: StoreId): string | undefined;
+    certificateRefusalOf(storeId: StoreId): string | undefined;
+    /** Why PD refuses it. */
+    get pdRefusal(): string | undefined;
     /** Records that the connection broke or that the store does not respond. */
     lost(storeId: StoreId): void;
     /** Records that a connected store is slow to serve a replica read, perhaps because it cannot reach the leader. */
@@ -5334,8 +5387,9 @@ interface CallParts {
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
 declare class Gate {
     #private;
-    isOpen: boolean;
-    constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>);
+    /** @param version  the check is repeated whenever this changes */
+    constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>, version?: () => number);
+    get isOpen(): boolean;
     /** Rejects with the error of the check. */
     open(): Promise<void>;
     /** Like `open`, within the limits of a request. @returns its settings, with the time that is left */
@@ -5640,6 +5694,22 @@ interface BatchShape<N extends RpcName> {
     readonly onUndetermined?: (part: Part) => void;
 }
 
+/**
+ * The identity of a keyspace's history, which watch positions and fencing tokens are checked against. A restore or a declared rewind
+ * begins a new one (docs/design/recovery.md#the-identity-of-a-history).
+ *
+ * PD sends a mark with every timestamp, and the client requests the history only when that has changed. So the history is as recent as
+ * the client's last timestamp, and a cluster that was never restored costs no request.
+ */
+
+type Bounds = Awaited<ReturnType<PdClient['getHistory']>>;
+interface History extends Bounds {
+    readonly clusterId: bigint;
+    readonly keyspace: number;
+    /** False if PD is older than 0.7.0, and does not say when the history began. */
+    readonly isKnown: boolean;
+}
+
 type TxnRpc = keyof TxnRequests;
 /** The deadline of an operation, shared by all its requests. */
 interface Deadline {
@@ -5701,6 +5771,8 @@ declare class TxnCalls {
     each<N extends TxnRpc>(name: N, keys: readonly Uint8Array[], request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N], deadline: Deadline): Promise<void>;
     /** A new timestamp from PD: the last of `count` consecutive ones. */
     timestamp(deadline: Deadline, count?: number): Promise<Ts>;
+    /** The keyspace's history as of the last timestamp from PD, or later. */
+    history(keyspace: number, deadline: Deadline): Promise<History>;
     /** The GC safe point. No store has collected versions above it. */
     safePoint(deadline: Deadline): Promise<Ts>;
     /** See Waits.within. */
@@ -6444,7 +6516,7 @@ type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>;
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
  * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
- * writes by an unsafe recovery or a start from a copy of its folders.
+ * writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
  */
 declare class Watch<C = Change> implements AsyncIterable<C> {
     #private;
@@ -6802,6 +6874,8 @@ interface ClientParts {
     readonly onWarning?: WarningSink | undefined;
     /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
     readonly hasV1Ttl?: () => Promise<boolean>;
+    /** The name by which the keyspace was found. The client checks it again after each restore or rewind. */
+    readonly keyspaceName?: string | undefined;
     /** Where requests and transactions are published. Default: nowhere. */
     readonly tracing?: Tracing | undefined;
 }

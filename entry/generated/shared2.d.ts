@@ -250,14 +250,16 @@ interface Layout extends Schema {
     readonly entries: readonly KeyOrder[];
 }
 
-/** One per `Table`. For a table that is not alterable it reads nothing. */
+/** One per `Table`. For a table that is not alterable it reads nothing, except once after a restore or a rewind. */
 declare class TableVersions {
     #private;
     readonly opened: Layout;
     /** The layout at the highest timestamp at which this object has read one. */
     latest: Layout;
     /** @param opened  the layout that `openTable` found. All later ones share its columns */
-    constructor(opened: Layout, keyspace: number);
+    constructor(opened: Layout, keyspace: number, client: KarstClient);
+    /** Whether a read needs `at` or `forReads`. */
+    get mayHaveChanged(): boolean;
     /** The layout for reads. At a snapshot from before its creation the table is empty, so any layout will do. @throws TableDroppedError */
     at(reads: SnapshotReads, deadline: Deadline): Promise<Layout>;
     /** Like `at`, for the next read of a transaction or a snapshot. */

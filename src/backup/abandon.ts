@@ -3,14 +3,16 @@ import { destroyRange } from '../client/destroy-range.js'
 import { RawClient } from '../client/raw-client.js'
 import type { Ts } from '../common/ids.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
+import { firstHistory } from '../meta/histories.js'
 import { keyspaceMax, keyspaceOf, sharedKeyspace, userKeyOf } from '../rawkv/codec.js'
 import { chainOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { compareTarget } from './compare.js'
-import { contentsOf, firstKeyIn } from './contents.js'
+import { contentsOf, firstKeyIn, selectedKeyspace } from './contents.js'
 import type { Contents, Space } from './contents.js'
 import { BackupError, isDamage } from './errors.js'
 import { findChange } from './foreign-changes.js'
+import { beginHistory } from './registry.js'
 import { locationArguments, RestoreState } from './restore-state.js'
 import { describeKey, describeSpace, destroyableRanges, prefixRange } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -39,7 +41,12 @@ async function unfinished(state: RestoreState): Promise<RestoreRecord> {
 /** Removes the unfinished-restore record, and keeps the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   const state = new RestoreState(link)
-  const { name } = await state.claim(await unfinished(state))
+  const { name, keyspace } = await state.claim(await unfinished(state))
+  const restored =
+    keyspace === undefined
+      ? (['all'] as const)
+      : (await link.pd.listKeyspaces({ name: keyspace })).keyspaces.map(({ id }) => id)
+  await beginHistory(link, restored, { ...firstHistory, beganTs: await link.pd.tso(1) })
   await state.clear()
   return { name, emptied: [] }
 }
@@ -87,11 +94,14 @@ export async function abandonRestore(
 }
 
 /** For a restore to a point it has only the raw rows, because the log has changed the others. */
-async function contentsFor({ name, clusterId, ts, point }: RestoreRecord, storage: BackupStorage): Promise<Contents> {
+async function contentsFor(
+  { name, clusterId, ts, point, keyspace }: RestoreRecord,
+  storage: BackupStorage,
+): Promise<Contents> {
   try {
     const chain = await chainOf(storage, name)
     const { folder, manifest } = chain.at(-1)!
-    const contents = contentsOf(chain)
+    const contents = contentsOf(chain, { only: selectedKeyspace(chain, keyspace) })
     if (manifest.clusterId === clusterId && point !== undefined)
       return { ...contents, steps: [], spaces: contents.spaces.filter(({ kind }) => kind === 'raw') }
     if (manifest.clusterId === clusterId && manifest.ts === ts) return contents

@@ -31,9 +31,13 @@ export interface Summary {
   readonly storedBytes?: number
 }
 
+/** The simulator hides the global, so that nothing reads the real clock. */
+const Calendar = Date
+
+export const isoTimeOf = (ts: Ts): string => new Calendar(physicalOf(ts)).toISOString()
+
 /** A backup's name: its timestamp as UTC time, so that names sort by age: `20260131-235959-123`. */
-export const nameOf = (ts: Ts): string =>
-  new Date(physicalOf(ts)).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
+export const nameOf = (ts: Ts): string => isoTimeOf(ts).replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
 
 /** The backup folders of a location, newest first. */
 export const backupFolders = async (storage: BackupStorage): Promise<BackupFolder[]> =>

@@ -88,6 +88,7 @@ export const refusalCodeOf = (error: unknown): RefusalCode | undefined =>
   error instanceof InvalidArgumentError ? (error.cause as RefusalCode | undefined) : undefined
 
 export class ClusterLink {
+  readonly env: Env
   readonly pd: PdClient
   readonly router: Router
   /** The last raw keyspace, which holds the cluster's own records. */
@@ -103,6 +104,7 @@ export class ClusterLink {
     const { env, pd, timeoutMs } = (this.#parts = parts)
     const [aborts, background] = [new AbortWatch(), new Background()]
     const { pool, router } = openRouter({ ...parts, aborts, isMaintenance: true })
+    this.env = env
     this.pd = pd
     this.router = router
     this.timeoutMs = timeoutMs

@@ -149,7 +149,8 @@ export async function compareTarget(
   const tasks = new Tasks(options, segments.length + changes.length, stores.length)
   // Get the stores' clock offsets, because a row expires by the clock of its store.
   const clockAheadMs =
-    Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - Date.now())) + expirySlackMs
+    Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - link.env.clock.wallMs())) +
+    expirySlackMs
   const comparer = new Comparer(link, tasks, { ...options, steps: steps.length, clockAheadMs })
   const regions = await link.regions()
   await tasks.run(
@@ -238,7 +239,7 @@ class Comparer {
 
   /** A transactional row may have been deleted by a later step. */
   #absent(file: DataFile, { key, value }: Row): void {
-    if (file.kind === 'raw' && isExpired(value, Date.now() + this.#settings.clockAheadMs)) {
+    if (file.kind === 'raw' && isExpired(value, this.#link.env.clock.wallMs() + this.#settings.clockAheadMs)) {
       this.#expired++
       return
     }
@@ -280,7 +281,7 @@ class Comparer {
       foreign: this.#foreign ?? (this.#unaccounted === 0 ? undefined : 'a transactional row'),
       lacking:
         this.#lacking ??
-        (sameDigest(this.#digest, digest)
+        (digest === undefined || sameDigest(this.#digest, digest)
           ? undefined
           : `its ${keys} transactional keys are not the backup's ${digest.keys}`),
       incomplete: this.#incomplete,

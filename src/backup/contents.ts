@@ -1,11 +1,15 @@
 /** What the restore of a chain of backups puts into a cluster. */
 import { startsWith } from '../common/encoding/bytes.js'
 import type { KeyRange } from '../common/keys/key-range.js'
+import { keyspaceIdMax, keyspaceIdOf, keyspaceRanges, keyspacesOf } from '../meta/keyspaces.js'
+import { Registry } from '../meta/registry.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
+import { BackupError } from './errors.js'
 import { spaceOfFile } from './format.js'
 import type { BackupFolder, DataFile, FileKind } from './format.js'
 import type { KeyDigest } from './key-digest.js'
+import { spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
 
 export interface FileSet {
@@ -19,8 +23,8 @@ export interface Contents {
   /** Every backup has all raw rows and etcd keys, so only those of the last one count. */
   readonly raw: FileSet
   readonly etcd: FileSet
-  /** The digest of the transactional keys after the last step. */
-  readonly digest: KeyDigest
+  /** The digest of the transactional keys after the last step. Undefined for a part of a backup. */
+  readonly digest: KeyDigest | undefined
   readonly spaces: readonly Space[]
 }
 
@@ -45,15 +49,57 @@ function spacesOf(kind: RowKind, sets: readonly FileSet[]): Space[] {
   return spaces
 }
 
-export function contentsOf(chain: readonly Backup[]): Contents {
+/** The part of a chain that is restored. */
+export interface Selection {
+  /** Only the rows of this keyspace. */
+  readonly only?: number | undefined
+  /** The keyspaces that were removed after the backup. The log destroys their transactional rows, and their raw ones are left out. */
+  readonly removed?: ReadonlySet<number>
+}
+
+/** The number of the keyspace that `--keyspace` names. @throws BackupError */
+export function selectedKeyspace(chain: readonly Backup[], name: string | undefined): number | undefined {
+  if (name === undefined) return undefined
+  const { folder, manifest } = chain.at(-1)!
+  // The result of a chain is checked by a digest of all its keys.
+  if (chain.length > 1)
+    throw new BackupError(
+      'NoBackup',
+      `--keyspace needs a full backup, and ${folder.name} is incremental. Name a full one`,
+    )
+  const id = keyspacesOf(Registry.of(1, manifest.registry ?? [])).byName(name)?.id
+  if (id !== undefined) return id
+  throw new BackupError(
+    'NoBackup',
+    `backup ${folder.name} has no keyspace ${JSON.stringify(name)}. Name a backup from before its removal`,
+  )
+}
+
+export function contentsOf(chain: readonly Backup[], { only, removed }: Selection = {}): Contents {
+  const isSelected = (file: DataFile): boolean => {
+    const id = file.kind === 'etcd' ? undefined : keyspaceIdOf(spaceOfFile(file))
+    if (only !== undefined) return id === only
+    return file.kind !== 'raw' || id === undefined || removed?.has(id) !== true
+  }
   const filesOf = ({ folder, manifest }: Backup, ...kinds: FileKind[]): FileSet => ({
     folder,
-    files: manifest.files.filter(({ kind }) => kinds.includes(kind)),
+    files: manifest.files.filter(file => kinds.includes(file.kind) && isSelected(file)),
   })
   const last = chain.at(-1)!
   const [steps, raw] = [chain.map(backup => filesOf(backup, 'put', 'delete')), filesOf(last, 'raw')]
   const spaces = [...spacesOf('txn', steps), ...spacesOf('raw', [raw])]
-  return { steps, raw, etcd: filesOf(last, 'etcd'), digest: last.manifest.digest, spaces }
+  // A keyspace that is restored alone must also be empty where the backup has no rows.
+  for (const [at, { start }] of (only === undefined ? [] : keyspaceRanges(only)).entries()) {
+    const kind = at === 0 ? 'raw' : 'txn'
+    if (spaces.every(space => space.kind !== kind)) spaces.push({ kind, prefix: spaceOf(start), files: [] })
+  }
+  return {
+    steps,
+    raw,
+    etcd: filesOf(last, 'etcd'),
+    digest: only === undefined ? last.manifest.digest : undefined,
+    spaces,
+  }
 }
 
 /** The first key that the cluster has in a range. */
@@ -64,4 +110,16 @@ export async function firstKeyIn(link: ClusterLink, kind: RowKind, range: KeyRan
     if (row !== undefined) return row.key
   }
   return undefined
+}
+
+/** The keyspaces that can have a name, and in which the cluster has transactional rows. It reads one page of each. */
+export async function filledKeyspaces(link: ClusterLink): Promise<number[]> {
+  const ids: number[] = []
+  const { end } = keyspaceRanges(keyspaceIdMax)[1]
+  for (;;) {
+    const key = await firstKeyIn(link, 'txn', { start: keyspaceRanges(ids.at(-1) ?? 0)[1].end, end })
+    const id = key && keyspaceIdOf(key)
+    if (id === undefined) return ids
+    ids.push(id)
+  }
 }

@@ -39,6 +39,10 @@ export interface TaskStatus {
   readonly problems: readonly string[]
   /** The task has failed for good, and only a new log can follow it. */
   readonly hasEnded: boolean
+  /** As in `LogTask`. */
+  readonly endCause?: string
+  /** The timestamp of the newest complete base, in decimal; null without one. Absent for `br log`, and if PD is older than 0.7.0. */
+  readonly baseTs?: string | null
 }
 
 type Control = Responses['ControlLogBackup']
@@ -71,7 +75,7 @@ async function control(pd: PdClient, request: Parameters<PdClient['controlLogBac
 }
 
 function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
-  const { name, isPaused, checkpointTs, storedTs } = task
+  const { name, isPaused, checkpointTs, storedTs, baseTs, endCause } = task
   const hasEnded = task.endReason !== undefined
   const definition = definitionOf(task)
   const runningState = checkpointTs === tsZero ? 'starting' : 'running'
@@ -84,6 +88,8 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
     lagMs: storedTs === tsZero ? undefined : Math.max(0, physicalOf(now) - physicalOf(storedTs)),
     problems: problemsOf(response),
     hasEnded,
+    ...(endCause !== undefined && { endCause }),
+    ...(name === continuousTaskName && baseTs !== undefined && { baseTs: baseTs === tsZero ? null : String(baseTs) }),
   }
 }
 
@@ -92,7 +98,8 @@ export async function taskStatus(
   pd: PdClient,
 ): Promise<{ readonly task: TaskStatus | undefined; readonly problems: readonly string[] }> {
   const response = await control(pd)
-  return { task: response.task && statusOf(response, response.task, await pd.tso(1)), problems: problemsOf(response) }
+  const problems = [...problemsOf(response), ...(response.baseProblem === undefined ? [] : [response.baseProblem])]
+  return { task: response.task && { ...statusOf(response, response.task, await pd.tso(1)), problems }, problems }
 }
 
 /** Polls until the condition holds, the task stops running, or the time is over. @param wantedTs  the stores flush at once up to it */

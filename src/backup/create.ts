@@ -16,7 +16,7 @@ import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions, sumDigests } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
-import { joinLog, runningLog } from './log/running-log.js'
+import { confirmBase, continuousTask, joinLog, runningLog } from './log/running-log.js'
 import { RestoreState } from './restore-state.js'
 import { cutRange, dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -61,7 +61,7 @@ export async function createBackup(
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
   if (base !== undefined && (await isHistoryBroken(link.pd, tsOf(base.manifest.ts))))
     throw new BackupError('BaseUnusable', `${lostWrites} since backup ${base.folder.name}. ${fullAdvice}`)
-  const barrier = new GcBarriers(link.pd, storage, identity ?? (await writeIdentity(storage, clusterId)))
+  const barrier = new GcBarriers(link, storage, identity ?? (await writeIdentity(storage, clusterId)))
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
     const isResumed =
@@ -98,6 +98,7 @@ export async function createBackup(
       'a manifest covers every range of its plan',
     )
     const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
+    const isRegistryLogged = log !== null && (await continuousTask(link))?.registryTs !== undefined
     const registry = await readRegistry(link)
     const manifest: Manifest = {
       ts: plan.ts,
@@ -109,6 +110,7 @@ export async function createBackup(
       keyView: await link.keyView(),
       placement: await link.pd.getPlacement(),
       ...(registry.length > 0 && { registry }),
+      ...(isRegistryLogged && { isRegistryLogged }),
       digest: sumDigests(parts.map(part => part.digest)),
       files: [...parts.flatMap(part => part.files), ...(await copyEtcdKeys(link, folder))],
     }
@@ -129,6 +131,7 @@ export async function createBackup(
     await folder.writeDocument(manifestPath, manifest)
     // Move the GC hold only now. Until here the previous backup was the newest, and the next incremental one needed its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
+    if (log !== null && !isAheadOfLog) await confirmBase(link, log, tsOf(plan.ts))
     await barrier.drop()
     const warnings = [...(access?.warnings ?? []), ...(isAheadOfLog ? [notABase] : [])]
     return { ...summaryOf({ folder, manifest }), isResumed, warnings }

@@ -1,4 +1,5 @@
 /** Finds what clients have written to the target of a restore to a point. The restore writes nothing above that point. */
+import { UnsupportedError } from '../client/errors.js'
 import { compareBytes } from '../common/encoding/bytes.js'
 import { endWithin } from '../common/cluster/region.js'
 import type { Ts } from '../common/ids.js'
@@ -55,7 +56,11 @@ async function unchangedKeys(link: ClusterLink, { start, end }: KeyRange, sinceT
   const spec = { isRaw: false, end, sinceTs, fileBytes: 2 * sstFileBytes, commitTs: tsZero }
   let keys = 0
   for (let from = start; compareBytes(from, end) < 0; ) {
-    const { value, route } = await send(undefined, { ...spec, start: from })
+    const done = await send(undefined, { ...spec, start: from }).catch((error: unknown) => {
+      if (!(error instanceof UnsupportedError)) throw error
+    })
+    if (done === undefined) return undefined
+    const { value, route } = done
     const [, , , now, before] = value.digests
     if (now === undefined || now.keys !== before?.keys || now.sum !== before.sum) return undefined
     keys += now.keys

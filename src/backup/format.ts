@@ -83,6 +83,8 @@ export interface Manifest extends Header {
   readonly placement: string
   /** The names of keyspaces and the grants (registry.ts). Absent if the cluster had none. */
   readonly registry?: readonly RegistryChange[]
+  /** The log has every later change of them. */
+  readonly isRegistryLogged?: true
   readonly digest: KeyDigest
   readonly files: readonly DataFile[]
 }
@@ -167,7 +169,8 @@ export class BackupFolder {
 
   async writeData(kind: FileKind, rows: readonly Row[]): Promise<DataFile> {
     const { bytes } = PackedRows.of(rows)
-    const stored = await promisify(gzip)(bytes, { level: 1, chunkSize: 1 << 20 })
+    const stored = await (this.storage.codec?.compress(bytes) ??
+      promisify(gzip)(bytes, { level: 1, chunkSize: 1 << 20 }))
     const file = {
       kind,
       sha256: sha256(stored),
@@ -194,7 +197,10 @@ export class BackupFolder {
     const { kind, format, rows, bytes } = file
     const [keys, values] = await Promise.all(storedFiles(file).map(one => this.readStored(one)))
     if (format === undefined || kind === 'etcd') {
-      return new PackedRows(await promisify(gunzip)(keys!, { chunkSize: bytes + 64, maxOutputLength: bytes }), rows)
+      const plain =
+        this.storage.codec?.decompress(keys!, bytes) ??
+        promisify(gunzip)(keys!, { chunkSize: bytes + 64, maxOutputLength: bytes })
+      return new PackedRows(await plain, rows)
     }
     return await readSstFiles({ kind, keys: keys!, values, rows, bytes }).catch((cause: unknown) => {
       if (!(cause instanceof StorageError)) throw cause

@@ -1,10 +1,12 @@
 /** The GC barriers of one location. A store refuses reads below the safe point, so losing one fails the backup and cannot falsify it. */
 import { createHash } from 'node:crypto'
 import { ignore } from '../common/assert.js'
+import type { Env, Timer } from '../common/env.js'
 import type { Ts } from '../common/ids.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { nameOf } from './catalog.js'
+import type { ClusterLink } from './cluster-link.js'
 import type { LocationIdentity, Plan } from './format.js'
 import type { BackupStorage } from './storage/api.js'
 
@@ -16,15 +18,17 @@ const ownerOf = (text: string): string => `backup-${createHash('sha256').update(
 const oldestTs = ({ ts, base }: Plan): Ts => BigInt(base?.ts ?? ts) as Ts
 
 export class GcBarriers {
+  readonly #env: Env
   readonly #pd: PdClient
   readonly #storage: BackupStorage
   readonly #location: string
   readonly #owner: string
   /** Release 0.3.0 names barriers after the path alone, so one with this name may be another location's. */
   readonly #pathOwner: string
-  #timer: NodeJS.Timeout | undefined
+  #timer: Timer | undefined
 
-  constructor(pd: PdClient, storage: BackupStorage, { id }: LocationIdentity) {
+  constructor({ env, pd }: ClusterLink, storage: BackupStorage, { id }: LocationIdentity) {
+    this.#env = env
     this.#pd = pd
     this.#storage = storage
     this.#location = storage.describe('').slice(0, 100)
@@ -56,11 +60,13 @@ export class GcBarriers {
       if (error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint') return false
       throw error
     }
-    this.#timer = setInterval(() => {
+    const renew = (): void => {
+      this.#timer = this.#env.setTimer(renewMs, renew)
       this.#pd.setGcBarrier(barrier).catch((error: unknown) => {
         ignore(error, 'the next renewal comes in time')
       })
-    }, renewMs)
+    }
+    this.#timer = this.#env.setTimer(renewMs, renew)
     return true
   }
 
@@ -73,7 +79,7 @@ export class GcBarriers {
   }
 
   stopRenewing(): void {
-    clearInterval(this.#timer)
+    this.#timer?.cancel()
   }
 
   /** Drops the barrier of the running backup. */

@@ -4,6 +4,7 @@ import type { Ts } from '../common/ids.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import type { Responses } from '../wire/messages.js'
+import type { Manifest } from './format.js'
 
 /** PD's log backup task and its record of breaks. @returns undefined from a release before 0.5.0, which has neither */
 export const logBackupStatus = (pd: PdClient): Promise<Responses['ControlLogBackup'] | undefined> =>
@@ -19,4 +20,10 @@ export const logBackupStatus = (pd: PdClient): Promise<Responses['ControlLogBack
 export async function isHistoryBroken(pd: PdClient, ts: Ts): Promise<boolean> {
   const { recoveredMs = 0, tsoGapsMs } = (await logBackupStatus(pd)) ?? {}
   return physicalOf(ts) < recoveredMs || gapAt(gapsOfBounds(tsoGapsMs), ts) !== undefined
+}
+
+/** Whether the cluster's PD has gone on from a backup's timestamp. After a rewind, a number may be another keyspace's. */
+export async function isOwnHistory(pd: PdClient, { clusterId, ts }: Manifest): Promise<boolean> {
+  if (String(pd.clusterId) !== clusterId) return false
+  return ((await logBackupStatus(pd))?.rewoundMs ?? 0) <= physicalOf(BigInt(ts) as Ts)
 }

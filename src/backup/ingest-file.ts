@@ -1,5 +1,4 @@
 /** Sends the rows of one file to the regions that hold them, where the stores cannot download it. */
-import { randomBytes } from 'node:crypto'
 import { KarstError } from '../client/errors.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
@@ -98,7 +97,7 @@ async function ingestRegion(
   sorted: SortedRows,
   first: number,
 ): Promise<number> {
-  const [fileId, key] = [randomBytes(16), sorted.engineKey(first)]
+  const [fileId, key] = [link.env.random.bytes(16), sorted.engineKey(first)]
   let end = first
   let target: Route | undefined
   for (let sequence = 0, isLast = false; !isLast; sequence++) {

@@ -67,7 +67,7 @@ export async function presplit(
       for (const { regionId } of outcome.kind === 'done' ? outcome.value.regions : []) created.add(regionId)
       keys = keys.slice(Math.max(1, covered))
     }
-    if (stores > 1) await scatter(link, [...created])
+    if (stores > 1 && created.size > 0) await scatter(link, [...created])
     return undefined
   } catch (error) {
     if (!(error instanceof KarstError || error instanceof PdRefusedError)) throw error

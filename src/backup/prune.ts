@@ -7,13 +7,14 @@
 import { assert } from '../common/assert.js'
 import { composeTs, physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { laterTs, tsZero } from '../common/keys/ts-codec.js'
+import { laterTs, tsMax, tsZero } from '../common/keys/ts-codec.js'
 import {
   groupFolder,
   groupOf,
   groupSize,
   logFolders,
   parseMetaName,
+  parseStepName,
   placeOf,
   prunableFiles,
   reachOf,
@@ -221,6 +222,8 @@ async function obsoleteFiles(folder: LogFolder, checkpoint: LogCheckpoint, baseT
     if (dataNames.push(name) === batchFiles)
       batches.push(prunableFiles(checkpoint, bounds, dataNames.splice(0), baseTs))
   batches.push(prunableFiles(checkpoint, bounds, dataNames, baseTs))
+  for await (const name of folder.files('registry'))
+    if ((parseStepName(name)?.ts ?? tsMax) <= baseTs) batches.push([`${logFolders.registry}/${name}`])
   return batches.flat()
 }
 
@@ -241,8 +244,9 @@ class Deleter {
   async logFiles(log: string, paths: readonly string[]): Promise<void> {
     await this.paths(paths.map(path => `${log}/${path}`))
     for (const path of this.isDryRun ? [] : paths) {
-      const { storeId, sequence } = placeOf(path)!
-      if ((sequence + 1) % groupSize !== 0) continue
+      const place = placeOf(path)
+      if (place === undefined || (place.sequence + 1) % groupSize !== 0) continue
+      const { storeId, sequence } = place
       for (const folder of [logFolders.data, logFolders.meta])
         await this.storage.removeFolder?.(`${log}/${folder}/${groupFolder(storeId, groupOf(sequence))}`)
     }

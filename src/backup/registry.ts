@@ -1,12 +1,18 @@
-/** The names of keyspaces and the grants in a backup. Its manifest has PD's registry as it was when the backup ended. */
-import { grantsOf } from '../meta/grants.js'
-import { keyspaceChange, keyspaceIdOf, keyspaceOfEntry, keyspacesOf } from '../meta/keyspaces.js'
+/** Restores the names of keyspaces and the grants, and records the history that a restore begins. */
+import { grantChange, grantsOf } from '../meta/grants.js'
+import { keyspaceChange, keyspaceIdMax, keyspacesOf } from '../meta/keyspaces.js'
+import type { Keyspace } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
 import { errorText } from '../common/error-text.js'
-import { PdRefusedError } from '../pd/api.js'
+import { shellWord } from '../common/shell.js'
+import { historyChange } from '../meta/histories.js'
+import type { HistoryStart } from '../meta/histories.js'
+import { memberRefreshMs, PdRefusedError } from '../pd/api.js'
+import type { Requests, Responses } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
+import type { RegistryAt } from './registry-at.js'
 
 async function fetchRegistry(link: ClusterLink): Promise<Registry> {
   try {
@@ -21,94 +27,211 @@ async function fetchRegistry(link: ClusterLink): Promise<Registry> {
 export const readRegistry = async (link: ClusterLink): Promise<RegistryChange[]> =>
   (await fetchRegistry(link)).entries('isBackedUp')
 
-/** Restores the registry of one backup. Names come before the rows, so that PD gives none of their numbers to a new name meanwhile. */
+async function send(
+  link: ClusterLink,
+  entries: readonly RegistryChange[],
+  options: Partial<Requests['RestoreRegistry']> = {},
+): Promise<Responses['RestoreRegistry']> {
+  if (entries.length + (options.unnamedIds?.length ?? 0) === 0) return { warnings: [] }
+  try {
+    return await link.callPd('RestoreRegistry', {
+      registry: Registry.of(1, entries).encode(),
+      isCheck: false,
+      ...options,
+    })
+  } catch (cause) {
+    if (!(cause instanceof PdRefusedError)) throw cause
+    const reason = cause.error.kind === 'Unimplemented' ? 'upgrade every node' : errorText(cause.error)
+    throw new BackupError('TargetMismatch', `the target refuses the backup's keyspaces or grants: ${reason}`, { cause })
+  }
+}
+
+/** Makes the cluster refuse the watch positions and fencing tokens from before a restore. @returns warnings */
+export async function beginHistory(
+  link: ClusterLink,
+  keyspaces: readonly (number | 'all')[],
+  start: HistoryStart,
+): Promise<string[]> {
+  if (keyspaces.length === 0) return []
+  const response = await send(
+    link,
+    keyspaces.map(id => historyChange(id, start)),
+  ).catch((error: unknown) => {
+    if (!(error instanceof BackupError)) throw error
+  })
+  if (response?.renumbered !== undefined) return []
+  return [
+    'the target cannot refuse the watch positions and fencing tokens of the source, because a node is older than 0.7.0 or has not ' +
+      'reported to PD. Applications must discard them',
+  ]
+}
+
+export interface RestoredRegistry extends Pick<RegistryAt, 'registry' | 'removed' | 'latest' | 'isComplete'> {
+  /** The numbers of the keyspaces in which the backup has rows. */
+  readonly used: readonly number[]
+  /** Restores only this keyspace. */
+  readonly only?: number | undefined
+  /** The target is the backup's own cluster, and has not been rewound since. Its registry is then a later state of the backup's. */
+  readonly isOwn: boolean
+}
+
+/** A client learns within `memberRefreshMs` that it must look its keyspace up again. */
+const renumberingMs = memberRefreshMs + 1_000
+
+/** Names come before the rows, so that PD gives none of their numbers to a new name meanwhile. Grants come after them. */
 export class RegistryRestore {
   readonly #link: ClusterLink
-  /** The numbers of the keyspaces in which the backup has rows. */
-  readonly #used: ReadonlySet<number>
-  /** The numbers of which the backup has a record, even that of a removal. */
-  readonly #known: ReadonlySet<number>
-  readonly #names: readonly RegistryChange[]
-  readonly #others: readonly RegistryChange[]
+  readonly #source: RestoredRegistry
+  readonly #used: Set<number>
+  readonly #names: readonly Keyspace[]
+  /** The numbers with rows that must not have a name in the target. `check` sets them if the target has any name. */
+  #unnamedIds: readonly number[] = []
 
-  /** @param spaces  the key prefixes in which the backup has rows */
-  constructor(link: ClusterLink, entries: readonly RegistryChange[], spaces: readonly Uint8Array[]) {
+  constructor(link: ClusterLink, source: RestoredRegistry) {
     this.#link = link
-    this.#used = new Set(spaces.flatMap(prefix => keyspaceIdOf(prefix) ?? []))
-    this.#known = new Set(entries.flatMap(({ table, key }) => (table === 'keyspaces' ? [Number(key)] : [])))
-    this.#others = entries.filter(({ table }) => table !== 'keyspaces')
-    this.#names = entries
-      .filter(({ table }) => table === 'keyspaces')
-      .flatMap(entry => {
-        const keyspace = keyspaceOfEntry(entry.key, entry.value)
-        if (keyspace?.state !== 'removed') return [entry]
-        // It was removed during the backup, which may have only some of its rows. They stay closed, and can be removed again.
-        const leftover = { ...keyspace, name: `removed-${keyspace.id}`, state: 'tombstone' } as const
-        return this.#used.has(keyspace.id) ? [keyspaceChange(leftover)] : []
-      })
+    this.#source = source
+    this.#used = new Set(source.used)
+    const { all, closed } = keyspacesOf(source.registry)
+    const leftovers = [...closed.values()]
+      .filter(({ id, state }) => state === 'removed' && this.#used.has(id))
+      // One that was removed during the backup may have only some of its rows there. They stay closed, and can be removed again.
+      .map(
+        (one): Keyspace =>
+          source.removed.has(one.id) ? one : { ...one, name: `removed-${one.id}`, state: 'tombstone' },
+      )
+    this.#names = [...all, ...leftovers].filter(({ id }) => id !== 0 && id === (source.only ?? id))
+  }
+
+  /** The numbers of all keyspaces that the restore fills. */
+  get keyspaces(): number[] {
+    return [...this.#used]
+  }
+
+  #isUnnamed(id: number): boolean {
+    return id <= keyspaceIdMax && keyspacesOf(this.#source.registry).byId(id) === undefined
+  }
+
+  /** Grants follow names. One that was made for a number would end up on another application's rows. */
+  #checkGrantsByNumber(target: Registry): void {
+    const { registry } = this.#source
+    const named = new Set(this.#names.map(({ id }) => id))
+    for (const { name, keyspace } of grantsOf(target).all) {
+      const isInBackup = grantsOf(registry).tenant(name)?.keyspaces.has(keyspace) === true
+      const hasName = keyspacesOf(target).byId(keyspace) !== undefined
+      if (hasName ? isInBackup && this.#isUnnamed(keyspace) : !isInBackup && named.has(keyspace)) {
+        throw new BackupError(
+          'TargetMismatch',
+          `the target's grant of ${name} is for the number ${keyspace}, which is another keyspace in the backup. Nothing was written. ` +
+            `Run \`karst ctl grant remove ${shellWord(name)} ${keyspace}\`, and restore again`,
+        )
+      }
+    }
+  }
+
+  /** Lists the target's own grants for restored keyspaces that the source no longer had, as those of an old topology. */
+  #extraGrants(target: Registry): string[] {
+    const { latest, isOwn } = this.#source
+    const names = new Map(this.#names.map(({ id, name }) => [id, name]))
+    return grantsOf(target).all.flatMap(({ name, keyspace, access }) => {
+      const left = grantsOf(latest).tenant(name)?.keyspaces.get(keyspace)
+      if (isOwn || left === access || left === 'read-write' || !(names.has(keyspace) || this.#used.has(keyspace)))
+        return []
+      return (
+        `the target gives ${name} ${access} access to keyspace ${names.get(keyspace) ?? keyspace}, which the source had withdrawn or ` +
+        'never given. Unless that is intended, remove the grant, also from the topology'
+      )
+    })
+  }
+
+  #sendNames(isCheck: boolean): Promise<Responses['RestoreRegistry']> {
+    return send(this.#link, this.#names.map(keyspaceChange), { isCheck, renumbers: true, unnamedIds: this.#unnamedIds })
   }
 
   /**
-   * Fails if the target would refuse the names, or if rows without a name would get a number that the target has granted or retired. A
-   * retired number can never be named or enabled again. It changes nothing.
-   * @param hasLog  a log follows the backup, and may have rows in any keyspace
+   * Fails if a keyspace of the target cannot give way, or if rows would get a number that the target has retired. It changes nothing.
+   * @param readLog  returns the keyspaces in which the log has rows. It reads the whole log, so it is called only if that matters.
    */
-  async check(hasLog: boolean): Promise<void> {
-    await this.#send(this.#names, true)
-    const target = await fetchRegistry(this.#link)
-    const refuseRows = (id: number, why: string): void => {
-      if (this.#known.has(id) || !(hasLog || this.#used.has(id))) return
-      const source = this.#used.has(id) ? 'the backup has' : 'the log may have'
-      throw new BackupError('TargetMismatch', `${source} rows in keyspace ${id}, which ${why}`)
-    }
-    // The target may have given a number to a tenant's keyspace, which has nothing to do with the backup's rows of that number.
-    for (const { id, name } of keyspacesOf(target).all) {
-      if (id === 0 || grantsOf(target).accessTo(id) === undefined) continue
-      refuseRows(
-        id,
-        `is "${name}" in the target, where a tenant could read them. Nothing was written. Remove its grants, or restore into a new cluster`,
+  async check(readLog?: () => Promise<Iterable<number>>): Promise<void> {
+    const { registry, only, isOwn } = this.#source
+    const present = await fetchRegistry(this.#link)
+    if (!isOwn) this.#checkGrantsByNumber(present)
+    const target = keyspacesOf(present)
+    const wanted = keyspacesOf(registry)
+    const records = [...target.all, ...target.closed.values()]
+    if (records.some(({ id, name }) => wanted.byId(id) === undefined || wanted.byName(name) === undefined))
+      for (const id of (await readLog?.()) ?? []) this.#used.add(id)
+    const granted = only === undefined ? grantsOf(registry).all.map(({ keyspace }) => keyspace) : []
+    const unnamed = [...new Set([...this.#used, ...granted])].filter(id => this.#isUnnamed(id))
+    const refusal = (id: number, why: string): BackupError =>
+      new BackupError(
+        'TargetMismatch',
+        `the backup has rows in keyspace ${id}, which ${why}. Nothing was written. Restore into a new cluster without keyspaces`,
       )
-    }
-    for (const { id, name, state } of keyspacesOf(target).closed.values()) {
-      if (state !== 'tombstone' && state !== 'removed') continue
-      refuseRows(
-        id,
-        `the target refuses for good, because it was that of the removed keyspace "${name}". Nothing was written. Restore into a new ` +
-          'cluster',
-      )
-    }
+    for (const { id, name, state } of unnamed.flatMap(one => target.byId(one) ?? []))
+      if (state === 'tombstone' || state === 'removed')
+        throw refusal(id, `the target refuses for good, because it was that of the removed keyspace "${name}"`)
+    if (target.all.length > 1) this.#unnamedIds = unnamed.filter(id => !isOwn || target.byId(id) === undefined)
+    const { renumbered } = await this.#sendNames(true)
+    const [taken] = this.#unnamedIds.flatMap(id => target.byId(id) ?? [])
+    if (renumbered === undefined && taken !== undefined)
+      throw refusal(taken.id, `is "${taken.name}" in the target, where another application could read them`)
   }
 
   /** @returns warnings */
   async restoreNames(): Promise<readonly string[]> {
-    await this.#send(this.#names, false)
-    const target = keyspacesOf(await fetchRegistry(this.#link))
-    const named = new Set(this.#names.map(({ key }) => Number(key)))
-    return [...this.#used].flatMap(id => {
-      const keyspace = id === 0 ? undefined : target.byId(id)
-      if (keyspace === undefined || (named.has(id) && keyspace.state === 'enabled')) return []
-      return named.has(id)
-        ? [`keyspace "${keyspace.name}" is ${keyspace.state}, so clients cannot use its rows`]
-        : [`keyspace ${id} has no name in the backup, and is "${keyspace.name}" (${keyspace.state}) in the target`]
+    const { warnings, renumbered = 0 } = await this.#sendNames(false)
+    if (renumbered > 0) await this.#link.router.sleep(renumberingMs, undefined)
+    return warnings
+  }
+
+  /** What the operator should know about the restored keyspaces. @param logged  those in which the log has left rows */
+  async describe(logged: readonly number[] = []): Promise<string[]> {
+    const { latest, isComplete } = this.#source
+    const present = await fetchRegistry(this.#link)
+    const target = keyspacesOf(present)
+    const used = new Set([...this.#source.used, ...logged])
+    const warnings = this.#names.flatMap(({ id, name }) => {
+      const state = target.byId(id)?.state
+      const later = keyspacesOf(latest).byId(id)?.state ?? 'enabled'
+      if (state === 'enabled' && later !== 'enabled')
+        return `keyspace "${name}" is enabled, and was ${later} after this point`
+      const isClosed = state !== 'enabled' && state !== 'removed'
+      return isClosed && used.has(id) ? `keyspace "${name}" is ${state!}, so clients cannot use its rows` : []
     })
+    warnings.push(...this.#extraGrants(present))
+    const unnamed = [...used].filter(id => id <= keyspaceIdMax && target.byId(id) === undefined)
+    if (unnamed.length === 0 || (isComplete && this.#unnamedIds.length === 0)) return warnings
+    return [
+      ...warnings,
+      `the backup has no name for the rows in keyspace ${unnamed.join(', ')}, so no client reaches them by a name. Read them with ` +
+        '`karst kv --keyspace NUMBER`, and name each with `karst ctl keyspace adopt NAME NUMBER`',
+    ]
   }
 
-  /** @returns warnings */
-  restoreGrants(): Promise<readonly string[]> {
-    return this.#send(this.#others, false)
-  }
-
-  async #send(entries: readonly RegistryChange[], isCheck: boolean): Promise<readonly string[]> {
-    if (entries.length === 0) return []
-    try {
-      const registry = Registry.of(1, entries).encode()
-      return (await this.#link.callPd('RestoreRegistry', { registry, isCheck })).warnings
-    } catch (cause) {
-      if (!(cause instanceof PdRefusedError)) throw cause
-      const reason = cause.error.kind === 'Unimplemented' ? 'upgrade every node' : errorText(cause.error)
-      throw new BackupError('TargetMismatch', `the target refuses the backup's keyspaces or grants: ${reason}`, {
-        cause,
-      })
+  /** @param withWithdrawn  also restores the grants that were withdrawn or narrowed after the point @returns warnings */
+  async restoreGrants(withWithdrawn: boolean): Promise<readonly string[]> {
+    const { registry, only, isOwn } = this.#source
+    const target = await fetchRegistry(this.#link)
+    // A cluster that gets one keyspace back may have withdrawn its grants, even if the backup is from an earlier site.
+    const latest = grantsOf(isOwn || only !== undefined ? target : this.#source.latest)
+    const changes: RegistryChange[] = []
+    const warnings: string[] = []
+    for (const { name, keyspace, access } of grantsOf(registry).all.filter(
+      one => one.keyspace === (only ?? one.keyspace),
+    )) {
+      const left = latest.tenant(name)?.keyspaces.get(keyspace)
+      const isKept = left === access || left === 'read-write'
+      const restored = isKept || withWithdrawn ? access : left
+      if (restored !== undefined) changes.push(grantChange(name, keyspace, restored))
+      if (isKept || grantsOf(target).tenant(name)?.keyspaces.get(keyspace) === access) continue
+      const shown = keyspacesOf(registry).byId(keyspace)?.name ?? String(keyspace)
+      const change = left === undefined ? 'withdrawn' : 'made read-only'
+      const fate = `the ${access} grant of ${name} for keyspace ${shown} was ${change} after this point`
+      const command = `karst ctl grant add ${shellWord(name)} ${shown}${access === 'read-only' ? ' --read-only' : ''}`
+      warnings.push(
+        withWithdrawn ? `${fate}, and was restored` : `${fate}, and was not restored: \`${command}\` adds it`,
+      )
     }
+    return [...warnings, ...(await send(this.#link, changes)).warnings]
   }
 }

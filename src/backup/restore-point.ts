@@ -13,16 +13,18 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
-import { chainOf, listBackups } from './catalog.js'
+import { PdRefusedError } from '../pd/api.js'
+import { chainOf, listBackups, nameOf } from './catalog.js'
 import type { Summary } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
+import { filledKeyspaces } from './contents.js'
 import { BackupError } from './errors.js'
 import { findChange } from './foreign-changes.js'
 import type { Destructions } from './log/destructions.js'
-import { findPoint, readLogs, timeText } from './log/intervals.js'
+import { damageText, findPoint, logAt, notLatest, readLogs, timeText } from './log/intervals.js'
 import type { Point, WantedPoint } from './log/intervals.js'
 import { inLanes } from './log/log-folder.js'
-import { replayLog, surveyLog } from './log/replay.js'
+import { keyspacesOfLog, replayLog, surveyLog } from './log/replay.js'
 import type { LogInterval, ReplayPorts } from './log/replay.js'
 import { restorableOf } from './log/restorable.js'
 import { writeChanges } from './log/write-changes.js'
@@ -34,7 +36,7 @@ import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
 import type { Progress, WorkOptions } from './tasks.js'
 
-export interface PointOptions extends RestoreOptions {
+export interface PointOptions extends Omit<RestoreOptions, 'keyspace'> {
   readonly to: WantedPoint
   /** Reports the progress of checking the log's files, and then of replaying them. */
   readonly onLogProgress?: (progress: Progress, step: 'checked' | 'replayed') => void
@@ -52,6 +54,8 @@ export interface RestoredPoint extends Restored {
   readonly changes: number
   /** The time for checking and replaying them. */
   readonly replayMs: number
+  /** The keyspaces and grants are those of the point. Otherwise they are the base's, as with a log of release 0.6.0. */
+  readonly isRegistryLogged: boolean
 }
 
 /**
@@ -65,7 +69,7 @@ export async function restorePoint(
 ): Promise<RestoredPoint> {
   const { log, base, toTs } = await choosePoint(storage, await new RestoreState(link).read(), options)
   const chain = await chainOf(storage, base.name)
-  const restore = await Restore.open(link, chain, options, true)
+  const restore = await Restore.open(link, chain, options, { log, base, toTs })
   await checkKeyView(link, chain.at(-1)!.manifest)
   await checkSupport(link)
   const earlier = await restore.state.read()
@@ -82,8 +86,13 @@ export async function restorePoint(
     options.onLogProgress?.({ done: ++done, total: files.length, bytes: 0 }, 'checked')
     return checking.pace(0)
   }).catch((error: unknown) => failAtHole(log, error))
+  await restore.registry.check(() => keyspacesOfLog(interval, destructions))
   const checkMs = link.router.nowMs - startedMs
   await passTimestamp(link, toTs)
+  // New fencing tokens must also exceed those from after the point, unless the source's clock has jumped far ahead since.
+  await passTimestamp(link, log.checkpoint.checkpointTs).catch((error: unknown) => {
+    if (!(error instanceof PdRefusedError)) throw error
+  })
   // Checking the log can take minutes, and the next steps destroy whatever a client has written meanwhile.
   if (!isResumed) await restore.checkEmpty(earlier, true)
 
@@ -101,8 +110,10 @@ export async function restorePoint(
     const baseDoneMs = link.router.nowMs
     const replayed = await steps.replay(destructions)
     const replayMs = Math.round(checkMs + link.router.nowMs - baseDoneMs)
+    const writtenTs = await link.pd.tso(1)
     const keys = await steps.checkUnchanged('it was being restored', BigInt(restore.record.point!.pauseTs!) as Ts)
     await steps.closeHistory()
+    const keyspaceWarnings = await restore.registry.describe(await filledKeyspaces(link))
     const times = { toTs: String(toTs), to: timeText(toTs), baseTime: timeText(base.ts) }
     return {
       ...restore.totals,
@@ -111,7 +122,8 @@ export async function restorePoint(
       replayMs,
       keys,
       isResumed,
-      warnings: [...warnings, ...(await restore.finish())],
+      isRegistryLogged: restore.registryAt.isComplete,
+      warnings: [...warnings, ...keyspaceWarnings, ...(await restore.finish(writtenTs))],
     }
   })
 }
@@ -167,7 +179,17 @@ async function chooseAmong(
   }
   const point = findPoint(storage, logs, to, name)
   const newest = backups.findLast(({ status }) => status === 'complete')!
-  if (to !== 'latest' || name !== undefined || BigInt(newest.ts!) <= point.toTs) return point
+  if (to !== 'latest' || name !== undefined) return point
+  if (BigInt(newest.ts!) <= point.toTs) {
+    for (const later of backups.filter(one => one.name > nameOf(point.toTs))) {
+      if (later.status === 'damaged') throw notLatest(damageText(later), point.toTs)
+      // A base begins only once its log has a checkpoint.
+      const log = logAt(logs, later.name)
+      if (log !== undefined && log.checkpoint === undefined)
+        throw notLatest(`${log.folder.name} has no checkpoint, and backup ${later.name} has no manifest`, point.toTs)
+    }
+    return point
+  }
   const end = timeText(point.toTs)
   throw new BackupError(
     'PointUnavailable',

@@ -2,9 +2,8 @@
  * The record that marks a cluster while its restore is unfinished. The copy in the last raw keyspace decides which command works on the
  * restore, and survives the loss of PD. The copy in PD's etcd store is the one that PD reports, and survives the deletion of all keys.
  */
-import { randomUUID } from 'node:crypto'
 import { KarstError } from '../client/errors.js'
-import { emptyBytes, equalBytes, fromUtf8, utf8 } from '../common/encoding/bytes.js'
+import { emptyBytes, equalBytes, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { gcPauseOwners } from '../meta/files/gc-pause.js'
 import { parseRestoreRecord, restoreRecordKey } from '../meta/files/restore-record.js'
@@ -64,7 +63,7 @@ export class RestoreState {
 
   /** Marks the cluster, and makes this command the one that works on it. Fails if another has done so since `read`. */
   async claim(fields: Omit<RestoreRecord, 'run'>): Promise<RestoreRecord> {
-    const record = { ...fields, run: randomUUID() }
+    const record = { ...fields, run: toHex(this.#link.env.random.bytes(16)) }
     const value = utf8(JSON.stringify(record))
     if (!(await this.#swap(this.#stored, value))) throw displaced()
     this.#stored = value

@@ -1,29 +1,35 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { KarstError } from '../client/errors.js'
 import { equalBytes, textKey } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import type { RestoreRecord } from '../meta/files/restore-record.js'
 import { PackedRows } from '../common/encoding/rows.js'
+import { keyspaceIdOf } from '../meta/keyspaces.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import { backupFolders, chainOf } from './catalog.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { compareTarget, verifyFirstStep } from './compare.js'
 import type { Comparison } from './compare.js'
-import { contentsOf, firstKeyIn } from './contents.js'
+import { contentsOf, firstKeyIn, selectedKeyspace } from './contents.js'
 import type { Contents, FileSet } from './contents.js'
 import { ingestDirectly } from './direct-restore.js'
 import { BackupError } from './errors.js'
 import type { DataFile, Manifest } from './format.js'
+import { isOwnHistory } from './history-check.js'
 import { ingestFile } from './ingest-file.js'
 import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
+import type { Point } from './log/intervals.js'
 import { presplit } from './presplit.js'
-import { RegistryRestore } from './registry.js'
+import { registryAt } from './registry-at.js'
+import type { RegistryAt } from './registry-at.js'
+import { beginHistory, RegistryRestore } from './registry.js'
+import type { RestoredRegistry } from './registry.js'
 import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
 import { dataRanges, dependsOnView, describeKey, describeSpace, prefixRange, spaceOf } from './spaces.js'
+import type { RowKind } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import { StoreAccess } from './store-access.js'
 import { Tasks } from './tasks.js'
@@ -34,6 +40,10 @@ export interface RestoreOptions extends WorkOptions {
   readonly name?: string | undefined
   /** Also restore placement rules, grants and etcd keys. The names of keyspaces are always restored. */
   readonly withMetadata: boolean
+  /** Also restore the grants that were withdrawn after the restored point. */
+  readonly withWithdrawnGrants?: boolean
+  /** Restore only the rows, the name and the grants of this keyspace. */
+  readonly keyspace?: string | undefined
   /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
   readonly isDirect?: boolean
   /** Reports the progress of comparing the target with the backup. `onProgress` reports that of writing. */
@@ -67,10 +77,16 @@ export async function restoreBackup(
   const backup = chain.at(-1)!
   const warnings = options.name === undefined ? await checkDefaultChoice(storage, backup) : []
   const restore = await Restore.open(link, chain, options)
+  await restore.registry.check()
   const isResumed = await restore.begin()
   return await restore.whileUnfinished(async () => {
-    const { keys, warnings: dataWarnings } = await restore.restoreData(isResumed)
-    const all = [...warnings, ...dataWarnings, ...(await restore.finish())]
+    const { keys, writtenTs, warnings: dataWarnings } = await restore.restoreData(isResumed)
+    const all = [
+      ...warnings,
+      ...(await restore.registry.describe()),
+      ...dataWarnings,
+      ...(await restore.finish(writtenTs)),
+    ]
     return { ...restore.totals, keys, isResumed, warnings: all }
   })
 }
@@ -107,7 +123,7 @@ export async function passTimestamp(link: ClusterLink, afterTs: Ts): Promise<voi
   // The request is repeated because a new PD leader forgets it.
   do {
     await link.callPd('PdIngest', { afterTs, rows: noRows })
-    await sleep(10)
+    await link.router.sleep(10, undefined)
   } while ((await link.pd.tso(1)) <= afterTs)
 }
 
@@ -117,33 +133,50 @@ export class Restore {
   readonly #backup: Backup
   readonly #contents: Contents
   readonly #options: RestoreOptions
-  readonly #registry: RegistryRestore
+  readonly registry: RegistryRestore
+  readonly registryAt: RegistryAt
   readonly state: RestoreState
+  #hasNeighbours = false
   #verified: ReadonlySet<DataFile> | undefined
   /** The restore's record, which `claim` sets. */
   record!: RestoreRecord
 
-  private constructor(link: ClusterLink, backup: Backup, contents: Contents, options: RestoreOptions) {
+  private constructor(
+    link: ClusterLink,
+    backup: Backup,
+    contents: Contents,
+    source: RegistryAt & RestoredRegistry,
+    options: RestoreOptions,
+  ) {
     this.#link = link
     this.#backup = backup
     this.#contents = contents
     this.#options = options
     this.state = new RestoreState(link)
-    const spaces = contents.spaces.map(({ prefix }) => prefix)
-    this.#registry = new RegistryRestore(link, backup.manifest.registry ?? [], spaces)
+    this.registry = new RegistryRestore(link, source)
+    this.registryAt = source
   }
 
   /**
    * Checks that the chain's files are present, and that the target can serve its keys. It writes nothing.
-   * @param hasLog  the chain is the base of a restore to a point
+   * @param point  if the chain is the base of a restore to a point
    */
   static async open(
     link: ClusterLink,
     chain: readonly Backup[],
     options: RestoreOptions,
-    hasLog = false,
+    point?: Point,
   ): Promise<Restore> {
-    const [backup, contents] = [chain.at(-1)!, contentsOf(chain)]
+    const backup = chain.at(-1)!
+    const only = selectedKeyspace(chain, options.keyspace)
+    const found = await registryAt(backup, point)
+    const [lost] = found.problems
+    if (lost !== undefined && options.withMetadata) {
+      const advice =
+        "It has changes of keyspaces or grants. --no-metadata restores the rows with the base's names, and without grants"
+      throw new BackupError(lost.code, `${lost.message}. ${advice}`, { cause: lost })
+    }
+    const contents = contentsOf(chain, { only, removed: found.removed })
     for (const { folder, files } of [
       ...contents.steps,
       contents.raw,
@@ -153,9 +186,9 @@ export class Restore {
       if (problem !== undefined) throw problem
     }
     if (contents.spaces.some(({ prefix }) => dependsOnView(prefix))) await checkKeyView(link, backup.manifest)
-    const restore = new Restore(link, backup, contents, options)
-    await restore.#registry.check(hasLog)
-    return restore
+    const used = contents.spaces.flatMap(({ prefix }) => keyspaceIdOf(prefix) ?? [])
+    const isOwn = await isOwnHistory(link.pd, backup.manifest)
+    return new Restore(link, backup, contents, { ...found, used, only, isOwn }, options)
   }
 
   get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {
@@ -187,19 +220,27 @@ export class Restore {
   async begin(): Promise<boolean> {
     const { clusterId, ts } = this.#backup.manifest
     const earlier = await this.state.read()
-    if (earlier?.clusterId === clusterId && earlier.ts === ts && earlier.point === undefined) {
+    if (
+      earlier?.clusterId === clusterId &&
+      earlier.ts === ts &&
+      earlier.point === undefined &&
+      earlier.keyspace === this.#options.keyspace
+    ) {
+      this.#hasNeighbours = earlier.hasNeighbours === true
       await this.claim(earlier.firstTs)
       return true
     }
     await this.checkEmpty(earlier)
+    this.#hasNeighbours = this.#options.keyspace !== undefined || (await this.#hasAnyRow(['txn']))
     await this.claim(await this.#newTimestamps())
     return false
   }
 
-  /** Writes the rows that the target lacks, and compares it with the backup. */
-  async restoreData(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'>> {
-    const nameWarnings = await this.#registry.restoreNames()
+  /** Writes the rows that the target lacks, and compares it with the backup. `writtenTs` is a timestamp between the two. */
+  async restoreData(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'> & { readonly writtenTs: Ts }> {
+    const nameWarnings = await this.registry.restoreNames()
     const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : () => true)
+    const writtenTs = await this.#link.pd.tso(1)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
       throw new BackupError(
@@ -212,19 +253,29 @@ export class Restore {
     const expiryWarning = expired === 0 ? undefined : `${expired} of the backup's raw rows have expired`
     return {
       keys: keys.txn + keys.raw,
+      writtenTs,
       warnings: [...nameWarnings, ...writeWarnings, expiryWarning].filter(text => text !== undefined),
     }
   }
 
-  /** Restores the metadata, and removes the mark. @returns warnings */
-  async finish(): Promise<readonly string[]> {
-    const { withMetadata } = this.#options
+  /**
+   * Begins the new history, restores the metadata, and removes the mark.
+   * @param writtenTs  after the last write of the restore, and before the check that no client has changed the rows
+   * @returns warnings
+   */
+  async finish(writtenTs: Ts): Promise<readonly string[]> {
+    const { withMetadata, withWithdrawnGrants = false, keyspace } = this.#options
     await this.state.confirm()
-    if (withMetadata) await restoreEtcdKeys(this.#link, this.#contents.etcd)
-    const warnings = withMetadata ? await restorePlacement(this.#link.pd, this.#backup.manifest.placement) : []
-    const grantWarnings = withMetadata ? await this.#registry.restoreGrants() : []
+    const start = { beganTs: writtenTs, pointTs: BigInt(this.record.ts) as Ts }
+    const warnings = await beginHistory(this.#link, this.#hasNeighbours ? this.registry.keyspaces : ['all'], start)
+    if (withMetadata && keyspace === undefined) {
+      await restoreEtcdKeys(this.#link, this.#contents.etcd)
+      warnings.push(...(await restorePlacement(this.#link.pd, this.#backup.manifest.placement)))
+    }
+    if (withMetadata && this.registryAt.registry.table('grants').size > 0)
+      warnings.push(...this.registryAt.warnings, ...(await this.registry.restoreGrants(withWithdrawnGrants)))
     await this.state.clear()
-    return [...warnings, ...grantWarnings]
+    return warnings
   }
 
   async claim(firstTs: string, toPoint?: Pick<RestoreRecord, 'ts' | 'point'>): Promise<void> {
@@ -238,12 +289,14 @@ export class Restore {
       name,
       location: locationArguments(storage),
       firstTs,
+      keyspace: this.#options.keyspace,
+      hasNeighbours: this.#hasNeighbours,
       ...toPoint,
     })
   }
 
-  async #hasAnyRow(): Promise<boolean> {
-    for (const kind of ['txn', 'raw'] as const) {
+  async #hasAnyRow(kinds: readonly RowKind[] = ['txn', 'raw']): Promise<boolean> {
+    for (const kind of kinds) {
       for (const range of dataRanges[kind]) if ((await firstKeyIn(this.#link, kind, range)) !== undefined) return true
     }
     return false
@@ -267,7 +320,7 @@ export class Restore {
         'TargetNotEmpty',
         `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(spaceOf(key))} ` +
           `(${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any ` +
-          'application starts on it',
+          'application starts on it, or restore one keyspace of a full backup with --keyspace',
       )
     }
   }

@@ -119,12 +119,16 @@ export class Tasks {
     const { onProgress, signal } = this.#options
     this.#progress.bytes += bytes
     onProgress?.(this.#progress)
+    if (this.#options.bytesPerSecond > 0) await this.#wait(bytes)
+    signal?.throwIfAborted()
+    if (this.#failure !== undefined) throw this.#failure.error
+  }
+
+  async #wait(bytes: number): Promise<void> {
     const nowMs = performance.now()
     this.#bucket.take(bytes, nowMs)
     const untilMs = nowMs + this.#bucket.waitMs(nowMs)
-    while (untilMs > performance.now() && signal?.aborted !== true)
+    while (untilMs > performance.now() && this.#options.signal?.aborted !== true)
       await sleep(Math.min(200, untilMs - performance.now()))
-    signal?.throwIfAborted()
-    if (this.#failure !== undefined) throw this.#failure.error
   }
 }

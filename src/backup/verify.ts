@@ -100,6 +100,15 @@ export async function verifyLocation(
       }
     if (!isRestorable(log)) {
       fail(text, damage)
+      if (
+        checkpoint !== undefined &&
+        log === found.at(-1) &&
+        log.damaged.length === 0 &&
+        BigInt(summary.ts!) < checkpoint.checkpointTs
+      ) {
+        const lack = `${folder.name} has no complete base. Put it back, or run \`karst backup create --continuous\``
+        fail('the latest point cannot be restored', [new BackupError('BackupIncomplete', lack)])
+      }
       warnings.push(
         `${folder.name} has no ${checkpoint ? 'complete base' : 'checkpoint'}, so it restores nothing and was not checked`,
       )
@@ -156,7 +165,9 @@ async function verifyLog(
   const report = (problem: BackupError): void => {
     if (problems.size < problemsMax) problems.set(problem.message, problem)
   }
-  let count = 0
+  const registry = await folder.readSteps(checkpoint, fromTs)
+  registry.problems.forEach(report)
+  let count = registry.steps.length
   let checked = new Set<string>()
   const starts = bases.map(({ ts }) => ts).filter(ts => ts >= fromTs)
   for (const [at, baseTs] of starts.entries()) {

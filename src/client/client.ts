@@ -13,6 +13,7 @@ import { destroyCheckedRange, destroyKeys, destroyRange } from './destroy-range.
 import type { DestroyOptions } from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './flow/gate.js'
+import { checkKeyspaceNumber } from './keyspace-names.js'
 import { Election } from './lock/election.js'
 import type { Lock } from './lock/lock.js'
 import type { AcquireOptions, TryLockOptions } from './lock/locks.js'
@@ -77,6 +78,8 @@ export interface ClientParts {
   readonly onWarning?: WarningSink | undefined
   /** Whether the cluster serves API V1 with TTL. Without this function the client does not guard keyspace 16777214. */
   readonly hasV1Ttl?: () => Promise<boolean>
+  /** The name by which the keyspace was found. The client checks it again after each restore or rewind. */
+  readonly keyspaceName?: string | undefined
   /** Where requests and transactions are published. Default: nowhere. */
   readonly tracing?: Tracing | undefined
 }
@@ -121,13 +124,16 @@ export class KarstClient {
     const aborts = parts.aborts ?? new AbortWatch()
     const { pool, router: direct } = openRouter({ env, pd, openChannel, openTunnel, aborts, labels, tracing })
     const defaults = { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels, warnings }
-    const { hasV1Ttl } = parts
+    const { hasV1Ttl, keyspaceName } = parts
     if (keyspace === v1Keyspace && options.allowV1Keys !== true && hasV1Ttl !== undefined) {
       const reader = new TxnClient({ env, router: direct, pd, aborts }, defaults)
       const raw = new RawClient(direct, keyspace, wholeMs)
       this.#gate = new Gate(env, aborts, () =>
         checkV1Keyspace({ raw, snapshot: reader.snapshot(), hasV1Ttl }, warnings),
       )
+    } else if (keyspaceName !== undefined) {
+      const check = (): Promise<void> => checkKeyspaceNumber(pd, keyspaceName, keyspace)
+      this.#gate = new Gate(env, aborts, check, () => pd.path?.historyMark ?? 0)
     }
     const router = this.#gate === undefined ? direct : direct.behind(this.#gate)
     this.#pool = pool

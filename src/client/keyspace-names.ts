@@ -1,8 +1,9 @@
-/** Finds keyspaces by name. A name is looked up once: its number is never given to another keyspace. */
+/** Finds keyspaces by name. Only a restore or a rewind can give a name's number to another keyspace. */
 import { noKeyspaceText } from '../meta/keyspaces.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { KeyspaceInfo, PdClient } from '../pd/api.js'
-import { InvalidArgumentError } from './errors.js'
+import { InvalidArgumentError, PdUnreachableError } from './errors.js'
+import { pdDenial } from './routing/region-call.js'
 
 /** Rejects with InvalidArgumentError if there is no such keyspace, and with the errors of PdClient. */
 export async function findKeyspace(pd: PdClient, name: string): Promise<KeyspaceInfo> {
@@ -17,6 +18,20 @@ export async function findKeyspace(pd: PdClient, name: string): Promise<Keyspace
     ? 'Pass a number without quotes'
     : '`karst ctl keyspace` lists and creates keyspaces'
   throw new InvalidArgumentError(`${noKeyspaceText(name)}. ${advice}`)
+}
+
+/** Rejects with a KarstError unless the name still has the number. */
+export async function checkKeyspaceNumber(pd: PdClient, name: string, id: number): Promise<void> {
+  const { keyspaces } = await pd.listKeyspaces({ name }).catch((cause: unknown) => {
+    throw (
+      pdDenial(cause) ??
+      new PdUnreachableError(`cannot look up keyspace "${name}": ${(cause as Error).message}`, { cause })
+    )
+  })
+  if (keyspaces[0]?.id === id) return
+  throw new InvalidArgumentError(
+    `keyspace "${name}" no longer has the number ${id} for this client, as after a restore, a rewind or its removal: connect again`,
+  )
 }
 
 /** All keyspaces from a number on, page by page. */

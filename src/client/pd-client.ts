@@ -162,6 +162,7 @@ class RemotePdClient implements PdClient {
       await this.#sleep(Math.min(pauseMs, deadlineMs - this.#nowMs))
     }
     if (this.#isClosed) throw new PdUnavailableError(`${name}: the PD client is closed`)
+    if (this.#leader.certificateRefusal !== undefined) last = undefined
     const { reason, refusal } = last ?? { reason: this.#leader.whyNone, refusal: this.#leader.dialRefusal }
     throw new PdUnavailableError(`${name}: ${reason}`, { refusal })
   }
@@ -303,6 +304,7 @@ class RemotePdClient implements PdClient {
     let response: Responses['Tso']
     try {
       response = await this.#call('Tso', { count })
+      this.#leader.historyMark = response.historyMark
       const tookMs = this.#nowMs - sentAtMs
       const serverMs = Math.max(0, tookMs - (this.#leader.roundTripMs ?? 0))
       this.#tsoWindow.observe(this.#nowMs, { ahead, tookMs, serverMs, hasBase: true, targetMs: tsoWindow.targetMs })
@@ -368,6 +370,10 @@ class RemotePdClient implements PdClient {
 
   async listKeyspaces({ name, startId = 0 }: KeyspaceQuery = {}): Promise<Responses['ListKeyspaces']> {
     return await this.#call('ListKeyspaces', { name, startId: toUint32(startId, 'startId'), limit: 0 })
+  }
+
+  async getHistory(keyspace: number): Promise<Responses['GetHistory']> {
+    return await this.#call('GetHistory', { keyspace: toUint32(keyspace, 'keyspace') })
   }
 
   async changeKeyspace({ action, name, id }: KeyspaceChange): Promise<Responses['ChangeKeyspace']> {
@@ -506,9 +512,12 @@ class RemotePdClient implements PdClient {
   async setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void> {
     await this.#call('SetStoreLabels', { storeId, labels })
   }
-  async setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]> {
+  async setGrants(
+    changes: Requests['SetGrants']['changes'],
+    { despiteRoles = false } = {},
+  ): Promise<readonly number[]> {
     // PD waits for the other nodes to check the names, and to confirm the change. A keyspace's first read-write grant does both twice.
-    return (await this.#call('SetGrants', { changes }, 12_000)).unconfirmed
+    return (await this.#call('SetGrants', { changes, despiteRoles }, 12_000)).unconfirmed
   }
   async getRegistry(): Promise<Uint8Array> {
     return (await this.#call('GetRegistry', {})).registry

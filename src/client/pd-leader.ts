@@ -1,5 +1,6 @@
 import type { Env, LogFields, Timer } from '../common/env.js'
 import { RoundTrip } from '../common/cluster/round-trip.js'
+import { refusesCertificate } from '../common/errors.js'
 import type { DialRefusal } from '../common/errors.js'
 import { memberRefreshMs } from '../pd/api.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
@@ -77,6 +78,7 @@ export class PdLeader {
   readonly #roundTrip = new RoundTrip()
   #samples = 0
   forwardedRequests = 0
+  historyMark: number | undefined
   /** How long the latest response of the leader took. */
   lastResponseMs = 0
   #addresses: readonly string[]
@@ -139,6 +141,12 @@ export class PdLeader {
   /** The code of `whyNone`, if it has one. */
   get dialRefusal(): DialRefusal | undefined {
     return this.#authFailure?.refusal
+  }
+
+  get certificateRefusal(): string | undefined {
+    return refusesCertificate(this.#authFailure?.refusal) && this.#answering.size === 0
+      ? this.#authFailure!.text
+      : undefined
   }
 
   get whyNone(): string {
@@ -360,6 +368,7 @@ export class PdLeader {
     }
     this.#clusterId = response.clusterId
     this.obey(response.generation)
+    this.historyMark = response.historyMark ?? this.historyMark
     this.#learnAddresses(from, response.members)
     const leader = response.members.find(member => member.isLeader)
     if (leader === undefined) return undefined

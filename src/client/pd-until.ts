@@ -48,6 +48,7 @@ const requestNames: ReadonlyMap<string | symbol, OptionNames> = new Map([
       startTs: true,
       wantedTs: true,
       baseTs: true,
+      isBasePending: true,
     }),
   ],
 ])

@@ -81,12 +81,17 @@ export type BusyCode =
 export type DialRefusal =
   /** The TLS handshake failed, a certificate is not valid, or only one side uses TLS. */
   | 'Tls'
+  /** The server has refused the client's certificate: it is missing, has expired, was withdrawn, or is from another CA. */
+  | 'CertificateRefused'
   /** The server does not admit the name in the client's certificate. */
   | 'NameRefused'
   /** The two sides have different cluster secrets. */
   | 'WrongSecret'
   /** The other side is too old to prove a cluster secret. */
   | 'NoSecret'
+
+export const refusesCertificate = (refusal: DialRefusal | undefined): boolean =>
+  refusal === 'CertificateRefused' || refusal === 'NameRefused'
 
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 export type RequestError =

@@ -145,6 +145,14 @@ const stateFields: readonly Field[] = [
     doc: 'How far the persisted upper bound of timestamps runs ahead of the clock.',
   },
   {
+    key: 'log-backup.max-base-age',
+    kind: 'duration',
+    default: initial.baseAgeMsMax,
+    min: 0,
+    max: 365 * 24 * 60 * minute,
+    doc: 'A continuous backup whose newest base is older than this is reported as a problem. 0 disables the check.',
+  },
+  {
     key: 'gc.life-time',
     kind: 'duration',
     default: initial.gcLifeTimeMs,
@@ -503,6 +511,7 @@ export function pdSettings(values: ConfigValues): PdSettings {
       lowSpaceRatio: values.number('schedule.low-space-ratio'),
       learnerTimeoutMs: values.number('schedule.learner-timeout'),
       gcLifeTimeMs: values.number('gc.life-time'),
+      baseAgeMsMax: values.number('log-backup.max-base-age'),
       resourceControl: values.text('resource-control.enforce') as PdConfig['resourceControl'],
       copysets: values.text('replication.copysets') as PdConfig['copysets'],
       copysetWidth: values.number('replication.copyset-width'),

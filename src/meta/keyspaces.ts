@@ -122,10 +122,15 @@ export class Keyspaces {
 
   put(key: string, value: string | undefined): void {
     const [before, after] = [this.#byId.get(Number(key)), keyspaceOfEntry(key, value)]
-    // Records are never deleted: that of a removed keyspace keeps its number from being used again.
-    if (after === undefined) return
+    if (after === undefined && (value !== undefined || before === defaultKeyspace)) return
     this.#sorted = undefined
     if (before !== undefined && this.#byName.get(before.name) === before) this.#byName.delete(before.name)
+    // Only a restore deletes a record, for rows without a name. That of a removed keyspace keeps its number from being used again.
+    if (after === undefined) {
+      this.#byId.delete(Number(key))
+      this.#closed.delete(Number(key))
+      return
+    }
     this.#byId.set(after.id, after)
     if (after.state !== 'removed') this.#byName.set(after.name, after)
     if (after.state === 'enabled') this.#closed.delete(after.id)

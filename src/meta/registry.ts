@@ -13,6 +13,10 @@ export const registryTables = {
   grants: { isBackedUp: true, survivesRebuild: false },
   /** Its timestamps say something about this cluster's stores alone. */
   guards: { isBackedUp: false, survivesRebuild: true },
+  /** Where restores have begun new histories (histories.ts). */
+  histories: { isBackedUp: false, survivesRebuild: true },
+  /** The changes that a continuous backup has yet to store (registry-journal.ts). */
+  journal: { isBackedUp: false, survivesRebuild: false },
 } as const satisfies Readonly<Record<string, { readonly isBackedUp: boolean; readonly survivesRebuild: boolean }>>
 export type RegistryTable = keyof typeof registryTables
 
@@ -118,7 +122,8 @@ export class Registry {
       const table = this.#tables.get(name) ?? { rows: new Map<string, string>(), revision }
       this.#tables.set(name, table)
       table.revision = revision
-      this.#length += lengthOf(key, value) - lengthOf(key, table.rows.get(key))
+      // The journal has a limit of its own, so that a stalled backup cannot block a change.
+      if (name !== 'journal') this.#length += lengthOf(key, value) - lengthOf(key, table.rows.get(key))
       if (value === undefined) table.rows.delete(key)
       else table.rows.set(key, value)
     }

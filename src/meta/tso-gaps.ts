@@ -5,6 +5,7 @@
  */
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
+import type { HistoryStart } from './histories.js'
 
 /** The physical parts from `fromMs` up to, but excluding, `toMs`. */
 export interface TsoGap {
@@ -12,12 +13,14 @@ export interface TsoGap {
   readonly toMs: number
 }
 
-/** What PD tells the stores about starts from a copy of the folders. */
+/** What PD tells the stores about starts from a copy of the folders, and about restores. */
 export interface Rewinds {
   /** Those that may have happened. */
   readonly tsoGaps: readonly TsoGap[]
   /** One is known to have happened, and no feed or watch may continue from before this time; 0 if none is. */
   readonly rewoundMs: number
+  /** The last restore of an engine key's keyspace. */
+  readonly restoreOf?: (key: Uint8Array) => HistoryStart
 }
 
 const tsoGapsMax = 256

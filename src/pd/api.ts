@@ -113,6 +113,10 @@ export interface PdPath {
   readonly roundTripMs: number | undefined
   /** Why the leader has refused a request for overload in the last seconds; undefined if it has not. */
   readonly overload?: string | undefined
+  /** The leader's last `history_mark`, which changes with every restore or rewind. Undefined if it is older than 0.7.0. */
+  readonly historyMark?: number | undefined
+  /** Why PD refuses this client's certificate; undefined if a member has responded since. */
+  readonly certificateRefusal?: string | undefined
   /** How many requests went through another member. */
   readonly forwardedRequests: number
   /** The stores according to any member that responds, with or without a leader. Never rejects. */
@@ -237,7 +241,14 @@ export interface PdClient {
   /** @param labels  an empty value removes a label; labels that are not listed stay unchanged */
   setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void>
   /** @returns the stores that have not confirmed the change */
-  setGrants(changes: Requests['SetGrants']['changes']): Promise<readonly number[]>
+  setGrants(
+    changes: Requests['SetGrants']['changes'],
+    options?: { readonly despiteRoles?: boolean },
+  ): Promise<readonly number[]>
+  /** When the present history of a keyspace began. */
+  getHistory(
+    keyspace: number,
+  ): Promise<{ readonly beganTs: bigint; readonly pointTs: bigint; readonly tokensFromTs: bigint }>
   /** The encoded registry (meta/registry.ts), which has the keyspaces and the grants. */
   getRegistry(): Promise<Uint8Array>
   close(): void

@@ -20,6 +20,8 @@ export interface PdConfig
     MergeConfig,
     GcConfig,
     ScheduleConfig {
+  /** A continuous backup whose newest base is older is a problem. 0: none is. */
+  readonly baseAgeMsMax: number
   /** The setting `tick-interval`. */
   readonly tickMs: number
   /** The log level. PD only replicates a change of it, and each member's process applies it. */
@@ -97,6 +99,7 @@ export const defaultPdConfig: PdConfig = {
   scanRegionsMax: 4_096,
   splitCountMax: 1_024,
   gcLifeTimeMs: 10 * 60_000,
+  baseAgeMsMax: 48 * 3_600_000,
   logLevel: 'info',
   resourceControl: 'auto',
   copysets: 'auto',

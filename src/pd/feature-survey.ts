@@ -1,5 +1,5 @@
 import type { StoreId } from '../common/ids.js'
-import { describeFeatures, hasFeature, onDemandFeatures } from '../wire/features.js'
+import { describeFeatures, features as featureBits, hasFeature, onDemandFeatures } from '../wire/features.js'
 import type { ClusterState } from './core/cluster-state.js'
 
 /**
@@ -60,7 +60,9 @@ export class FeatureSurvey {
    */
   next(state: ClusterState, members: readonly (bigint | undefined)[], demanded = 0n): bigint {
     const on = state.features | this.#proposed
-    let common = this.#own & ~on & (~onDemandFeatures | demanded)
+    // A registry that is in use is logged as soon as every node can do that.
+    const implied = hasFeature(on | demanded, 'registry') ? featureBits.registryLog : 0n
+    let common = this.#own & ~on & (~onDemandFeatures | demanded | implied)
     if (common === 0n || !state.isBootstrapped || this.#registering > 0) return 0n
     for (const features of members) common &= features ?? 0n
     for (const { storeId, state: storeState } of state.stores.values()) {

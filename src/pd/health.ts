@@ -20,6 +20,7 @@ import { matchedVoters } from './core/rules/unmatched.js'
 import type { StoreView } from './core/stores/store-view.js'
 import type { StoreLiveness } from './core/stores/store-liveness.js'
 import type { StoreVerdict } from './core/stores/store-verdict.js'
+import { tidbKeyspaceProblems } from './core/tidb-keyspaces.js'
 import { inconsistentRegions } from './inconsistent-regions.js'
 import { Lazy } from './scheduling/replica-scheduler.js'
 import { stalledReplicaProblems } from './stalled-replicas.js'
@@ -186,6 +187,7 @@ export class Health {
       ...this.#versionProblems(),
       ...this.#port.gcProblems(),
       ...this.logBackupProblems(),
+      ...tidbKeyspaceProblems(this.#port.state().etcd.history, this.#port.state().placement.rules.values()),
       ...stores.filter(({ storeId }) => stalled.includes(storeId)).flatMap(stalledReplicaProblems),
     ]
   }

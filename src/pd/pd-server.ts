@@ -10,6 +10,7 @@ import type { RegionRoute, Requests, Responses, RouteAnswer, RpcName, StoreMeta 
 import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/regions/region-record.js'
 import { pdExport, pdIngest } from './backup-handlers.js'
+import { historyMarkOf } from './core/history-breaks.js'
 import { logicalMax } from './core/tso.js'
 import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
@@ -170,6 +171,7 @@ export class PdServer {
             clusterId: this.#node.clusterId,
             members: this.#node.members(),
             generation: this.#node.state.generation,
+            historyMark: this.#node.leadership && historyMarkOf(this.#node.state),
           }),
         )
       },
@@ -247,9 +249,9 @@ export class PdServer {
           return
         }
         leadership.timestamps.request(count, context, result => {
-          respond(
-            result.ok ? ok({ physicalMs: result.value.physicalMs, logical: result.value.logical, count }) : result,
-          )
+          if (!result.ok) return respond(result)
+          const { physicalMs, logical } = result.value
+          respond(ok({ physicalMs, logical, count, historyMark: historyMarkOf(this.#node.state) }))
         })
       }),
     })

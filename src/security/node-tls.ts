@@ -15,7 +15,7 @@ import type { TlsFindings } from './security-conditions.js'
 import { AccessFile, listedRoleOf, tlsFilesChecksum, withdrawalOf } from './access-list.js'
 import { isLoopback } from '../runtime/network/advertise.js'
 import { CountedLog } from '../runtime/network/counted-log.js'
-import type { GrantPolicy } from './grant-checks.js'
+import type { GrantOptions, GrantPolicy } from './grant-checks.js'
 import { caExpiryMs, certificateWarnings, checkNodeCertificate } from './node-certificate.js'
 
 /** The TLS of one node: its certificate, the roles of its clients, and their logs and metrics. */
@@ -143,11 +143,14 @@ export class NodeTls implements TlsFindings, GrantPolicy {
     update()
   }
 
-  grantRefusal(name: string): string | undefined {
+  grantRefusal(name: string, { despiteRoles }: GrantOptions = {}): string | undefined {
     if (!this.#isAllowed(name)) return `security.cert-allowed-cn does not list "${name}": add it there first`
     const listed = this.#listedRole(name)
-    if (listed !== undefined)
-      return `"${name}" has the role ${listed} for all keyspaces, which a grant cannot limit: use another name`
+    if (listed !== undefined && despiteRoles !== true)
+      return (
+        `"${name}" has the role ${listed} for all keyspaces, which a grant cannot limit: use another name, ` +
+        'or pass --despite-role and then remove the role'
+      )
     return this.#hasRoleLists
       ? undefined
       : 'the role lists are empty, so every certificate is an admin: set security.admin-cn first'

@@ -65,13 +65,15 @@ export const features = {
   registry: 1n << 41n,
   /** A store responds to lease heartbeats. They store nothing, so stores read this bit from each other's Hello, and PD never enables it. */
   storeLeases: 1n << 42n,
+  /** A continuous backup logs the registry. A restore may renumber unused keyspaces, and stores know the history that it begins. */
+  registryLog: 1n << 44n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 
 export const ownFeatures: bigint = Object.values<bigint>(features).reduce((sum, bit) => sum | bit, 0n)
 
 /** The features that PD enables only when they are first used. Until then, they do not prevent a rollback. */
-export const onDemandFeatures: bigint = features.registry | features.storeLeases
+export const onDemandFeatures: bigint = features.registry | features.storeLeases | features.registryLog
 
 export const hasFeature = (bits: bigint, feature: Feature): boolean => (bits & features[feature]) !== 0n
 

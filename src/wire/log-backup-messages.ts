@@ -28,6 +28,14 @@ export interface LogTask {
   readonly endReason?: string | undefined
   /** The timestamps of this cluster's backups beside the log, oldest first, in decimal. The list is complete after its first entry. */
   readonly bases?: readonly string[] | undefined
+  /** The newest base whose manifest is written; 0 if there is none. */
+  readonly baseTs?: Ts | undefined
+  /** `recovery`, or `copy` if another cluster has continued the log. Release 0.6.0 does not record it. */
+  readonly endCause?: string | undefined
+  /** The timestamp of the last logged change of keyspaces or grants, or 0. Absent: they are not logged. */
+  readonly registryTs?: Ts | undefined
+  /** For a store that writes the checkpoint: the changes up to `registryTs` that the storage may lack (meta/registry-journal.ts). */
+  readonly registrySteps?: readonly string[] | undefined
 }
 
 export interface LogBackupRequests {
@@ -52,6 +60,8 @@ export interface LogBackupRequests {
     readonly endReason?: string | undefined
     /** How often the store flushes this task. */
     readonly flushIntervalMs?: number | undefined
+    /** The `registryTs` of the last checkpoint that this store has written. */
+    readonly storedRegistryTs?: Ts | undefined
   }
   /** Shows or changes the task. */
   ControlLogBackup: {
@@ -67,6 +77,8 @@ export interface LogBackupRequests {
     readonly wantedTs: Ts
     /** Adds a backup's timestamp to the task's `bases`, if the task still has this revision. */
     readonly baseTs?: string | undefined
+    /** That backup has no manifest yet. The command sends `baseTs` again when it has. */
+    readonly isBasePending?: boolean | undefined
   }
 }
 
@@ -93,5 +105,7 @@ export interface LogBackupResponses {
     /** As in the response to StoreHeartbeat. */
     readonly tsoGapsMs?: readonly number[] | undefined
     readonly rewoundMs?: number | undefined
+    /** That the log has no base, or only an old one. */
+    readonly baseProblem?: string | undefined
   }
 }

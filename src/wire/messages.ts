@@ -450,7 +450,12 @@ interface NarrowedResponses
   ReportEvents: Empty
   StoreVitals: StoreVitals
   /** `generation` increases each time PD is rebuilt from the stores. */
-  GetMembers: { readonly clusterId: bigint; readonly members: readonly Member[]; readonly generation: number }
+  GetMembers: {
+    readonly clusterId: bigint
+    readonly members: readonly Member[]
+    readonly generation: number
+    readonly historyMark?: number | undefined
+  }
   IsBootstrapped: { readonly bootstrapped: boolean }
   /** `bootstrapped: false`: another store bootstrapped the cluster first. Fetch the stores and join. */
   Bootstrap: { readonly bootstrapped: boolean }
@@ -511,7 +516,12 @@ interface NarrowedResponses
     readonly heardMsAgo: readonly number[]
   }
   /** The timestamps are (physical, logical - count + 1 .. logical). */
-  Tso: { readonly physicalMs: number; readonly logical: number; readonly count: number }
+  Tso: {
+    readonly physicalMs: number
+    readonly logical: number
+    readonly count: number
+    readonly historyMark?: number | undefined
+  }
   AddOperator: Empty
   GetHealth: ClusterHealth
   SyncRegions: SyncPosition & { readonly behind: number; readonly beats: readonly RegionBeat[] }

@@ -268,6 +268,8 @@ const table = {
     writes: false, response: unreserved, keys: {} },
   RestoreRegistry: { kind: 261, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: { registry: 'noKey' } },
+  GetHistory: { kind: 290, server: ['pd'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
+    writes: false, response: small, keys: { keyspace: 'keyspace' } },
   SetGrants: { kind: 280, server: ['pd'], role: 'admin', from: 'admins', work: 'change', priority: 'exempt',
     writes: true, response: small, keys: { changes: 'keyspace' } },
   CheckGrants: { kind: 281, server: ['storeProcess', 'pd'], role: 'admin', from: 'pd', work: 'control', priority: 'exempt',

@@ -196,6 +196,7 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
       nextId: undefined,
     }),
   },
+  GetHistory: { admit: (request, tenant) => (tenant.keyspaces.has(request.keyspace) ? request : outside) },
   GetMembers: { admit: any },
   IsBootstrapped: { admit: any },
   GetStores: { admit: any },

@@ -123,7 +123,7 @@ await t.test(
     await announceRecovery(client.pd)
     t.match(await karst(command('status')), {
       code: 1,
-      out: /has failed[^]*unsafe recovery[^]*cannot be continued.*backup stop.*--continuous/,
+      out: /has failed[^]*unsafe recovery[^]*cannot be continued.*backup stop.*--continuous`\n$/,
     })
     t.match(await karst(command('status', '--json')), { code: 1, out: /"hasEnded": ?true/ })
     t.match(await karst(command('create', location, '--incremental')), {

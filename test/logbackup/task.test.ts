@@ -138,12 +138,12 @@ t.test('failing storage costs bounded memory, holds GC, and delays no write', t 
     t.ok(c.figures.get('store-1')!()['log_backup_buffered_bytes']! < 3 * (64 << 10))
     const { problems, task } = await c.pd.controlLogBackup({})
     t.match(problems, [/the simulated storage has failed/])
-    t.same(await problemKinds(c), ['log-backup-stalled'])
+    t.same(await problemKinds(c), ['log-backup-stalled', 'backup-without-base'])
     t.ok((await c.pd.raiseSafePoint(await c.pd.tso(1))).safePoint <= task!.checkpointTs)
     log.bucket.downUntilMs = 0
     await log.catchUp(c)
     t.equal(Object.keys(await log.rows()).length, rounds)
-    t.same([(await c.pd.controlLogBackup({})).problems, await problemKinds(c)], [[], []])
+    t.same([(await c.pd.controlLogBackup({})).problems, await problemKinds(c)], [[], ['backup-without-base']])
   }),
 )
 
@@ -163,7 +163,7 @@ t.test('a task that GC has passed fails visibly', t =>
     await c.until('the pause', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
     t.match((await c.pd.controlLogBackup({})).failures.map(describeFailure), [/the log has a gap.*safe point/])
     t.ok(log.checkpoint!.checkpointTs < safePoint)
-    t.same(await problemKinds(c), ['log-backup-failed'])
+    t.same(await problemKinds(c), ['log-backup-failed', 'backup-without-base'])
   }),
 )
 

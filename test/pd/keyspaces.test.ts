@@ -14,6 +14,7 @@ import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { allEvents } from '../../src/dashboard/history.js'
 import { putKey } from '../../src/pd/api.js'
+import { tidbKeyspaceProblems } from '../../src/pd/core/tidb-keyspaces.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { spoken } from '../../src/wire/features.js'
@@ -207,12 +208,28 @@ t.test('a removal waits for a continuous backup, which can restore the rows up t
   })
 })
 
+/** @param used  the keyspaces in which the backup has rows */
+function restoreOf(link: ClusterLink, entries: readonly RegistryChange[], used: readonly number[]): RegistryRestore {
+  const registry = Registry.of(1, entries)
+  return new RegistryRestore(link, {
+    registry,
+    latest: registry,
+    removed: new Set(),
+    isComplete: true,
+    isOwn: false,
+    used,
+  })
+}
+const logOfFirst = (): Promise<number[]> => Promise.resolve([1])
+
 t.test('rows of a keyspace that was removed during their backup are restored as a tombstone', t =>
   play(t, small, async c => {
     await create(c, 'other', 9)
     const entries = [1, 2].map(id => keyspaceChange({ ...defaultKeyspace, id, name: 'shop', state: 'removed' }))
-    const restore = new RegistryRestore(linkOf(c), entries, [utf8('x\0\0\x01'), utf8('r\0\0\x09')])
-    t.match(await restore.restoreNames(), [/"removed-1" is tombstone/, /9 has no name in the backup, and is "other"/])
+    const restore = restoreOf(linkOf(c), entries, [1, 9])
+    await restore.check()
+    t.match(await restore.restoreNames(), [/"other" 2 instead of 9/])
+    t.match(await restore.describe(), [/"removed-1" is tombstone/, /no name for the rows in keyspace 9/])
     t.same(
       (await c.pd.listKeyspaces()).keyspaces.map(({ name }) => name),
       ['DEFAULT', 'removed-1', 'other'],
@@ -223,27 +240,28 @@ t.test('rows of a keyspace that was removed during their backup are restored as 
 t.test('a restore is refused if its rows would stay unreachable, or if a partly removed keyspace would be served', t =>
   play(t, small, async c => {
     const id = await create(c, 'shop')
-    const check = (states: readonly KeyspaceState[], spaces = [utf8('x\0\0\x01')], hasLog = false): Promise<void> => {
+    const check = (states: readonly KeyspaceState[], used = [1], hasLog = false): Promise<void> => {
       const entries = states.map(state => keyspaceChange({ ...defaultKeyspace, id, name: 'shop', state }))
-      return new RegistryRestore(linkOf(c), entries, spaces).check(hasLog)
+      return restoreOf(linkOf(c), entries, used).check(hasLog ? logOfFirst : undefined)
     }
+    await fill(clientOf(c, id))
     t.match(await refusalOf(check(['tombstone'])), /may lack rows, and the target has it enabled/)
     await set(c, 'disabled')
-    await check([], [], true)
+    t.match(await refusalOf(check([], [], true)), /"shop" \(1\) has data/)
     await set(c, 'beginRemoval')
     t.match(await refusalOf(check(['enabled'])), /`karst ctl keyspace remove shop` finishes it/)
     t.match(await refusalOf(check([])), /the backup has rows in keyspace 1/)
     await check(['tombstone'])
     await remove(c)
     t.match(await refusalOf(check([])), /the backup has rows in keyspace 1/)
-    t.match(await refusalOf(check([], [], true)), /the log may have rows in keyspace 1/)
+    t.match(await refusalOf(check([], [], true)), /the backup has rows in keyspace 1/)
     await check([], [])
     await check(['removed'], [], true)
     await check(['enabled'], [], true)
   }),
 )
 
-t.test("a restore does not put unnamed rows into a tenant's keyspace", async t => {
+t.test('a restore does not put unnamed rows into a keyspace of 0.6.0, which cannot give way', async t => {
   const shop = keyspaceChange({ ...defaultKeyspace, id: 1, name: 'shop' })
   const check = (
     target: readonly RegistryChange[],
@@ -251,29 +269,53 @@ t.test("a restore does not put unnamed rows into a tenant's keyspace", async t =
     hasLog = false,
   ): Promise<void> => {
     const callPd = () => Promise.resolve({ registry: Registry.of(1, target).encode(), warnings: [] })
-    return new RegistryRestore({ callPd } as unknown as ClusterLink, inBackup, hasLog ? [] : [utf8('x\0\0\x01')]).check(
-      hasLog,
+    return restoreOf({ callPd } as unknown as ClusterLink, inBackup, hasLog ? [] : [1]).check(
+      hasLog ? logOfFirst : undefined,
     )
   }
   const granted = [shop, grantChange('app', 1, 'read-only')]
-  await t.rejects(check(granted, []), /"shop" in the target, where a tenant could read them/)
-  await t.rejects(check(granted, [], true), /the log may have rows in keyspace 1/)
+  await t.rejects(check(granted, []), /"shop" in the target, where another application could read them/)
+  await t.rejects(check(granted, [], true), /the backup has rows in keyspace 1/)
   await t.resolves(check(granted, [shop]))
-  await t.resolves(check([shop], []))
+  await t.rejects(check([shop], []), /"shop" in the target/)
 })
 
 t.test('the event history says who disabled and removed a keyspace', t =>
   play(t, { ...small, hasEvents: true }, async c => {
-    await create(c, 'shop')
+    const registry = Registry.of(1, [grantChange('app', await create(c, 'shop'), 'read-only')]).encode()
+    await linkOf(c).callPd('RestoreRegistry', { registry, isCheck: false })
     for (const state of ['disabled', 'enabled', 'disabled']) await set(c, state)
     await remove(c)
     const { events } = await c.pd.getEvents({ ...allEvents, kind: 'config-keyspace' })
     t.same(
       events.map(({ text }) => text).sort(),
-      ['is a tombstone', 'was disabled', 'was disabled', 'was enabled', 'was removed'].map(
+      ['is a tombstone', 'was created', 'was disabled', 'was disabled', 'was enabled', 'was removed'].map(
         what => `keyspace shop (1) ${what}`,
       ),
     )
     t.ok(events.every(({ by }) => by !== ''))
+    t.same((await c.pd.getEvents({ ...allEvents, kind: 'config-grant' })).events.map(({ text }) => text).sort(), [
+      'app has read-only access to keyspace shop',
+      'the grant of app for keyspace shop was withdrawn',
+    ])
+  }),
+)
+
+t.test("PD reports TiDB's shared DDL owner, and its rules without a keyspace's prefix", t =>
+  play(t, small, async c => {
+    const { etcd, state } = c.members.get('pd-1')!
+    await c.until('the etcd store', () => etcd.isEnabled)
+    const kinds = (): string[] =>
+      tidbKeyspaceProblems(state.etcd.history, state.placement.rules.values()).map(({ kind }) => kind)
+    const startTidb = async (keyspace: number, id: string): Promise<void> => {
+      await putKey(etcd, { key: utf8(`/keyspaces/tidb/${keyspace}/tidb/server/info/${id}`) })
+      await putKey(etcd, { key: utf8(`/tidb/ddl/fg/owner/${id}`), value: utf8(id) })
+    }
+    for (const id of ['a', 'b']) await startTidb(1, id)
+    t.same(kinds(), [])
+    await startTidb(2, 'c')
+    const range = { start_key: '7480000000000000ff6800000000000000f8', end_key: '7480000000000000ff6900000000000000f8' }
+    await c.pd.setPlacement(JSON.stringify({ group_id: 'TiDB_DDL_104', id: 'r', role: 'voter', count: 1, ...range }))
+    t.same(kinds(), ['tidb-ddl-owner-shared', 'tidb-rules-unprefixed'])
   }),
 )

@@ -6,6 +6,7 @@ import type { RegistryChange } from '../../src/meta/registry.js'
 import { ok } from '../../src/common/result.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { rebuiltRegistry } from '../../src/pd/core/registry-restore.js'
+import { RestoreService } from '../../src/tenancy/pd/restore-service.js'
 import type { RpcHandlerContext } from '../../src/transport/api.js'
 import { features, hasFeature, ownFeatures } from '../../src/wire/features.js'
 import type { RpcResult } from '../../src/wire/messages.js'
@@ -69,7 +70,8 @@ t.test('a restore leaves no read-write grant that does not work', t =>
     const restore = (...keyspaces: number[]): Promise<RpcResult<'RestoreRegistry'>> => {
       const entries = keyspaces.map(keyspace => grantChange('app', keyspace, 'read-write'))
       const request = { registry: Registry.of(1, entries).encode(), isCheck: false }
-      const { RestoreRegistry } = c.pdAssemblies.get(c.leader)!.registry!.handlers
+      const assembly = c.pdAssemblies.get(c.leader)!
+      const { RestoreRegistry } = new RestoreService(assembly.node!, assembly.registry!).handlers
       return new Promise(resolve => void RestoreRegistry(request, resolve, {} as RpcHandlerContext))
     }
     await change(c, entry('a', '1'))
@@ -78,7 +80,7 @@ t.test('a restore leaves no read-write grant that does not work', t =>
     leader.onRegistryChange(() => {
       if (guardedSince(leader.registry, 1) === undefined) early.push(...granted())
     })
-    t.same(await restore(1), ok({ warnings: [] }))
+    t.same(await restore(1), ok({ warnings: [], renumbered: 0 }))
     t.same([early, granted()], [[], ['1 read-write']], 'an interruption could not have left one')
 
     c.kill('store-3')

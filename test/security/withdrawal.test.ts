@@ -6,6 +6,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { connect as connectTls, createServer } from 'node:tls'
 import t from 'tap'
+import type { Test } from 'tap'
+import type { KarstClient } from '../../src/client/client.js'
 import { certificatesIn } from '../../src/deploy/certificates.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { connect } from '../../src/client/connect/connection.js'
@@ -28,6 +30,55 @@ const [past, future] = ['2001-01-01T00:00:00Z', '2999-01-01T00:00:00Z']
 const until = (what: string, test: () => boolean): Promise<unknown> =>
   waitFor(what, patienceMs, async () => test() || undefined)
 
+/** A call tries until its time limit, in case the certificate is renewed. */
+async function assertRefused(t: Test, client: KarstClient, message: RegExp): Promise<void> {
+  await waitFor('the refusal', patienceMs, () =>
+    client.pd.tso(1).then(
+      () => undefined,
+      () => client.pd.path?.certificateRefusal,
+    ),
+  )
+  const calls: Record<string, Promise<unknown>> = {
+    raw: client.raw.get('key'),
+    snapshot: client.snapshot().get('key'),
+    transact: client.transact(txn => txn.put('key', 'value')),
+    lock: client.lock('job'),
+    watch: client.watch({ from: 1n })[Symbol.asyncIterator]().next(),
+  }
+  await Promise.all(
+    Object.entries(calls).map(([name, call]) => t.rejects(call, { code: 'PermissionDenied', message }, name)),
+  )
+}
+
+t.test('every call names the expiry of a certificate', async t => {
+  const cluster = await startCluster({ tls: node, stores: 1 })
+  t.teardown(() => cluster.close())
+  const tls = ca.issue('old', { days: -1 })
+  // The client has loaded its certificate before the expiry.
+  const clock = t.capture(Date, 'now', () => 0)
+  const client = cluster.client({ tls, timeoutMs: 1_000 })
+  clock.restore()
+  await assertRefused(t, client, /expired/)
+})
+
+t.test('a client that gets a grant and then loses its role keeps its keyspace', async t => {
+  publish({ roles: { 'read-write': ['moving'] } })
+  const { log, of } = recordedLog()
+  const cluster = await startCluster({ tls: node, log, stores: 1, pdConfig: roleKeys, storeConfig: roleKeys })
+  t.teardown(() => cluster.close())
+  const tls = ca.issue('moving')
+  const client = cluster.client({ tls, keyspace: 7, timeoutMs: patienceMs })
+  const { pd } = cluster.client({ tls: admin, timeoutMs: patienceMs })
+  const changes = [{ name: 'moving', keyspace: 7, access: 'read-write' }] as const
+  await t.rejects(pd.setGrants(changes), /--despite-role/)
+  await pd.setGrants(changes, { despiteRoles: true })
+  await client.transact(txn => txn.put('key', 'with the role'))
+  publish({})
+  await until('the reload', () => of('security.access-reloaded').length === 2)
+  await t.rejects(cluster.client({ tls, keyspace: 8 }).raw.get('key'), { code: 'PermissionDenied' })
+  await t.resolves(client.transact(txn => txn.put('key', 'as a tenant')))
+})
+
 t.test('a withdrawn certificate is refused on every port, and its open connections are closed', async t => {
   const roles = { admin: ['node-*'] }
   publish({ roles })
@@ -39,6 +90,11 @@ t.test('a withdrawn certificate is refused on every port, and its open connectio
   const kept = cluster.client({ tls: writer, timeoutMs: patienceMs })
   const removed = cluster.client({ tls: host, timeoutMs: patienceMs })
   await removed.raw.put('key', 'before')
+  const watching = removed
+    .watch({})
+    [Symbol.asyncIterator]()
+    .next()
+    .catch((error: unknown) => error)
   const session = connectHttp2(`https://${pd}`, pemOf(host)).on('error', () => {})
   await once(session, 'remoteSettings')
   // These have finished the handshake and send nothing, so no protocol knows of them.
@@ -61,6 +117,8 @@ t.test('a withdrawn certificate is refused on every port, and its open connectio
   await t.rejects(grpc(host, pd, 'pdpb.PD/GetMembers', {}), refusal)
   await t.rejects(connect({ pd, tls: host, timeoutMs: 1_000 }))
   await t.rejects(removed.raw.put('key', 'after', { timeoutMs: 500 }))
+  t.match(await watching, { code: 'PermissionDenied', message: refusal })
+  await assertRefused(t, cluster.client({ tls: host, timeoutMs: 1_000 }), refusal)
   t.equal(Buffer.from((await kept.raw.get('key'))!).toString(), 'before', 'a certificate issued after its date works')
 
   writeFileSync(path, '{ "withdrawn": ')

@@ -203,7 +203,9 @@ await t.test('a backup has the names, and the rows of a disabled keyspace', asyn
   const restore = () => onCluster(target, link => restoreBackup(link, storage, { ...work, withMetadata: false }))
   const change = (action: string, id?: number) => target.client().pd.changeKeyspace({ action, name: 'live', id })
   await change('create', 900)
-  await t.rejects(restore(), /keyspace "live" with the number \d+, and the target has it with 900/)
+  await target.client({ keyspace: 900 }).transact(txn => txn.put('key', 'own'))
+  await target.client({ keyspace: 900 }).transact(txn => txn.delete('key'))
+  await t.rejects(restore(), /keyspace "live" \(900\) has data or old versions/)
   t.match(await checksumOf(target), /^0 rows/)
   for (const action of ['disabled', 'beginRemoval', 'finishRemoval']) await change(action)
 
@@ -211,6 +213,16 @@ await t.test('a backup has the names, and the rows of a disabled keyspace', asyn
   t.same(await target.client().pd.listKeyspaces(), await pd.listKeyspaces())
   t.equal(await checksumOf(target), await checksumOf(cluster))
   await t.rejects(target.client({ keyspace: ids.paused }).raw.get('key'), /is disabled/)
+})
+
+await t.test('adopt moves a name without data to the rows of a number', async t => {
+  const old = cluster.client({ keyspace: await create('heir') })
+  await cluster.client({ keyspace: 700 }).raw.put('key', 'found')
+  t.match(await ctl('adopt', 'live', '700'), { code: 1, err: /"live" .* has data/ })
+  t.match(await ctl('adopt', 'heir', '700'), { code: 0 })
+  t.match(await karst(['kv', 'get', 'key', '--keyspace', 'heir', '--pd', pdAddress]), { out: /found/ })
+  await t.rejects(old.raw.put('key', 'late'), /was removed/)
+  t.match(await ctl('adopt', 'thief', '700'), { code: 1, err: /belongs to keyspace "heir"/ })
 })
 
 await t.test('10,000 keyspaces', async t => {

@@ -15,6 +15,7 @@ const task: LogTask = {
   storedTs: ts(3n),
   heads: ['one', 'two'],
   bases: [],
+  registrySteps: [],
 }
 const report = {
   incarnation: 2 ** 40,
@@ -32,7 +33,9 @@ export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: reado
     { ...report, spans: [{ ...span, ts: late }], problem: 'why', failure: bytes },
     { ...report, spans: [], problem: '', failure: bytes, endReason: 'why', flushIntervalMs: 2_000 },
   ],
-  ControlLogBackup: [{ action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n), baseTs: '7' }],
+  ControlLogBackup: [
+    { action: 'start', revision: 7n, info: bytes, startTs: late, wantedTs: ts(4n), baseTs: '7', isBasePending: true },
+  ],
 }
 
 export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: readonly LogBackupResponses[N][] } = {
@@ -43,7 +46,15 @@ export const logBackupResponses: { readonly [N in keyof LogBackupResponses]: rea
   ControlLogBackup: [
     { task, problems: ['why'], failures: [bytes] },
     {
-      task: { ...task, endReason: 'why', bases: ['0', '7'] },
+      task: {
+        ...task,
+        endReason: 'why',
+        bases: ['0', '7'],
+        baseTs: ts(7n),
+        endCause: 'copy',
+        registryTs: ts(8n),
+        registrySteps: ['{}'],
+      },
       problems: [],
       failures: [],
       recoveredMs: 5,

@@ -1,11 +1,11 @@
 /** Finds the logs of a location, and the points that they can restore. */
 import { assert } from '../../common/assert.js'
-import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
 import { isLogFolder, mayBeBase } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
+import { isoTimeOf, nameOf } from '../catalog.js'
 import type { Summary } from '../catalog.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage } from '../storage/api.js'
@@ -24,6 +24,8 @@ export interface Log {
   readonly checkpoint: LogCheckpoint | undefined
   /** The complete backups that the log continues, oldest first. Its interval reaches from the first to the checkpoint. */
   readonly bases: readonly Base[]
+  /** The backups in its interval that cannot be restored. */
+  readonly damaged: readonly Summary[]
   /** Of its checkpoint documents. */
   readonly problems: readonly BackupError[]
 }
@@ -32,9 +34,12 @@ export type RestorableLog = Log & { readonly checkpoint: LogCheckpoint }
 
 export const isRestorable = (log: Log): log is RestorableLog => log.bases.length > 0
 
-export const timeText = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace('T', ' ')
+export const timeText = (ts: Ts): string => isoTimeOf(ts).replace('T', ' ')
 
-export const logFoldersOf = async (storage: BackupStorage, codec: LogCodec = logCodec): Promise<LogFolder[]> =>
+export const logFoldersOf = async (
+  storage: BackupStorage,
+  codec: LogCodec = storage.codec ?? logCodec,
+): Promise<LogFolder[]> =>
   (await storage.folders())
     .filter(isLogFolder)
     .sort()
@@ -58,7 +63,15 @@ export async function readLogs(storage: BackupStorage, backups: readonly Summary
     const bases = inInterval.flatMap(({ log, ...base }) =>
       log === undefined || (log === folder.name && mayBeBase(checkpoint?.bases, base.ts)) ? base : [],
     )
-    logs.push({ folder, checkpoint, bases, problems })
+    const damaged = backups.filter(
+      ({ name, status, log }) =>
+        status === 'damaged' &&
+        checkpoint !== undefined &&
+        (log === undefined || log === folder.name) &&
+        name >= nameOf(checkpoint.fromTs) &&
+        name <= nameOf(checkpoint.checkpointTs),
+    )
+    logs.push({ folder, checkpoint, bases, damaged, problems })
   }
   return logs
 }
@@ -94,16 +107,21 @@ const textOf = ({ fromTs, toTs }: Interval): IntervalText => ({
   to: timeText(toTs),
 })
 
+export const damageText = ({ name, problem }: Summary): string => `backup ${name} is damaged: ${problem!}`
+
 export async function summarizeLog(log: Log): Promise<LogSummary> {
   const { name } = log.folder
-  const damage = log.problems[0]?.message
+  // A damaged base costs no point if an earlier one is intact.
+  const lostBase = log.damaged.find(backup => log.bases.every(base => base.name > backup.name))
+  const damage = log.problems[0]?.message ?? (lostBase && damageText(lostBase))
   if (!isRestorable(log)) {
     if (damage !== undefined) return { name, status: 'damaged', problem: damage }
     const lack = log.checkpoint === undefined ? 'it has no checkpoint' : 'no complete backup lies in its interval'
     return { name, status: 'incomplete', problem: `${lack}: run \`karst backup create --continuous\`` }
   }
   const { intervals, problem: hole } = await restorableOf(log)
-  const problem = hole?.message ?? damage
+  const steps = await log.folder.registryFiles(log.checkpoint, log.bases[0]!.ts)
+  const problem = hole?.message ?? steps.problems[0]?.message ?? damage
   return {
     name,
     ...(problem === undefined ? { status: 'restorable' } : { status: 'damaged', problem }),
@@ -139,11 +157,14 @@ export function findPoint(storage: BackupStorage, logs: readonly Log[], wanted: 
     const base = log.bases.findLast(({ name, ts }) => ts <= toTs && (baseName ?? name) === name)
     if (base === undefined) continue
     if (wanted === 'latest' && baseName === undefined) checkIsNewest(logs, log)
-    if (baseName === undefined) checkOneHistory(restorable, { log, base, toTs }, wanted)
+    if (baseName === undefined) checkOneHistory(logs, { log, base, toTs }, wanted)
     assert(log.checkpoint.fromTs <= base.ts && toTs <= checkpointTs, "a restore stays within its log's interval")
     return { log, base, toTs }
   }
-  const problems = logs.flatMap(log => log.problems.map(({ message }) => `\n${message}`)).join('')
+  const problems = logs
+    .flatMap(log => [...log.problems.map(({ message }) => message), ...log.damaged.map(damageText)])
+    .map(text => `\n${text}`)
+    .join('')
   if (restorable.length === 0) {
     const advice = '`karst backup list` shows what it has, and `karst backup create --continuous` starts a log'
     throw new BackupError(
@@ -163,11 +184,11 @@ export function findPoint(storage: BackupStorage, logs: readonly Log[], wanted: 
 }
 
 /** Logs that overlap in time are of a cluster and its copy, which have different data at the same timestamps. */
-function checkOneHistory(logs: readonly RestorableLog[], { log, base, toTs }: Point, wanted: WantedPoint): void {
+function checkOneHistory(logs: readonly Log[], { log, base, toTs }: Point, wanted: WantedPoint): void {
   const fromTs = wanted === 'latest' ? log.checkpoint.fromTs : toTs
-  for (const { folder, checkpoint, bases } of logs) {
-    const other = bases.findLast(({ ts }) => wanted === 'latest' || ts <= toTs)
-    if (folder === log.folder || other === undefined || checkpoint.checkpointTs < fromTs) continue
+  for (const { folder, checkpoint, bases, damaged } of logs) {
+    const other = [...damaged, ...bases].findLast(({ name }) => wanted === 'latest' || name <= nameOf(toTs))
+    if (folder === log.folder || other === undefined || checkpoint!.checkpointTs < fromTs) continue
     throw new BackupError(
       'LocationMismatch',
       `${log.folder.name} and ${folder.name} overlap in time, as the logs of a cluster and of its copy do. Nothing was written. ` +
@@ -176,10 +197,24 @@ function checkOneHistory(logs: readonly RestorableLog[], { log, base, toTs }: Po
   }
 }
 
-/** A damaged checkpoint may be the newest, so it is an error and not a reason to restore less. */
+/** A damaged checkpoint may be the newest, and a later log may have lost its base. Each is an error, and not a reason to restore less. */
 function checkIsNewest(logs: readonly Log[], chosen: RestorableLog): void {
+  const { checkpointTs } = chosen.checkpoint
+  const known = timeText(checkpointTs)
   const [problem] = logs.slice(logs.indexOf(chosen)).flatMap(({ problems }) => problems)
-  if (problem === undefined) return
-  const known = timeText(chosen.checkpoint.checkpointTs)
-  throw new BackupError(problem.code, `the latest point is not known: ${problem.message}, such as '${known}'`)
+  if (problem !== undefined)
+    throw new BackupError(problem.code, `the latest point is not known: ${problem.message}, such as '${known}'`)
+  const later = logs.findLast(
+    ({ bases, checkpoint }) => bases.length === 0 && (checkpoint?.checkpointTs ?? 0n) > checkpointTs,
+  )
+  if (later === undefined) return
+  const lack = later.damaged.map(damageText).at(-1) ?? 'its base is unfinished or missing'
+  throw notLatest(`${later.folder.name} reaches ${timeText(later.checkpoint!.checkpointTs)}, but ${lack}`, checkpointTs)
 }
+
+export const notLatest = (reason: string, restorableTs: Ts): BackupError =>
+  new BackupError(
+    'PointUnavailable',
+    `the latest point cannot be restored: ${reason}. Nothing was written. To accept the loss of all changes after ` +
+      `${timeText(restorableTs)}, pass --to ${restorableTs}`,
+  )

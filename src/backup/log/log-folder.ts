@@ -1,19 +1,23 @@
 /** Reads the files of one log of a continuous backup. It uses no Node API, so the simulator can run it. */
 import type { Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Metadata } from '../../kvproto/generated/backup.js'
 import { LogFormatError } from '../../logbackup/format/codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
 import {
   checkMetaFile,
   decodeCheckpoint,
+  decodeStep,
   headsOf,
   logFolders,
   metaPathsOf,
+  parseStepName,
   placeOf,
 } from '../../logbackup/format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { decodeMetadata, readChanges } from '../../logbackup/format/metadata.js'
+import type { RegistryStep } from '../../meta/registry-journal.js'
 import { BackupError, isDamage } from '../errors.js'
 import { listChains } from './chain-listing.js'
 import type { Chain } from './chain-listing.js'
@@ -102,6 +106,50 @@ export class LogFolder {
       files: chains.flatMap(({ files }) => files).sort((left, right) => Number(left.minTs - right.minTs)),
       missing: chains.flatMap(({ missing }) => missing).map(name => this.missingMeta(name)),
     }
+  }
+
+  /** The files with the changes of keyspaces and grants after `afterTs`, oldest first, and the holes among them. */
+  async registryFiles(
+    { registryTs = tsZero }: LogCheckpoint,
+    afterTs: Ts,
+  ): Promise<{ readonly names: readonly string[]; readonly problems: readonly BackupError[] }> {
+    const listed: { readonly name: string; readonly ts: Ts; readonly previousTs: Ts }[] = []
+    for await (const name of registryTs > afterTs ? this.files('registry') : []) {
+      const link = parseStepName(name)
+      if (link !== undefined && link.ts > afterTs) listed.push({ name, ...link })
+    }
+    const names: string[] = []
+    let wantedTs = registryTs
+    // A file that the links pass over is ahead of the checkpoint, or is from a copy of the cluster.
+    for (const { name, ts, previousTs } of listed.sort((left, right) => Number(right.ts - left.ts))) {
+      if (ts !== wantedTs) continue
+      names.push(name)
+      wantedTs = previousTs
+    }
+    const problems = wantedTs > afterTs ? [this.missing(`${logFolders.registry}/${wantedTs}-*.json`)] : []
+    return { names: names.reverse(), problems }
+  }
+
+  /** Reads those files. */
+  async readSteps(
+    checkpoint: LogCheckpoint,
+    afterTs: Ts,
+  ): Promise<{ readonly steps: readonly RegistryStep[]; readonly problems: readonly BackupError[] }> {
+    const listed = await this.registryFiles(checkpoint, afterTs)
+    const problems = [...listed.problems]
+    const steps = new Map<string, RegistryStep>()
+    await inLanes(listed.names.values(), listLanes, async name => {
+      try {
+        steps.set(
+          name,
+          await this.#read(`${logFolders.registry}/${name}`, bytes => decodeStep(name, bytes, this.codec)),
+        )
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        problems.push(error)
+      }
+    })
+    return { steps: listed.names.flatMap(name => steps.get(name) ?? []), problems }
   }
 
   /** Those of the data files that are missing. It lists only their folders. */

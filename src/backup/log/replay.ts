@@ -10,6 +10,7 @@ import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
+import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { Destructions } from './destructions.js'
 import type { Destruction } from './destructions.js'
 import { inLanes } from './log-folder.js'
@@ -145,4 +146,16 @@ class Rounds {
     }
     return chosen
   }
+}
+
+/** The keyspaces in which the interval leaves rows. It reads every file. */
+export async function keyspacesOfLog(interval: LogInterval, destructions: Destructions): Promise<Set<number>> {
+  const ids = new Set<number>()
+  await replayLog(interval, destructions, {
+    write: changes => {
+      for (const { key } of changes) ids.add(keyspaceIdOf(key) ?? 0)
+      return Promise.resolve()
+    },
+  })
+  return ids
 }

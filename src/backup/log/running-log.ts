@@ -44,7 +44,7 @@ export function definitionOf({ name, info }: LogTask): TaskDefinition | undefine
   }
 }
 
-async function continuousTask({ pd }: Pick<ClusterLink, 'pd'>): Promise<LogTask | undefined> {
+export async function continuousTask({ pd }: Pick<ClusterLink, 'pd'>): Promise<LogTask | undefined> {
   const response = await logBackupStatus(pd)
   return response?.task?.name === continuousTaskName ? response.task : undefined
 }
@@ -56,7 +56,7 @@ async function continuousTask({ pd }: Pick<ClusterLink, 'pd'>): Promise<LogTask 
 export async function runningLog(
   link: Pick<ClusterLink, 'pd'>,
   storage: BackupStorage,
-  codec: LogCodec = logCodec,
+  codec: LogCodec = storage.codec ?? logCodec,
 ): Promise<string | null> {
   const started = await continuousTask(link)
   const definition = started && definitionOf(started)
@@ -99,11 +99,23 @@ export async function joinLog(link: WaitingLink, folder: string, ts: Ts): Promis
   /** The first checkpoint that covers the backup and lists it. */
   let wantedTs: Ts | undefined
   for (const untilMs = router.nowMs + timeoutMs + catchUpMs; ; await router.sleep(pollMs, undefined)) {
-    const { task } = await pd.controlLogBackup({ revision, baseTs: String(ts), wantedTs: wantedTs ?? ts })
+    const { task } = await pd.controlLogBackup({
+      revision,
+      baseTs: String(ts),
+      isBasePending: true,
+      wantedTs: wantedTs ?? ts,
+    })
     if (task === undefined || definitionOf(task)?.folder !== folder) return false
     revision = task.revision
     wantedTs = mayBeBase(task.bases, ts) ? (wantedTs ?? laterTs(ts, tsNext(task.checkpointTs))) : undefined
     if (wantedTs !== undefined && task.storedTs >= wantedTs) return true
     if (task.isPaused || router.nowMs >= untilMs) return false
   }
+}
+
+/** Reports to PD that a backup which has joined the log has its manifest. Only then does PD count it as a base. */
+export async function confirmBase(link: Pick<ClusterLink, 'pd'>, folder: string, ts: Ts): Promise<void> {
+  const task = await continuousTask(link)
+  if (task !== undefined && definitionOf(task)?.folder === folder)
+    await link.pd.controlLogBackup({ revision: task.revision, baseTs: String(ts) })
 }

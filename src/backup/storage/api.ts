@@ -1,3 +1,4 @@
+import type { LogCodec } from '../../logbackup/format/codec.js'
 import type { ExportTarget } from '../../wire/bulk-messages.js'
 
 export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
@@ -6,6 +7,8 @@ export type SharedLocation = Pick<ExportTarget, 'directory' | 's3'>
 export interface BackupStorage {
   /** The URL of the server, if the user has named one. Otherwise empty. */
   readonly endpoint: string
+  /** Replaces zstd and gzip, whose threads the simulator cannot schedule. */
+  readonly codec?: LogCodec
   /** Set if the files are encrypted. */
   readonly encryption?: {
     /** The storage of the ciphertext. */

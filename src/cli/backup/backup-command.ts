@@ -47,6 +47,8 @@ interface Options extends LinkOptions {
   readonly hold?: number
   readonly metadata: boolean
   readonly direct: boolean
+  readonly withdrawnGrants?: true
+  readonly keyspace?: string
   readonly keepData?: true
   readonly force?: true
   readonly to?: TypedPoint
@@ -82,6 +84,28 @@ function rateOption(text: string): number {
 
 const pointOption = (text: string): TypedPoint =>
   parsePoint(text, Date.now(), Intl.DateTimeFormat().resolvedOptions().timeZone)
+
+function addRestoreOptions(command: Command): void {
+  command
+    .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
+    .addOption(
+      new Option(
+        '--withdrawn-grants',
+        'also restore the grants that were withdrawn after the restored point',
+      ).conflicts('metadata'),
+    )
+    .addOption(
+      new Option(
+        '--keyspace <name>',
+        'restore only this keyspace of a full backup, beside the others of a running cluster',
+      ).conflicts('to'),
+    )
+    .option(
+      '--to <time>',
+      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",
+      pointOption,
+    )
+}
 
 export function register(program: Command): void {
   const backup = program
@@ -155,13 +179,7 @@ export function register(program: Command): void {
   addTaskCommands(backup, connected)
   add('list', 'list the backups of a location, and the intervals that its logs can restore', list)
   paced(named(add('verify', 'check every file of a backup, of those that it builds on, and of the logs', verify)))
-  direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)))))
-    .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
-    .option(
-      '--to <time>',
-      "replay the log up to a time such as '2027-01-05 14:03:07+01:00' or '10m ago', or to latest",
-      pointOption,
-    )
+  addRestoreOptions(direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore))))))
   add('prune', 'delete the backups and log files that no recent point needs', prune)
     .requiredOption(
       '--keep <duration>',
@@ -315,7 +333,15 @@ const restore: Action = async (storage, options, name) => {
         const onCompareProgress = (progress: Progress): void => work.onProgress(progress, 'files compared')
         return run(
           link,
-          { ...work, name, withMetadata: options.metadata, isDirect: options.direct, onCompareProgress },
+          {
+            ...work,
+            name,
+            withMetadata: options.metadata,
+            withWithdrawnGrants: options.withdrawnGrants === true,
+            keyspace: options.keyspace,
+            isDirect: options.direct,
+            onCompareProgress,
+          },
           work.onProgress,
         )
       }),
@@ -339,9 +365,11 @@ const restore: Action = async (storage, options, name) => {
       onLogProgress: (progress, step) => onProgress(progress, `log files ${step}`),
     }),
   )
-  const unlogged = options.metadata
-    ? 'raw keys, keyspace names, grants, placement rules and etcd keys'
-    : 'raw keys and keyspace names'
+  const unlogged = new Intl.ListFormat('en-GB').format([
+    'raw keys',
+    ...(restored.isRegistryLogged ? [] : ['keyspace names', ...(options.metadata ? ['grants'] : [])]),
+    ...(options.metadata ? ['placement rules', 'etcd keys'] : []),
+  ])
   const baseNote = `${unlogged} are not in the log: they are those of the base backup, from ${restored.baseTime}`
   if (options.json) return printJson({ ...restored, warnings: [baseNote, ...restored.warnings] })
   printBackup(restored)

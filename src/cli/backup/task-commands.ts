@@ -36,7 +36,7 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
   }
   add(
     'status',
-    "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance",
+    "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance, or has no recent base",
     status,
   )
   add('stop', 'stop that task; its files stay', stop)
@@ -52,10 +52,11 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
     return printJson({ task: task ?? null, ...(task === undefined && problems.length > 0 && { problems }) })
   if (task === undefined)
     return printLine(problems.length === 0 ? 'the cluster has no log backup task' : `! ${problems.join('; ')}`)
-  const { kind, state, checkpointTs, lagMs = 0, hasEnded } = task
+  const { kind, state, checkpointTs, lagMs = 0, hasEnded, endCause, baseTs } = task
   printLine(`${describe(task)} ${state === 'failed' ? 'has' : 'is'} ${state}`)
   if (checkpointTs !== undefined)
     printLine(`its log reaches ${timeOf(checkpointTs)}, ${(lagMs / 1_000).toFixed(1)} s ago`)
+  if (typeof baseTs === 'string') printLine(`its newest base is from ${timeOf(baseTs)}`)
   for (const problem of problems) printLine(`! ${problem}`)
   if (hasEnded) {
     const commands =
@@ -64,7 +65,9 @@ async function status(link: ClusterLink, options: Options): Promise<void> {
         : '`br log stop`, `br log start` with a new storage, and `br backup full`'
     printLine(`this log cannot be continued. To start a new one, run ${commands}`)
     // PD may have declared the rewind by itself, but it does not check that every store has learnt of that in time.
-    printLine('if this cluster was started from a copy of its folders, also run `karst ctl declare-rewind --yes`')
+    // Release 0.6.0 records no cause.
+    if (endCause === 'copy' || endCause === undefined)
+      printLine('if this cluster was started from a copy of its folders, also run `karst ctl declare-rewind --yes`')
   } else if (state === 'failed' || state === 'paused')
     printLine(`to continue, run ${kind === 'karst' ? '`karst backup create --continuous` again' : '`br log resume`'}`)
 }

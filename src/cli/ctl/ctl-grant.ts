@@ -17,16 +17,30 @@ export function addGrants(ctl: Command): void {
     .command('add <name> <keyspaces...>')
     .description("let a certificate's name read and write keyspaces, given by name or number, and nothing else")
     .option('--read-only', 'let it only read them')
-    .action(async (name: string, named: string[], given: { readonly readOnly?: true }, command: Command) => {
-      await onCluster(command, async ({ pd }, options) => {
-        const [registry, access] = [await readRegistry(pd), given.readOnly === true ? 'read-only' : 'read-write']
-        const keyspaces = named.map(text => keyspaceNumber(registry, text))
-        const unconfirmed = await pd.setGrants(keyspaces.map(keyspace => ({ name, keyspace, access })))
-        if (options.json) return printJson({ ok: true, name, keyspaces, access, unconfirmedStores: unconfirmed })
-        printLine(`${safe(name)} has ${access} access to keyspace ${safe(named.join(', '))}`)
-        if (unconfirmed.length > 0) printLine(`! ${unconfirmedText(unconfirmed)}`)
-      })
-    })
+    .option(
+      '--despite-role',
+      'accept a name that still has a role; the grant limits it on each node once that role is gone',
+    )
+    .action(
+      async (
+        name: string,
+        named: string[],
+        given: { readonly readOnly?: true; readonly despiteRole?: true },
+        command: Command,
+      ) => {
+        await onCluster(command, async ({ pd }, options) => {
+          const [registry, access] = [await readRegistry(pd), given.readOnly === true ? 'read-only' : 'read-write']
+          const keyspaces = named.map(text => keyspaceNumber(registry, text))
+          const unconfirmed = await pd.setGrants(
+            keyspaces.map(keyspace => ({ name, keyspace, access })),
+            { despiteRoles: given.despiteRole === true },
+          )
+          if (options.json) return printJson({ ok: true, name, keyspaces, access, unconfirmedStores: unconfirmed })
+          printLine(`${safe(name)} has ${access} access to keyspace ${safe(named.join(', '))}`)
+          if (unconfirmed.length > 0) printLine(`! ${unconfirmedText(unconfirmed)}`)
+        })
+      },
+    )
   grant
     .command('remove <name> [keyspaces...]')
     .description("withdraw grants of a certificate's name, by default all, and close its connections")

@@ -2,12 +2,14 @@ import type { Command } from 'commander'
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import type * as removal from '../../backup/remove-keyspace.js'
 import { findKeyspace, keyspacePages } from '../../client/keyspace-names.js'
-import { keyspaceIdMax } from '../../meta/keyspaces.js'
+import { keyspaceChange, keyspaceIdMax, keyspacesOf } from '../../meta/keyspaces.js'
 import { bytesText } from '../../common/metrics/number-text.js'
+import { Registry } from '../../meta/registry.js'
 import type { KeyspaceInfo } from '../../pd/api.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { askLine } from '../confirm.js'
+import { readRegistry } from '../grants.js'
 import { printJson, printLine, printNote, printTable } from '../output.js'
 import { hasTimeout, startTimeLimit, timeLeftMs } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
@@ -71,6 +73,25 @@ async function change(command: Command, action: string, name: string, id?: numbe
   })
 }
 
+/** Like `create --id`, but the name may exist: `karst cluster deploy` creates the names of its topology. */
+async function adopt(name: string, id: number, _options: unknown, command: Command): Promise<void> {
+  await onLink(command, async (link, _tools, { json }) => {
+    const keyspaces = keyspacesOf(await readRegistry(link.pd))
+    const own = keyspaces.byName(name)
+    const owner = keyspaces.byId(id)
+    if (own?.id === 0) throw new CommandError('Refused', `keyspace ${name} cannot be changed`)
+    if (owner !== undefined && owner !== own)
+      throw new CommandError('Refused', `the number ${id} belongs to keyspace "${owner.name}", which is ${owner.state}`)
+    if (own === undefined) await link.pd.changeKeyspace({ action: 'create', name, id })
+    else {
+      const registry = Registry.of(1, [keyspaceChange({ ...own, id })]).encode()
+      await link.callPd('RestoreRegistry', { registry, isCheck: false, renumbers: true })
+    }
+    if (json) printJson({ ok: true, keyspace: await findKeyspace(link.pd, name) })
+    else printLine(`keyspace ${name} has the number ${id} and its rows. Restart the clients that are connected to it`)
+  })
+}
+
 async function confirm({ name, id }: KeyspaceInfo, given: string | undefined): Promise<void> {
   if (given === undefined && !process.stdin.isTTY)
     throw usageError(`this deletes all data of keyspace ${name}. Nothing was changed. To go on, add --confirm ${name}`)
@@ -120,6 +141,14 @@ export function addKeyspaces(ctl: Command): void {
     .description('create a keyspace, with a number that has no data')
     .option('--id <number>', 'take this number, with any data that it has', integerOption(1, keyspaceIdMax))
     .action((name: string, { id }: { readonly id?: number }, command: Command) => change(command, 'create', name, id))
+  keyspace
+    .command('adopt')
+    .description(
+      'name the rows of a number, as after a restore; a keyspace of that name without data moves there with its grants',
+    )
+    .argument('<name>', 'the name to give them')
+    .argument('<number>', 'a number that has no name', integerOption(1, keyspaceIdMax))
+    .action(adopt)
   keyspace
     .command('disable <name>')
     .description('make the stores refuse a keyspace; its data stays')

@@ -37,6 +37,8 @@ export interface ConnectionOptions {
   /** The timeout of operations that do not set their own. Default 10 s. */
   readonly timeoutMs?: number
   readonly keyspace?: number
+  /** The name by which `keyspace` was found. */
+  readonly keyspaceName?: string
   readonly allowV1Keys?: boolean
   /** Receives the warnings about the program's mistakes. Default: they are process warnings. */
   readonly onWarning?: WarningSink
@@ -123,7 +125,18 @@ export function openConnection(options: ConnectionOptions): Connection {
     const tracing = options.isTraced === true ? clientTracing : undefined
     try {
       return new KarstClient(
-        { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close, onWarning, hasV1Ttl, tracing },
+        {
+          env,
+          pd,
+          openChannel: open,
+          openTunnel: tunnel(hello),
+          aborts,
+          onClose: close,
+          onWarning,
+          hasV1Ttl,
+          tracing,
+          keyspaceName: options.keyspaceName,
+        },
         {
           ...(keyspace !== undefined && { keyspace }),
           ...(allowV1Keys !== undefined && { allowV1Keys }),
@@ -235,6 +248,7 @@ export async function connect(first: unknown, rest?: Omit<ConnectOptions, 'pd'>)
       timeoutMs,
       tls,
       ...(id !== undefined && { keyspace: id }),
+      ...(id !== undefined && typeof keyspace === 'string' && { keyspaceName: keyspace }),
       ...(allowV1Keys !== undefined && { allowV1Keys }),
       ...(readFrom !== undefined && { readFrom }),
       ...(labels !== undefined && { labels }),

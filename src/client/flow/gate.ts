@@ -10,25 +10,32 @@ export class Gate {
   readonly #waits: Waits
   readonly #check: () => Promise<void>
   #checking: Promise<void> | undefined
-  isOpen = false
+  readonly #version: () => number
+  #passedVersion: number | undefined
 
-  constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>) {
+  /** @param version  the check is repeated whenever this changes */
+  constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>, version = (): number => 0) {
+    this.#version = version
     this.#env = env
     this.#waits = new Waits(env, aborts)
     this.#check = check
   }
 
+  get isOpen(): boolean {
+    return this.#passedVersion === this.#version()
+  }
+
   /** Rejects with the error of the check. */
   open(): Promise<void> {
-    return (this.#checking ??= this.#check().then(
-      () => {
-        this.isOpen = true
-      },
-      (error: unknown) => {
+    if (this.isOpen) return Promise.resolve()
+    const version = this.#version()
+    return (this.#checking ??= this.#check()
+      .then(() => {
+        this.#passedVersion = version
+      })
+      .finally(() => {
         this.#checking = undefined
-        throw error
-      },
-    ))
+      }))
   }
 
   /** Like `open`, within the limits of a request. @returns its settings, with the time that is left */

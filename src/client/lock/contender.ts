@@ -9,7 +9,7 @@ import { ClosedError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { LockLostError } from './errors.js'
-import { successorText } from './fence-check.js'
+import { lossOf } from './fence-check.js'
 import { isTransient } from './queue.js'
 import type { LockQueue } from './queue.js'
 import { entryText, holderKey, holderText, lockKeys } from './records.js'
@@ -194,11 +194,14 @@ export class Contender {
   async #renew(withinMs: number, value?: string): Promise<void> {
     await this.#write(withinMs, async txn => {
       const holder = await this.#queue.readHolder(txn)
-      if (holder?.token !== this.token) {
-        this.#end(new LockLostError(this.name, this.token, successorText(holder?.token)))
+      const { calls, keyspace, timeoutMs } = this.#queue.services
+      const history = await calls.history(keyspace, calls.deadline(timeoutMs, this.#stop.signal))
+      const loss = lossOf(this.token, holder?.token, history)
+      if (loss !== undefined) {
+        this.#end(new LockLostError(this.name, this.token, loss))
         throw this.#stop.signal.reason
       }
-      if (value !== undefined) txn.put(holderKey(this.name), holderText({ ...holder, value }))
+      if (value !== undefined) txn.put(holderKey(this.name), holderText({ ...holder!, value }))
       this.#putEntry(txn)
     })
     this.#armExpiry()

@@ -7,6 +7,7 @@
  * above it. README.md has the whole argument.
  */
 import type { Ts } from '../../common/ids.js'
+import type { History } from '../history.js'
 import type { Deadline } from '../txn/calls.js'
 import { toTxnKey } from '../txn/keys.js'
 import type { TxnContext } from '../txn/snapshot.js'
@@ -23,7 +24,8 @@ export const fenceCheck =
     const check = async ({ name, token, signal }: CheckedFence): Promise<void> => {
       const key = holderKey(name)
       const holder = toHolder(key, (await reads.get(toTxnKey(keyspace, key), deadline)).value)
-      if (holder?.token !== token) throw new LockLostError(name, token, successorText(holder?.token))
+      const loss = lossOf(token, holder?.token, await reads.calls.history(keyspace, deadline))
+      if (loss !== undefined) throw new LockLostError(name, token, loss)
       if (signal?.reason instanceof LockLostError) throw signal.reason
     }
     await Promise.all((fence as readonly CheckedFence[]).map(check))
@@ -40,5 +42,13 @@ export async function checkFenceAt(
   await fenceCheck(keyspace, fence)(reads, deadline)
 }
 
-export const successorText = (token: bigint | undefined): string =>
-  token === undefined ? 'it was released or has expired' : `it is now held with token ${token}`
+/**
+ * Why a token does not hold its lock; undefined if it does. A holder's record from before a restore proves nothing, because the write that
+ * replaced it may be lost.
+ * @param held  the token in that record
+ */
+export function lossOf(token: bigint, held: bigint | undefined, { tokensFromTs }: History): string | undefined {
+  if (token < tokensFromTs) return 'it is from before a restore, a rewind or an unsafe recovery. Acquire the lock again'
+  if (held === token) return undefined
+  return held === undefined ? 'it was released or has expired' : `it is now held with token ${held}`
+}

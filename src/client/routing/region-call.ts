@@ -1,12 +1,12 @@
 import { unreachable } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
-import { isRegionError } from '../../common/errors.js'
+import { isRegionError, refusesCertificate } from '../../common/errors.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
 import { extend } from '../../common/extend.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
-import { PdRefusedError } from '../../pd/api.js'
+import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { CallFailure, CallResult, RpcChannel } from '../../transport/api.js'
 import { noExtras } from '../../wire/context.js'
 import type { RequestContext, RequestExtras, RpcName, Requests, Responses } from '../../wire/messages.js'
@@ -241,12 +241,14 @@ export class RegionCall<N extends RpcName> {
       if (connected !== undefined) return this.#send(connected, route, peer)
       if (pool.isClosed) return this.#fail(new ClosedError())
       // One store may only be behind the others in its settings or grants.
-      const refusals = route.region.peers.map(({ storeId }) => pool.nameRefusalOf(storeId))
-      if (!refusals.includes(undefined)) return this.#fail(new PermissionDeniedError(refusals[0]!))
+      const refusals = route.region.peers.map(({ storeId }) => pool.certificateRefusalOf(storeId))
+      const refusal = refusals.find(one => one !== undefined)
+      if (refusal !== undefined && (!refusals.includes(undefined) || pool.pdRefusal !== undefined))
+        return this.#fail(new PermissionDeniedError(refusal))
       this.#leave(route, peer)
       // The cached route may lack a store that joined the region later, so refresh it from PD.
       if (route.missed()) finder.refresh(route)
-      this.#hop('storeLost', `store ${peer.storeId} is unreachable`)
+      this.#hop('storeLost', refusal ?? pool.pdRefusal ?? `store ${peer.storeId} is unreachable`)
     })
   }
 
@@ -619,6 +621,8 @@ export class RegionCall<N extends RpcName> {
     }
     if (this.#refusedBy !== undefined) this.#lane?.onExpired(givenMsOf(this.#settings))
     if (this.#refusedBy !== undefined) return this.#overloaded(this.#refusedBy, this.#obstacle)
+    const { pdRefusal } = this.#parts.pool
+    if (pdRefusal !== undefined && this.#lane === undefined) return this.#fail(new PermissionDeniedError(pdRefusal))
     if (this.#pdError !== undefined) {
       return this.#fail(new PdUnreachableError(this.#obstacle, { cause: this.#pdError }))
     }
@@ -670,6 +674,8 @@ function errorOf(error: RequestError, timeoutMs: number, obstacle: string): Kars
 
 /** The error to end a call with if PD has denied its route lookup, as it does for a keyspace that the certificate has no grant for. */
 export function pdDenial(error: unknown): PermissionDeniedError | undefined {
+  if (error instanceof PdUnavailableError && refusesCertificate(error.refusal))
+    return new PermissionDeniedError(error.message)
   const refusal = error instanceof PdRefusedError ? error.error : undefined
   return refusal?.kind === 'PermissionDenied' ? new PermissionDeniedError(refusal.reason) : undefined
 }

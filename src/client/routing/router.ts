@@ -174,7 +174,8 @@ export class Router {
       if (route !== undefined) return route
       if (this.#parts.pool.isClosed) throw new ClosedError()
       const leftMs = deadlineMs - this.nowMs
-      if (leftMs <= 1 && pdError !== undefined) throw new PdUnreachableError('PD does not answer', { cause: pdError })
+      if (leftMs <= 1 && pdError !== undefined)
+        throw new PdUnreachableError(this.pool.pdRefusal ?? 'PD does not answer', { cause: pdError })
       if (leftMs <= 1) throw new TimeoutError(givenMsOf(settings), 'no region holds the key yet')
       await this.sleep(Math.min(backoff.nextMs('pd'), leftMs / 2), settings.signal)
     }

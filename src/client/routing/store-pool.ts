@@ -1,5 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
+import { refusesCertificate } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf, sharedLevels } from '../../meta/labels.js'
 import type { Labels } from '../../meta/labels.js'
@@ -51,8 +52,8 @@ const leaderWaitMs = 500
 const viasMax = 4
 
 interface Link {
-  /** The reason, if the last ping failed because the store does not admit the name of the client's certificate. */
-  nameRefusal?: string | undefined
+  /** The reason, if the last ping failed because the store refuses the client's certificate. */
+  certificateRefusal?: string | undefined
   readonly channel: RpcChannel
   /** How many location labels the store shares with the client. */
   nearness: number
@@ -179,16 +180,23 @@ export class StorePool {
   }
 
   /** Why a store refuses the client's certificate, as after the withdrawal of its last grant. */
-  nameRefusalOf(storeId: StoreId): string | undefined {
-    return this.#links.get(storeId)?.nameRefusal
+  certificateRefusalOf(storeId: StoreId): string | undefined {
+    return this.#links.get(storeId)?.certificateRefusal
+  }
+
+  /** Why PD refuses it. */
+  get pdRefusal(): string | undefined {
+    return this.#options.pd.path?.certificateRefusal
   }
 
   #ping(link: Link, channel: RpcChannel, done: (isUp: boolean) => void): void {
     link.pingedAtMs = this.#nowMs
     channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), response => {
       if (response.answered && response.result.ok) link.pdRoundTripMs = response.result.value.pdRoundTripMs ?? Infinity
-      link.nameRefusal =
-        !response.answered && response.failure.refusal === 'NameRefused' ? response.failure.reason : undefined
+      // While the channel waits to dial again, a ping times out. That must not hide the refusal.
+      if (response.answered) link.certificateRefusal = undefined
+      else if (refusesCertificate(response.failure.refusal)) link.certificateRefusal = response.failure.reason
+      else if (response.failure.kind !== 'Timeout') link.certificateRefusal = undefined
       done(response.answered)
     })
   }

@@ -74,7 +74,7 @@ export async function* execute(
       concurrency,
       skipsCache: !cache,
     }
-    const current = layout.isAlterable ? await given.versions.at(run.reads, run.deadline()) : layout
+    const current = given.versions.mayHaveChanged ? await given.versions.at(run.reads, run.deadline()) : layout
     const statement = { ...given, layout: current }
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)

@@ -98,7 +98,7 @@ export class Table<Row, Key extends keyof Row> {
     this.#columns = new Map(layout.columns.map(column => [column.name, column]))
     const { keyspace, warnings } = Snapshot.accessOf(client.snapshot())
     this.#keyspace = keyspace
-    this.#versions = new TableVersions(layout, keyspace)
+    this.#versions = new TableVersions(layout, keyspace, client)
     this.#warnings = warnings
     this.#built = new BuiltConditions(warnings)
   }
@@ -166,7 +166,7 @@ export class Table<Row, Key extends keyof Row> {
   async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: ReadOptions): Promise<Row | undefined> {
     const [access, known] = [this.#accessOf(source), this.#warningsOf(source).knownOptions(names.get, options)]
     const stored = await source.get(this.#keyOf(key), known)
-    if (this.#layout.isAlterable) await tracked(source, () => this.#versions.forReads(access, known))
+    if (this.#versions.mayHaveChanged) await tracked(source, () => this.#versions.forReads(access, known))
     return stored && this.#rowOf(StoredRow.decode(stored))
   }
 
@@ -175,7 +175,7 @@ export class Table<Row, Key extends keyof Row> {
     return tracked(txn, async () => {
       const [access, known] = [this.#writable(txn), this.#warningsOf(txn).knownOptions(names.getForUpdate, options)]
       const stored = await txn.getForUpdate(this.#keyOf(key), known)
-      if (this.#layout.isAlterable) await this.#versions.forReads(access, known)
+      if (this.#versions.mayHaveChanged) await this.#versions.forReads(access, known)
       return stored && this.#rowOf(StoredRow.decode(stored))
     })
   }

@@ -20,12 +20,16 @@ import {
   OverloadedError,
   PartialWriteError,
   PdUnreachableError,
+  PermissionDeniedError,
   TimeoutError,
 } from '../errors.js'
 import type { Progress } from '../progress.js'
 import { outcomeError } from '../raw-scan.js'
+import { pdDenial } from '../routing/region-call.js'
 import type { Build, CallKind, CallSettings, ReadSource } from '../routing/region-call.js'
 import { ResponseTime } from '../flow/response-time.js'
+import { HistoryCache } from '../history.js'
+import type { History } from '../history.js'
 import type { Router } from '../routing/router.js'
 import { tracePromise } from '../tracing.js'
 import { Waits } from './waits.js'
@@ -72,11 +76,13 @@ export class TxnCalls {
   readonly router: Router
   readonly #parts: TxnParts
   readonly #waits: Waits
+  readonly #history: HistoryCache
   readonly #responseTime = new ResponseTime()
   #last = tsZero
   #lastAtMs = 0
 
   constructor(parts: TxnParts) {
+    this.#history = new HistoryCache(parts.pd)
     this.#parts = parts
     this.env = parts.env
     this.router = parts.router
@@ -247,6 +253,17 @@ export class TxnCalls {
     return ts
   }
 
+  /** The keyspace's history as of the last timestamp from PD, or later. */
+  async history(keyspace: number, deadline: Deadline): Promise<History> {
+    const request = (): Promise<History> => this.#history.fetch(keyspace)
+    return (
+      this.#history.get(keyspace) ??
+      (await this.within(request(), deadline, pdIsSilent).catch((error: unknown) =>
+        this.#retryAtPd(error, 'no history', request, deadline),
+      ))
+    )
+  }
+
   /** The GC safe point. No store has collected versions above it. */
   async safePoint(deadline: Deadline): Promise<Ts> {
     this.settings('read', deadline)
@@ -257,14 +274,22 @@ export class TxnCalls {
     return status.safePoint
   }
 
+  #throwIfDenied(error: unknown): void {
+    const refusal = error instanceof TimeoutError ? this.#parts.pd.path?.certificateRefusal : undefined
+    const denial = refusal === undefined ? pdDenial(error) : new PermissionDeniedError(refusal)
+    if (denial !== undefined) throw denial
+  }
+
   /** The PD client gives up after the client's timeout, and an operation may have a longer one. */
   async #retryAtPd<T>(first: unknown, what: string, request: () => Promise<T>, deadline: Deadline): Promise<T> {
+    this.#throwIfDenied(first)
     if (!(first instanceof PdUnavailableError)) throw first
     for (const backoff = this.backoff(); ; ) {
       try {
         await this.pause(backoff.nextMs('pd'), deadline, pdIsSilent)
         return await this.within(request(), deadline, pdIsSilent)
       } catch (error) {
+        this.#throwIfDenied(error)
         if (error instanceof TimeoutError) throw new PdUnreachableError(`${what}: ${first.message}`, { cause: first })
         if (!(error instanceof PdUnavailableError)) throw error
       }

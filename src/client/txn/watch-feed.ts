@@ -5,7 +5,6 @@ import { limits } from '../../common/flow/limits.js'
 import { msAtMinimumRate } from '../../common/flow/minimum-rate.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { readU64, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
-import { PdUnavailableError } from '../../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Responses } from '../../wire/messages.js'
 import type { Backoff } from '../flow/backoff.js'
@@ -14,7 +13,6 @@ import {
   ClosedError,
   MissedIngestError,
   PdUnreachableError,
-  PermissionDeniedError,
   TimeoutError,
   UnsupportedError,
 } from '../errors.js'
@@ -279,9 +277,6 @@ export class WatchFeed {
     const isPassing =
       error instanceof TimeoutError || error instanceof PdUnreachableError || error instanceof AbortedError
     if (!isPassing) return this.#fail(error)
-    const { cause } = error
-    if (cause instanceof PdUnavailableError && cause.refusal === 'NameRefused')
-      return this.#fail(new PermissionDeniedError(cause.message))
     stretch.backoff ??= this.#calls.backoff()
     stretch.pause = this.#calls.env.setTimer(stretch.backoff.nextMs('noLeader'), () => {
       stretch.pause = undefined

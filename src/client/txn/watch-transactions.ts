@@ -34,12 +34,14 @@ export const transactionBytesDefault = 64 << 20
 
 export class TransactionGrouper {
   readonly #bytesMax: number
+  readonly #history: () => string | undefined
   #isInState: boolean
   /** The changes of the transaction that is not complete yet. */
   #open: Change[] = []
   #bytes = 0
 
-  constructor(withState: boolean, bytesMax: number) {
+  constructor(withState: boolean, bytesMax: number, history: () => string | undefined) {
+    this.#history = history
     this.#isInState = withState
     this.#bytesMax = bytesMax
   }
@@ -50,7 +52,12 @@ export class TransactionGrouper {
       if (changes.length > 0) yield { type: 'state', changes, commitTs: changes[0]!.commitTs, position: undefined }
       this.#isInState = resolvedTs === 0n
       if (!this.#isInState)
-        yield { type: 'ready', changes: [], commitTs: resolvedTs, position: positionText({ commitTs: resolvedTs }) }
+        yield {
+          type: 'ready',
+          changes: [],
+          commitTs: resolvedTs,
+          position: positionText({ commitTs: resolvedTs }, this.#history()),
+        }
       return
     }
     for (const change of changes) {
@@ -68,6 +75,6 @@ export class TransactionGrouper {
     const { commitTs } = changes[0]!
     this.#open = []
     this.#bytes = 0
-    return { type: 'commit', changes, commitTs, position: positionText({ commitTs }) }
+    return { type: 'commit', changes, commitTs, position: positionText({ commitTs }, this.#history()) }
   }
 }

@@ -4,7 +4,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
-import { checkOptions, checkSignal } from '../arguments.js'
+import { checkOptions, checkSignal, timeoutMsMax } from '../arguments.js'
 import type { TxnKey, TxnKeyInput } from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { AbortedError, ClosedError, InvalidArgumentError } from '../errors.js'
@@ -24,7 +24,7 @@ import { WatchFeed } from './watch-feed.js'
 import type { Batch, Change, Cursor } from './watch-feed.js'
 import { ChangeIterator, ownBatches } from './watch-iterator.js'
 import type { Batches } from './watch-iterator.js'
-import { positionText, toPosition } from './watch-position.js'
+import { checkHistory, historyText, positionText, toPosition } from './watch-position.js'
 import type { Position } from './watch-position.js'
 import { checkResumable, stateTimestamps } from './watch-resume.js'
 import { SharedFeed } from './watch-shared.js'
@@ -138,7 +138,7 @@ type StartCheck = (ts: bigint, signal: AbortSignal) => Promise<unknown>
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
  * point, or with MissedIngestError if an import or a restore adds versions behind its position, or the cluster has lost
- * writes by an unsafe recovery or a start from a copy of its folders.
+ * writes by an unsafe recovery or a start from a copy of its folders, or `from` is a position of another history.
  */
 export class Watch<C = Change> implements AsyncIterable<C> {
   readonly #feeds: WatchFeeds
@@ -159,6 +159,8 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   #resolvedTs: bigint = 0n
   /** The position after the last delivery, or the start. `#changes` has its own. */
   #last: Position | undefined
+  /** The history that the watch's positions name. */
+  #history: string | undefined
   /** The iterator of a watch that delivers single changes without decoding them. */
   #changes: ChangeIterator | undefined
   #decode: ChangeDecoder<C> | undefined
@@ -175,7 +177,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     this.#onProgress = options.onProgress
     const family = familyOfRange(options)
     this.#decode = family && (valueDecoder(family, feeds.context.warnings) as ChangeDecoder<C>)
-    const { keyspace, calls, timeoutMs } = feeds.context
+    const { keyspace, timeoutMs } = feeds.context
     const range =
       prefix !== undefined
         ? { prefix }
@@ -192,12 +194,13 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     if (from !== undefined) {
       this.#last = toPosition(from)
       if (typeof from === 'object') this.#fromChange = this.#last
+      this.#history = this.#last.history
       this.#begin = cursorOf(this.#last, keyspace)
       return
     }
     // The watch begins now, not when it is first iterated. Until then it holds only this timestamp, so an unused watch costs nothing.
     this.#attach()
-    this.#begin = calls.timestamp(calls.deadline(timeoutMs, this.#requests.signal), withState ? stateTimestamps : 1)
+    this.#begin = this.#start(timeoutMs)
     const idle = (): void => {
       if (!this.#isUsed) this.#detach()
     }
@@ -227,7 +230,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
   get position(): string | undefined {
     if (this.#withState && this.#resolvedTs === 0n) return undefined
     const last = this.#changes?.last ?? this.#last
-    return last && positionText(last.commitTs > this.#resolvedTs ? last : { commitTs: this.#resolvedTs })
+    return last && positionText(last.commitTs > this.#resolvedTs ? last : { commitTs: this.#resolvedTs }, this.#history)
   }
 
   /** @throws InvalidArgumentError if the watch was already iterated */
@@ -254,7 +257,7 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     if (!Number.isSafeInteger(bytesMax) || bytesMax < 1)
       throw new InvalidArgumentError(`bytesMax must be a whole number of bytes above 0, not ${String(bytesMax)}`)
     this.#use()
-    return this.#iterate(this.#events(new TransactionGrouper(this.#withState, bytesMax)))
+    return this.#iterate(this.#events(new TransactionGrouper(this.#withState, bytesMax, () => this.#history)))
   }
 
   /** Ends the watch. A loop over it ends without an error, and gets no further change. Idempotent. */
@@ -386,9 +389,22 @@ export class Watch<C = Change> implements AsyncIterable<C> {
     this.#feeds.barrier.hold(this, ts)
   }
 
+  /** Learns the keyspace's history, and checks `from` against it. @returns a new timestamp */
+  async #start(timeoutMs: number): Promise<Ts> {
+    const { calls, keyspace } = this.#feeds.context
+    const deadline = calls.deadline(timeoutMs, this.#requests.signal)
+    const ts = await calls.timestamp(deadline, this.#withState ? stateTimestamps : 1)
+    const history = await calls.history(keyspace, deadline)
+    if (this.#last !== undefined) checkHistory(this.#last, history)
+    this.#history = historyText(history) ?? this.#history
+    return ts
+  }
+
   async *#batches(): Batches {
     try {
       const begin = await this.#begin
+      // Like the polls of a resumed watch, this waits through an outage.
+      if (typeof begin !== 'bigint') await this.#start(timeoutMsMax)
       if (this.#checkStart !== undefined)
         await this.#checkStart(typeof begin === 'bigint' ? begin : begin.ts, this.#requests.signal)
       const cursor = typeof begin === 'bigint' ? yield* this.#fromNow(begin) : begin

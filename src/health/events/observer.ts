@@ -8,6 +8,7 @@ import { hasFeature } from '../../wire/features.js'
 import { eventOf, info } from './draft.js'
 import type { Draft } from './draft.js'
 import { healthWatches } from './health-watches.js'
+import { RegistryEvents } from './registry-events.js'
 import { adminWatches, storeStarts } from './state-watches.js'
 import type { ClusterView, Watch } from './watch.js'
 
@@ -25,6 +26,7 @@ export class Observer {
   readonly #recorded = new Map<string, Map<string, string>>()
   /** The values that have not lasted for their watch's `holdMs` yet, by condition. */
   readonly #held = new Map<string, { readonly value: string; readonly sinceMs: number }>()
+  readonly #registry: RegistryEvents
   #unsaved: readonly ClusterEvent[] = []
   readonly #unsavedConditions = new Map<string, string>()
   #isSaving = false
@@ -39,6 +41,7 @@ export class Observer {
   ) {
     this.#node = node
     this.#logBackup = logBackup
+    this.#registry = new RegistryEvents(node.state.registry)
     const { conditions } = node.state.events
     for (const [name, value] of conditions) {
       const at = name.indexOf('/')
@@ -59,7 +62,8 @@ export class Observer {
 
   /** @param by  the administrators whose requests are running */
   observeState(by: string): void {
-    const { changes } = this.#node.state
+    const { changes, registry } = this.#node.state
+    this.#record(this.#registry.take(registry).map(draft => ({ ...draft, by })))
     if (changes === this.#seenChanges) return
     // The stores and settings that the cluster has when its history begins are no news.
     const isBaseline = this.#recorded.size === 0

@@ -146,7 +146,9 @@ const keyspaces: Watch = {
       .filter(({ state }) => state !== 'removed')
       .map(({ id, state }) => [String(id), state]),
   describe({ subject }, { node }) {
-    const { name, state } = keyspacesOf(node.state.registry).byId(Number(subject))!
+    const keyspace = keyspacesOf(node.state.registry).byId(Number(subject))
+    if (keyspace === undefined) return undefined
+    const { name, state } = keyspace
     const text = `keyspace ${name} (${subject}) ${state === 'tombstone' ? 'is a tombstone' : `was ${state}`}`
     return (state === 'enabled' ? info : warn)('config-keyspace', text)
   },

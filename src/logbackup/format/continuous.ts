@@ -10,6 +10,7 @@ import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import type { RegistryStep } from '../../meta/registry-journal.js'
 import { damaged, LogFormatError } from './codec.js'
 import type { LogCodec } from './codec.js'
 
@@ -19,7 +20,7 @@ type Hasher = Pick<LogCodec, 'sha256'>
 export const identityPath = 'location.json'
 
 /** The folders inside a log's folder. */
-export const logFolders = { checkpoints: 'checkpoints', meta: 'meta', data: 'data' } as const
+export const logFolders = { checkpoints: 'checkpoints', meta: 'meta', data: 'data', registry: 'registry' } as const
 
 /** The first store that takes up a task writes this file to the log's folder. Release 0.5.0 does not. */
 export const startedPath = 'started.token'
@@ -130,6 +131,8 @@ export interface LogCheckpoint {
   readonly heads: readonly string[]
   /** The timestamps of the writing cluster's backups, oldest first. The list is complete after its first entry. Release 0.5.0 has none. */
   readonly bases?: readonly string[] | undefined
+  /** The last change of keyspaces or grants, or 0. Release 0.6.0 does not log those. */
+  readonly registryTs?: Ts | undefined
 }
 
 /** False if the list shows that the backup is not of the cluster that wrote it. */
@@ -138,32 +141,62 @@ export const mayBeBase = (bases: LogCheckpoint['bases'], ts: Ts): boolean =>
 
 const documentVersion = 1
 
-export function encodeCheckpoint(checkpoint: LogCheckpoint, codec: Hasher): Uint8Array {
-  const { clusterId, fromTs, checkpointTs, heads, bases } = checkpoint
-  const content = { clusterId, fromTs: String(fromTs), checkpointTs: String(checkpointTs), heads, bases }
+function encodeDocument(content: object, codec: Hasher): Uint8Array {
   const checked = { version: documentVersion, content }
   return utf8(JSON.stringify({ ...checked, sha256: toHex(codec.sha256(utf8(JSON.stringify(checked)))) }))
 }
 
 /** @throws LogFormatError */
-export function decodeCheckpoint(bytes: Uint8Array, codec: Hasher): LogCheckpoint {
+function decodeDocument(bytes: Uint8Array, codec: Hasher): unknown {
   const parsed = parseJson(fromUtf8(bytes))
   const { version, content, sha256 }: Record<string, unknown> = parsed.ok && isObject(parsed.value) ? parsed.value : {}
   if (sha256 !== toHex(codec.sha256(utf8(JSON.stringify({ version, content })))))
     throw damaged('its checksum does not match')
   if (version !== documentVersion)
     throw new LogFormatError('unsupported', `it has format version ${String(version)}: use a newer karst`)
-  const { clusterId, fromTs, checkpointTs, heads, bases } = content as Record<
-    'clusterId' | 'fromTs' | 'checkpointTs',
-    string
-  > &
-    Pick<LogCheckpoint, 'heads' | 'bases'>
+  return content
+}
+
+/** The name of a step's file in the folder `registry`. It has the link to the step before, so a listing shows whether one is missing. */
+export const stepNameOf = ({ ts, previousTs }: RegistryStep): string => `${ts}-${previousTs}.json`
+
+export function parseStepName(name: string): { readonly ts: Ts; readonly previousTs: Ts } | undefined {
+  const [, ts, previous] = /^(\d{1,19})-(\d{1,19})\.json$/.exec(name) ?? []
+  if (ts === undefined || BigInt(previous!) >= BigInt(ts)) return undefined
+  return { ts: BigInt(ts) as Ts, previousTs: BigInt(previous!) as Ts }
+}
+
+export const encodeStep = (step: RegistryStep, codec: Hasher): Uint8Array => encodeDocument(step, codec)
+
+/** @throws LogFormatError */
+export function decodeStep(name: string, bytes: Uint8Array, codec: Hasher): RegistryStep {
+  const step = decodeDocument(bytes, codec) as RegistryStep
+  if (stepNameOf(step) !== name) throw damaged('it has the contents of another file')
+  return step
+}
+
+export function encodeCheckpoint(checkpoint: LogCheckpoint, codec: Hasher): Uint8Array {
+  const { clusterId, fromTs, checkpointTs, heads, bases, registryTs } = checkpoint
+  const content = { clusterId, fromTs: String(fromTs), checkpointTs: String(checkpointTs), heads, bases }
+  return encodeDocument({ ...content, registryTs: registryTs?.toString() }, codec)
+}
+
+type CheckpointJson = Pick<LogCheckpoint, 'clusterId' | 'heads' | 'bases'> & {
+  readonly fromTs: string
+  readonly checkpointTs: string
+  readonly registryTs?: string
+}
+
+/** @throws LogFormatError */
+export function decodeCheckpoint(bytes: Uint8Array, codec: Hasher): LogCheckpoint {
+  const { clusterId, fromTs, checkpointTs, heads, bases, registryTs } = decodeDocument(bytes, codec) as CheckpointJson
   return {
     clusterId,
     fromTs: BigInt(fromTs) as Ts,
     checkpointTs: BigInt(checkpointTs) as Ts,
     heads,
     ...(bases && { bases }),
+    ...(registryTs !== undefined && { registryTs: BigInt(registryTs) as Ts }),
   }
 }
 

@@ -4,6 +4,8 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { allKeys } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
+import { lastStepTs, stepsAfter } from '../../meta/registry-journal.js'
+import type { Registry } from '../../meta/registry.js'
 import { EtcdError } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -11,7 +13,7 @@ import { mayBeBase } from '../format/continuous.js'
 import { coveredTs } from '../spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
-import type { TaskRecord } from './task-record.js'
+import type { EndCause, TaskRecord } from './task-record.js'
 
 export interface AdvancerPorts {
   readonly env: Env
@@ -20,6 +22,8 @@ export interface AdvancerPorts {
   readonly storeIds: () => readonly number[]
   /** Whether the advancer's leadership lasts. */
   readonly isLeading: () => boolean
+  /** Undefined while a node of the cluster could not log it. */
+  readonly registry: () => Registry | undefined
 }
 
 /** A store's latest report. Its spans are durable once its head is. */
@@ -63,6 +67,7 @@ export class Advancer {
   readonly #sinceMs: number
   #startTs = tsZero
   #wantedTs = tsZero
+  #storedRegistryTs = tsZero
   #saving: Promise<void> | undefined
   #fence: Promise<void> | undefined
   #hasNews = false
@@ -92,14 +97,25 @@ export class Advancer {
     if (isCurrent) await this.#take(storeId, request)
     const report = this.#reports.get(storeId)
     const task = this.describe(!isCurrent)
+    const writesCheckpoint = this.#writers().includes(storeId)
+    const registry = writesCheckpoint ? this.#registry : undefined
     return {
-      task,
+      task: registry === undefined ? task : { ...task, registrySteps: stepsAfter(registry, this.storedRegistryTs!) },
       flush: report?.incarnation === request.incarnation ? report.flush : 0,
       head: report?.head || (this.task.progress.heads[storeId] ?? ''),
       wantedTs: this.#wantedTs,
-      writesCheckpoint: this.#writers().includes(storeId),
+      writesCheckpoint,
       isBackingUp: isBackingUp(this.#ports.gc),
     }
+  }
+
+  get #registry(): Registry | undefined {
+    return this.task.isContinuous && !this.task.hasEnded ? this.#ports.registry() : undefined
+  }
+
+  /** The storage has the registry's journal up to here, or does not need it. Undefined if this task does not log the registry. */
+  get storedRegistryTs(): Ts | undefined {
+    return this.#registry && laterTs(this.#storedRegistryTs, this.#startTs)
   }
 
   /** Rewrites the progress, so that a write of an earlier PD leader that is still on its way fails. It may name other heads. */
@@ -113,28 +129,33 @@ export class Advancer {
   }
 
   /** Ends the log at its saved checkpoint. A write of the progress that is on its way either comes first or fails. */
-  async end(reason: string): Promise<void> {
+  async end(reason: string, cause?: EndCause): Promise<void> {
     const { env, isLeading } = this.#ports
     while (!this.task.hasEnded || !this.task.hasPauseKey) {
       if (!isLeading() || !this.task.isCurrent) throw changed()
-      await this.task.end(reason, env.clock.wallMs())
+      await this.task.end(reason, cause, env.clock.wallMs())
     }
   }
 
   /** Lists a backup in all later checkpoints. A clone's checkpoints lack it, so it never becomes a base of the clone's changes. */
-  async addBase(ts: Ts): Promise<void> {
+  async addBase(ts: Ts, { isPending }: { readonly isPending: boolean }): Promise<void> {
     while (this.#mayWrite()) {
       const { progress } = this.task
-      if (mayBeBase(progress.bases, ts)) return
-      const bases = [...progress.bases, String(ts)].sort((left, right) => Number(BigInt(left) - BigInt(right)))
-      await this.task.saveProgress({ ...progress, bases: bases.slice(-basesMax) })
+      const isListed = mayBeBase(progress.bases, ts)
+      const isUsable = !isPending && progress.fromTs !== tsZero && ts >= progress.fromTs
+      const baseTs = isUsable ? laterTs(progress.baseTs, ts) : progress.baseTs
+      if (isListed && baseTs === progress.baseTs) return
+      const bases = [...progress.bases, ...(isListed ? [] : [String(ts)])].sort((left, right) =>
+        Number(BigInt(left) - BigInt(right)),
+      )
+      await this.task.saveProgress({ ...progress, bases: bases.slice(-basesMax), baseTs })
     }
   }
 
   async #take(storeId: number, request: Requests['SyncLogBackup']): Promise<void> {
     const { incarnation, flush, spans, head, storedTs, problem, failure, flushIntervalMs, endReason = '' } = request
     // This comes first, so that no checkpoint is computed from the report.
-    if (endReason !== '') return await this.end(`store ${storeId}: ${endReason.slice(0, endReasonLengthMax)}`)
+    if (endReason !== '') return await this.end(`store ${storeId}: ${endReason.slice(0, endReasonLengthMax)}`, 'copy')
     const atMs = this.#ports.env.clock.monotonicMs()
     const report: Report = this.#reports.get(storeId) ?? {
       incarnation,
@@ -155,6 +176,7 @@ export class Advancer {
       this.#hasNews = true
     }
     this.#startTs = request.startTs
+    this.#storedRegistryTs = laterTs(this.#storedRegistryTs, request.storedRegistryTs ?? tsZero)
     this.want(request.wantedTs)
     if (failure.length > 0) await this.task.pause(storeId, failure)
     if (isStored && !this.task.isContinuous) await this.task.saveStoredTs(storeId, storedTs)
@@ -173,7 +195,7 @@ export class Advancer {
     const { env, gc } = this.#ports
     while (this.#hasNews && env.clock.monotonicMs() >= this.#dueAtMs && this.#mayWrite() && this.#mayPublish()) {
       this.#hasNews = false
-      const { checkpointTs, fromTs, heads, bases } = this.task.progress
+      const { checkpointTs, fromTs, heads, bases, baseTs } = this.task.progress
       const reports = [...this.#reports]
       const all = reports.flatMap(([, { spans }]) => spans)
       this.#dueAtMs = env.clock.monotonicMs() + Math.floor(all.length / spansPerMs)
@@ -188,6 +210,7 @@ export class Advancer {
           fromTs: fromTs === tsZero ? gc.status().now : fromTs,
           heads: { ...heads, ...Object.fromEntries(newHeads) },
           bases,
+          baseTs,
         })
         .catch((error: unknown) => {
           ignore(error, 'the next report repeats it')
@@ -258,6 +281,7 @@ export class Advancer {
 
   describe(withDefinition: boolean): LogTask {
     const { revision, name, isPaused, progress } = this.task
+    const registry = this.#registry
     return {
       revision,
       name,
@@ -270,6 +294,9 @@ export class Advancer {
       heads: Object.values(progress.heads),
       endReason: progress.endReason,
       bases: progress.bases,
+      baseTs: progress.baseTs,
+      endCause: progress.endCause,
+      registryTs: registry && lastStepTs(registry),
     }
   }
 }

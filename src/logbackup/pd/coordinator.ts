@@ -7,6 +7,7 @@ import type { StoreId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import type { Registry } from '../../meta/registry.js'
 import { EtcdError } from '../../pd/api.js'
 import { historyBreaksOf, recordBreaks } from '../../pd/core/history-breaks.js'
 import type { HistoryBreaks } from '../../pd/core/history-breaks.js'
@@ -58,6 +59,22 @@ function problemsOf(advancer: Advancer): KnownProblem[] {
     : report('log-backup-paused', 'is paused, so new changes are not backed up')
 }
 
+/** A log restores nothing without a base. From an old one a restore takes long, and loses the raw keys that were written since. */
+function baseProblemsOf({ task }: Advancer, { config, timestamps }: Leadership): KnownProblem[] {
+  if (!task.isContinuous || task.hasEnded) return []
+  const { baseTs } = task.progress
+  const advice = 'Unless a backup is running, take one with `karst backup create LOCATION --continuous`'
+  if (baseTs === tsZero) {
+    const text = `the continuous backup has no complete base, so its log cannot be restored. ${advice}`
+    return [{ kind: 'backup-without-base', subject: 0, text }]
+  }
+  const ageMs = timestamps.clockMs - physicalOf(baseTs)
+  if (config.baseAgeMsMax === 0 || ageMs <= config.baseAgeMsMax) return []
+  const hours = (ms: number): string => `${Number((ms / 3_600_000).toFixed(1))} h`
+  const text = `the continuous backup's newest base is ${hours(ageMs)} old, and log-backup.max-base-age is ${hours(config.baseAgeMsMax)}`
+  return [{ kind: 'backup-base-old', subject: 0, text: `${text}. ${advice}` }]
+}
+
 /**
  * Whether a store's report shows that this cluster was started from a copy: another cluster has continued the log, and this one has not
  * since it was last down. An original that meets its clone's writes while it runs has lost nothing.
@@ -104,7 +121,7 @@ export class LogCoordinator {
 
   #problems(leadership: Leadership): KnownProblem[] {
     const advancer = this.#advancerOf(leadership)
-    if (advancer !== undefined) return problemsOf(advancer)
+    if (advancer !== undefined) return [...problemsOf(advancer), ...baseProblemsOf(advancer, leadership)]
     return this.#breaks.logTaskLostMs === 0 ? [] : [{ kind: 'log-backup-lost', subject: 0, text: lost }]
   }
 
@@ -180,7 +197,16 @@ export class LogCoordinator {
       const storeIds = (): number[] =>
         [...this.#node.state.stores.values()].filter(one => one.state !== 'tombstone').map(one => one.storeId)
       const isLeading = (): boolean => this.#node.leadership === leadership
-      this.#current = { leadership, advancer: new Advancer({ env, gc: leadership.gc, storeIds, isLeading }, task) }
+      const registry = (): Registry | undefined => {
+        const { state } = this.#node
+        // The first change of an unused registry enables both features.
+        const isLogged = hasFeature(state.features, 'registryLog') || !hasFeature(state.features, 'registry')
+        return isLogged ? state.registry : undefined
+      }
+      this.#current = {
+        leadership,
+        advancer: new Advancer({ env, gc: leadership.gc, storeIds, isLeading, registry }, task),
+      }
     }
     return this.#current?.advancer
   }
@@ -218,24 +244,31 @@ export class LogCoordinator {
     } else if (action === 'stop') {
       if (task?.revision === revision && (await task.remove())) await releaseGc(leadership.gc)
     } else if (action === 'recover') {
-      await this.#advancerOf(leadership)?.end(recovered)
+      await this.#advancerOf(leadership)?.end(recovered, 'recovery')
       await this.#record({ recoveredMs: Math.floor(leadership.timestamps.clockMs) })
     } else if (action === 'rewind') await this.#recordRewind(leadership)
     else if (action !== 'status') return invalid(`there is no action "${action.slice(0, 40)}"`)
     if ((action === 'start' || action === 'stop') && this.#breaks.logTaskLostMs > 0)
       await this.#record({ logTaskLostMs: 0 })
     if (isTsText(baseTs) && task?.revision === revision)
-      await this.#advancerOf(leadership)?.addBase(BigInt(baseTs) as Ts)
+      await this.#advancerOf(leadership)?.addBase(BigInt(baseTs) as Ts, { isPending: request.isBasePending === true })
     const advancer = this.#advancerOf(leadership)
     advancer?.want(wantedTs)
     return ok({
       task: advancer?.describe(true),
       problems: advancer?.problems ?? this.#problems(leadership).map(({ text }) => text),
+      baseProblem: advancer && baseProblemsOf(advancer, leadership)[0]?.text,
       failures: advancer?.task.failures ?? [],
       recoveredMs: this.#breaks.recoveredMs,
       rewoundMs: this.#breaks.rewoundMs,
       tsoGapsMs: boundsOfGaps(leadership.tsoGaps.gaps),
     })
+  }
+
+  /** See `Advancer.storedRegistryTs`. */
+  get storedRegistryTs(): Ts | undefined {
+    const { leadership } = this.#node
+    return leadership && this.#advancerOf(leadership)?.storedRegistryTs
   }
 
   /** Undefined unless this member leads and the cluster has a task. `lagMs` is the age of the checkpoint in the storage. */

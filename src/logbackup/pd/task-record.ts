@@ -9,6 +9,9 @@ import { compareOf, CompareTarget, deleteOp, putOp, spanOf } from '../../pd/api.
 import type { Compare, EtcdMember, KeyValue, RequestOp } from '../../pd/api.js'
 import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix } from '../etcd-keys.js'
 
+/** An unsafe recovery, or the writes of a copy of the cluster, or of its original. */
+export type EndCause = 'recovery' | 'copy'
+
 /** PD's durable record of a task's progress. */
 export interface Progress {
   readonly checkpointTs: Ts
@@ -17,11 +20,14 @@ export interface Progress {
   readonly heads: Readonly<Record<string, string>>
   /** Set once the log has ended for good. It is kept here, because `br log resume` deletes the keys of a pause. */
   readonly endReason?: string
+  readonly endCause?: string
   /** See `LogTask`. Release 0.5.0 drops the list, which then starts again at the checkpoint. */
   readonly bases: readonly string[]
+  /** The newest of them whose manifest is written, or 0. Release 0.6.0 drops it, and the last of `bases` then stands for it. */
+  readonly baseTs: Ts
 }
 
-const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {}, bases: ['0'] }
+const noProgress: Progress = { checkpointTs: tsZero, fromTs: tsZero, heads: {}, bases: ['0'], baseTs: tsZero }
 
 export const isTsText = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text)
 
@@ -114,14 +120,17 @@ export class TaskRecord {
   get progress(): Progress {
     const [stored] = read(this.#etcd, progressKey)
     const parsed = stored && parseJson(fromUtf8(stored.value))
-    const { logId, checkpointTs, fromTs, heads, endReason, bases }: Record<string, unknown> =
+    const { logId, checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs }: Record<string, unknown> =
       parsed?.ok === true && isObject(parsed.value) ? parsed.value : {}
     if (logId !== this.#logId || !isTsText(checkpointTs) || !isTsText(fromTs) || !isObject(heads)) return noProgress
+    const listed = Array.isArray(bases) && bases.length > 0 && bases.every(isTsText) ? bases : [checkpointTs]
     return {
       checkpointTs: BigInt(checkpointTs) as Ts,
       fromTs: BigInt(fromTs) as Ts,
       heads: heads as Progress['heads'],
-      bases: Array.isArray(bases) && bases.length > 0 && bases.every(isTsText) ? bases : [checkpointTs],
+      bases: listed,
+      baseTs: BigInt(isTsText(baseTs) ? baseTs : listed.at(-1)!) as Ts,
+      ...(typeof endCause === 'string' && { endCause }),
       ...(typeof endReason === 'string' && { endReason }),
     }
   }
@@ -131,7 +140,7 @@ export class TaskRecord {
    * @returns false if the task or the progress has changed since this call
    */
   saveProgress(
-    { checkpointTs, fromTs, heads, endReason, bases }: Progress,
+    { checkpointTs, fromTs, heads, endReason, endCause, bases, baseTs }: Progress,
     more: readonly RequestOp[] = [],
   ): Promise<boolean> {
     const text = JSON.stringify({
@@ -140,7 +149,9 @@ export class TaskRecord {
       fromTs: String(fromTs),
       heads,
       endReason,
+      endCause,
       bases,
+      baseTs: String(baseTs),
     })
     const globalKey = `${this.#keys.checkpoints}central_global`
     const shown = read(this.#etcd, globalKey)[0]?.value
@@ -160,8 +171,8 @@ export class TaskRecord {
    * Stops the checkpoint for good, and shows BR and release 0.5.0 a task that has failed. The first reason stays.
    * @returns false if the task or the progress has changed since this call
    */
-  end(reason: string, atMs: number): Promise<boolean> {
-    const progress = { endReason: reason, ...this.progress }
+  end(reason: string, cause: EndCause | undefined, atMs: number): Promise<boolean> {
+    const progress = { endReason: reason, ...(cause && !this.hasEnded && { endCause: cause }), ...this.progress }
     return this.saveProgress(progress, [
       putOp({ key: keyBytes(this.#keys.pause) }),
       putOp({ key: keyBytes(`${this.#keys.errors}0`), value: failureOf(Math.floor(atMs), progress.endReason) }),

@@ -60,6 +60,9 @@ const attemptsMax = 16
 /** After a failure, this many checkpoints also go to a spare file. Each failure moves on to the next of these files. */
 const spares = { writes: 64, files: 4 } as const
 
+/** The number of the registry's files that are written at a time. */
+const stepLanes = 8
+
 const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
 
 export class LocationGuard {
@@ -78,6 +81,10 @@ export class LocationGuard {
   #neededTs: Ts | undefined
   /** The newest checkpoint that was in the location at the first check, or that this run has written. */
   storedTs = tsZero
+  /** The `registryTs` of the last checkpoint that this run has written. */
+  storedRegistryTs: Ts | undefined
+  /** The files of the registry that a failed attempt has written. Without them, a long backlog would need one attempt without a failure. */
+  readonly #writtenSteps = new Set<string>()
 
   constructor(ports: GuardPorts) {
     this.#ports = ports
@@ -106,11 +113,25 @@ export class LocationGuard {
     const { layout, directory } = this.#ports
     const file = layout.checkpointFile(task)
     await this.#check({ heads: task.heads })
+    await this.#writeSteps(layout.registryFiles?.(task) ?? [])
     if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
     await this.#writeWithSpare(file)
     if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
     this.storedTs = task.checkpointTs
+    this.storedRegistryTs = task.registryTs
+    this.#writtenSteps.clear()
+  }
+
+  async #writeSteps(files: readonly LogFile[]): Promise<void> {
+    const { directory, write } = this.#ports
+    const left = files.filter(({ path }) => !this.#writtenSteps.has(path))
+    for (let at = 0; at < left.length; at += stepLanes) {
+      const batch = left.slice(at, at + stepLanes)
+      await Promise.all(batch.map(write))
+      if (directory !== undefined) await this.#check({ paths: batch.map(({ path }) => path) })
+      for (const { path } of batch) this.#writtenSteps.add(path)
+    }
   }
 
   /**

@@ -120,6 +120,7 @@ export class LogBackup implements FlushedCheckpoints {
         startTs: run?.startTs ?? tsZero,
         ...(isNews ? { flush: number, spans, head } : { flush: 0, spans: [], head: '' }),
         storedTs: run?.storedTs ?? tsZero,
+        storedRegistryTs: run?.storedRegistryTs,
         wantedTs: this.#wantedTs,
         problem: run?.problem.slice(0, problemLengthMax) ?? '',
         failure: run?.failure ?? emptyBytes,

@@ -6,6 +6,7 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { EncryptPart } from '../../kvproto/backup/log-keys.js'
+import type { RegistryStep } from '../../meta/registry-journal.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import { LogFormatError } from '../format/codec.js'
 import type { LogCodec } from '../format/codec.js'
@@ -13,12 +14,14 @@ import {
   dataPathOf,
   decodeCheckpoint,
   encodeCheckpoint,
+  encodeStep,
   logFolders,
   metaPathsOf,
   nextMetaFile,
   parseMetaName,
   reachOf,
   startedPath,
+  stepNameOf,
 } from '../format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../format/continuous.js'
 import { LogFileWriter } from '../format/log-file.js'
@@ -74,6 +77,8 @@ export interface LogLayout {
   filesOf(batch: Batch, checkpointTs: Ts): Promise<LogFile[]>
   checkpointPath(storeId: number): string
   checkpointFile(task: LogTask): LogFile
+  /** The files with changes of keyspaces and grants, which must be written before the checkpoint file. */
+  registryFiles?(task: LogTask): LogFile[]
   /** @returns undefined if the file is damaged */
   readCheckpoint(bytes: Uint8Array): StoredCheckpoint | undefined
   /** Whether the checkpoint file is worth writing again. */
@@ -200,11 +205,21 @@ export class ContinuousLayout implements LogLayout {
     return `${this.folder}/${logFolders.checkpoints}/${storeId}.json`
   }
 
-  checkpointFile({ fromTs, checkpointTs, heads, bases }: LogTask): LogFile {
+  registryFiles({ registrySteps = [] }: LogTask): LogFile[] {
+    return registrySteps.map(text => {
+      const step = JSON.parse(text) as RegistryStep
+      return {
+        path: `${this.folder}/${logFolders.registry}/${stepNameOf(step)}`,
+        bytes: encodeStep(step, this.#ports.codec),
+      }
+    })
+  }
+
+  checkpointFile({ fromTs, checkpointTs, heads, bases, registryTs }: LogTask): LogFile {
     const { storeId, clusterId, codec } = this.#ports
     return {
       path: this.checkpointPath(storeId),
-      bytes: encodeCheckpoint({ clusterId: String(clusterId), fromTs, checkpointTs, heads, bases }, codec),
+      bytes: encodeCheckpoint({ clusterId: String(clusterId), fromTs, checkpointTs, heads, bases, registryTs }, codec),
     }
   }
 
@@ -217,7 +232,8 @@ export class ContinuousLayout implements LogLayout {
     }
   }
 
-  isCheckpointDue({ checkpointTs, heads }: LogTask, storedTs: Ts): boolean {
+  isCheckpointDue({ checkpointTs, heads, registryTs = tsZero }: LogTask, storedTs: Ts): boolean {
+    if (registryTs > storedTs) return true
     const hasNewChanges = heads.flatMap(name => parseMetaName(name) ?? []).some(file => reachOf(file) > storedTs)
     return hasNewChanges || physicalOf(checkpointTs) - physicalOf(storedTs) >= idleCheckpointMs
   }

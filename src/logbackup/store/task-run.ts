@@ -90,6 +90,8 @@ export class TaskRun {
   #batch: Batch
   #flushingBytes: number | undefined
   #isWritingCheckpoint = false
+  /** The last task that this store got as a writer of the checkpoint. Only those have the registry's steps. */
+  #taskToWrite: LogTask | undefined
   #flushedAtMs = Number.NEGATIVE_INFINITY
   #dueSinceMs: number | undefined
   #wantedTs = tsZero
@@ -150,6 +152,9 @@ export class TaskRun {
   /** The last checkpoint that this store has written to the storage, or at first has found there. */
   get storedTs(): Ts {
     return this.#guard?.storedTs ?? tsZero
+  }
+  get storedRegistryTs(): Ts | undefined {
+    return this.#guard?.storedRegistryTs
   }
   get feeds(): RegionFeeds | undefined {
     return this.#isStopped() ? undefined : this.#parts?.feeds
@@ -217,6 +222,7 @@ export class TaskRun {
 
   onSynced(task: LogTask, { wantedTs, writesCheckpoint }: Responses['SyncLogBackup']): void {
     this.#task = task
+    if (writesCheckpoint) this.#taskToWrite = task
     this.want(wantedTs)
     const [layout, guard] = [this.#parts?.layout, this.#guard]
     if (!writesCheckpoint || layout === undefined || guard?.hasPassed !== true) return
@@ -224,7 +230,7 @@ export class TaskRun {
     if (this.#wantedTs <= this.storedTs && !layout.isCheckpointDue(task, this.storedTs)) return
     this.#isWritingCheckpoint = true
     void this.#retrying('checkpoint', async () => {
-      await guard.writeCheckpoint(this.#task)
+      await guard.writeCheckpoint(this.#taskToWrite!)
       this.#isWritingCheckpoint = false
       this.#ports.onNews()
     })
@@ -317,10 +323,13 @@ export class TaskRun {
       }))
   }
 
-  /** A refusal will not pass, so it also fails the task. */
+  /**
+   * A refusal fails a new task at once, because its location is probably wrong. A location that has worked before is retried: a mount,
+   * a permission or a source of credentials can come back.
+   */
   #rethrow(error: unknown): never {
     const isRefused = error instanceof ExternalStorageError && ['denied', 'invalid'].includes(error.code)
-    if (isRefused) this.#fail('KV:LogBackup:Io', error.message)
+    if (isRefused && this.#task.checkpointTs === tsZero) this.#fail('KV:LogBackup:Io', error.message)
     throw error
   }
 

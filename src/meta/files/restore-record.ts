@@ -19,6 +19,10 @@ export interface RestoreRecord {
   readonly run: string
   /** Set for a restore to a point in time. `ts` is then the point, and `name` is its base backup. */
   readonly point?: PointRecord | undefined
+  /** Set if only the keyspace of this name is restored. */
+  readonly keyspace?: string | undefined
+  /** The target had transactional rows in other keyspaces, whose history goes on. */
+  readonly hasNeighbours?: boolean | undefined
 }
 
 export interface PointRecord {
@@ -46,8 +50,9 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   return isRecord ? (value as unknown as RestoreRecord) : undefined
 }
 
-export const unfinishedRestoreText = ({ name, location, ts, point }: RestoreRecord): string =>
+export const unfinishedRestoreText = ({ name, location, ts, point, keyspace }: RestoreRecord): string =>
   `the restore of backup ${name}${point ? ' and its log' : ''} is unfinished, so the cluster's data may be incomplete. ` +
   'If it is not running, finish it with ' +
-  `\`karst backup restore ${location} ${shellWord(name)}${point ? ` --to ${shellWord(ts)}` : ''}\`, ` +
+  `\`karst backup restore ${location} ${shellWord(name)}${point ? ` --to ${shellWord(ts)}` : ''}` +
+  `${keyspace === undefined ? '' : ` --keyspace ${shellWord(keyspace)}`}\`, ` +
   `or delete its rows with \`karst backup abandon ${location}\``

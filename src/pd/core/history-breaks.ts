@@ -2,8 +2,13 @@
  * PD's record of the breaks in the cluster's history (docs/design/recovery.md#breaks-in-the-history). It is kept among the run-time
  * settings, which earlier releases replicate and ignore. So it needs no new format, and no client of the etcd store can delete it.
  */
+import { composeTs } from '../../common/ids.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
+import { historyStartOf } from '../../meta/histories.js'
+import type { Registry } from '../../meta/registry.js'
 import { boundsOfGaps, gapsOfBounds, joinedGaps } from '../../meta/tso-gaps.js'
 import type { TsoGap } from '../../meta/tso-gaps.js'
+import type { Responses } from '../../wire/messages.js'
 import type { PdCommand } from './commands.js'
 import type { Tuning } from './schedule/tuning.js'
 
@@ -36,4 +41,24 @@ export function recordBreaks({ tsoGaps, recoveredMs, rewoundMs, logTaskLostMs }:
     ...(logTaskLostMs !== undefined && { logTaskLostMs: logTaskLostMs || null }),
   }
   return { kind: 'changeScheduling', change: { kind: 'configure', settings } }
+}
+
+interface Recorded {
+  readonly registry: Registry
+  readonly scheduling: { readonly tuning: Pick<Tuning, 'settings'> }
+}
+
+/** The present history of a keyspace: the one that its last restore or the last declared rewind has begun. */
+export function historyOf({ registry, scheduling }: Recorded, keyspace: number): Responses['GetHistory'] {
+  const { rewoundMs = 0, recoveredMs } = historyBreaksOf(scheduling.tuning)
+  const restore = historyStartOf(registry, keyspace)
+  const rewoundTs = composeTs(rewoundMs, 0)
+  const start = rewoundTs > restore.beganTs ? { beganTs: rewoundTs, pointTs: tsZero } : restore
+  return { ...start, tokensFromTs: laterTs(start.beganTs, composeTs(recoveredMs, 0)) }
+}
+
+/** A number that changes whenever `historyOf` does for any keyspace. It is sent with every batch of timestamps. */
+export function historyMarkOf({ registry, scheduling }: Recorded): number {
+  const { rewoundMs = 0, recoveredMs = 0 } = scheduling.tuning.settings
+  return Number(rewoundMs) + Number(recoveredMs) + registry.revisionOf('histories')
 }

@@ -31,7 +31,7 @@ function configured(before: Keyspace['config'], change: Change): Result<Keyspace
     : ok(config)
 }
 
-function nameProblem(name: string): string | undefined {
+export function nameProblem(name: string): string | undefined {
   if (!/^[-\w]+$/.test(name) || name.length > nameLengthMax)
     return `the name ${JSON.stringify(name.substring(0, 80))} is not valid: use 1 to ${nameLengthMax} letters, digits, "-" and "_"`
   return /^-?\d+$/.test(name) ? `the name "${name}" could be mistaken for a keyspace's number: add a letter` : undefined

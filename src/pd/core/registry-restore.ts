@@ -44,9 +44,10 @@ export function planRestore(
     if (table === 'keyspaces') {
       const conflict = conflictOf(keyspaces, entry)
       if (conflict !== undefined)
-        return err({ kind: 'InvalidArgument', reason: `${conflict}. A new cluster can take the backup` })
+        return err({ kind: 'InvalidArgument', reason: `${conflict}. Restore into a cluster without that keyspace` })
       const { id, state } = keyspaceOfEntry(key, value)!
-      if (state !== 'removed' && (keyspaces.byId(id)?.state ?? 'removed') === 'removed') changes.push(entry)
+      const own = keyspaces.byId(id)
+      if (own === undefined || (own.state === 'removed' && state !== 'removed')) changes.push(entry)
     } else if (present === undefined) changes.push(entry)
     else if (present !== value && warnings.length < warningsMax)
       warnings.push(`${table}: the target's entry "${key}" differs from the backup's, and was kept`)

@@ -7,7 +7,7 @@ import type { Ts } from '../../common/ids.js'
 import { spanOf } from './etcd/key-history.js'
 import type { KeyHistory, Span } from './etcd/key-history.js'
 
-const under = (prefix: string): Span => spanOf({ key: utf8(prefix), rangeEnd: prefixEnd(utf8(prefix)) })
+export const under = (prefix: string): Span => spanOf({ key: utf8(prefix), rangeEnd: prefixEnd(utf8(prefix)) })
 const keyspaceKeys = under('/keyspaces/tidb/')
 const startKeys = under('/tidb/server/minstartts/')
 

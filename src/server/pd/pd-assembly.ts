@@ -31,6 +31,7 @@ import { isDiscardable, tenantOfBarrier, withBarrierAge } from '../../tenancy/pd
 import { RequestTimings } from '../../metrics/request-timings.js'
 import type { ServedBy } from '../../wire/requests.js'
 import type { EventRequest } from '../../health/events/event-service.js'
+import { RestoreService } from '../../tenancy/pd/restore-service.js'
 import { RequestAdmission } from '../requests/request-admission.js'
 
 /** What a member needs from its host, which is a real process, a test or the simulator. */
@@ -193,8 +194,10 @@ export class PdAssembly {
     this.node!.start()
     const gc = new GcRequests(this.node!, this.openLockCleaner)
     const { env, secret } = this.#place
-    const registry = (this.registry = new RegistryService(this.node!, address =>
-      openChannel({ env, address, hello: this.hello, secret }),
+    const registry = (this.registry = new RegistryService(
+      this.node!,
+      address => openChannel({ env, address, hello: this.hello, secret }),
+      () => this.#logBackup?.storedRegistryTs,
     ))
     this.#closers.add(() => {
       gc.close()
@@ -224,6 +227,7 @@ export class PdAssembly {
         open: address => openChannel({ env, address, hello: this.hello, secret }),
       }),
       ...new KeyspaceService(this.node!, registry).handlers,
+      ...new RestoreService(this.node!, registry).handlers,
       RaiseSafePoint: gc.raise,
       SetGcBarrier,
     }

@@ -25,6 +25,9 @@ import { automaticChecks } from '../../recovery/automatic-checks.js'
 import { BadRecords } from '../../recovery/bad-records.js'
 import { containedEnv } from '../requests/contained-requests.js'
 import { replayPdOf } from '../../backup/export/gc-pause.js'
+import { historyStartOf } from '../../meta/histories.js'
+import type { HistoryStart } from '../../meta/histories.js'
+import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { compactRange } from './compact-range.js'
 import { RegionChecks } from '../../recovery/region-checks.js'
 import { surveyKeyspaces } from '../../tenancy/store/keyspace-survey.js'
@@ -98,6 +101,7 @@ function openTransactions(
   const { env, leaderLocks, advanceMs } = place
   const { store, adapter, directory } = replication
   const keyspaceOf = (key: Uint8Array): number => keyspaceIn('txn', key) ?? -1
+  const restoreOf = (key: Uint8Array): HistoryStart => historyStartOf(registry.registry, keyspaceIdOf(key))
   // Until PD has responded, the store cannot know which keyspaces were guarded before it joined.
   const mayBeGuarded = (keyspace: number): boolean =>
     place.hasTls === true && !registry.isCurrent
@@ -120,7 +124,7 @@ function openTransactions(
     },
     isSaturated: () => store.foreground.isSaturated || store.foreground.isOverloaded,
     historySinceMs: () => cluster.historySinceMs,
-    rewinds: () => cluster.rewinds,
+    rewinds: () => cluster.rewinds && { ...cluster.rewinds, restoreOf },
     isGranted: key => grantsOf(registry.registry).accessTo(keyspaceOf(key)) !== undefined,
     guards: {
       covers: key => mayBeGuarded(keyspaceOf(key)),

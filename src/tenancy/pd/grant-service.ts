@@ -57,7 +57,7 @@ function planGrants(registry: Registry, changes: Changes): Result<RegistryChange
 }
 
 /** @returns why another node would not treat the names as tenants */
-async function otherRefusal({ node, open }: GrantPorts, names: readonly string[]): Promise<string | undefined> {
+async function otherRefusal({ node, open }: GrantPorts, request: Requests['CheckGrants']): Promise<string | undefined> {
   const others = [
     ...[...node.state.stores.values()]
       .filter(({ state, address }) => state !== 'tombstone' && address !== '')
@@ -72,7 +72,7 @@ async function otherRefusal({ node, open }: GrantPorts, names: readonly string[]
   const refusals = await Promise.all(
     others.map(async ({ who, address }) => {
       const channel = open(address)
-      const called = await channel.call('CheckGrants', { names }, { ...attemptOf(checkMs), limitMs: 2 * checkMs })
+      const called = await channel.call('CheckGrants', request, { ...attemptOf(checkMs), limitMs: 2 * checkMs })
       channel.close()
       // A node of an older release does not know the request. The registry then refuses the change, and names that node.
       const error = called.answered && !called.result.ok ? called.result.error : undefined
@@ -83,13 +83,13 @@ async function otherRefusal({ node, open }: GrantPorts, names: readonly string[]
 }
 
 export const grantHandlers = (ports: GrantPorts): HandlersOf<'SetGrants' | 'CheckGrants'> => ({
-  SetGrants: ({ changes }, respond) => {
+  SetGrants: ({ changes, despiteRoles }, respond) => {
     const names = [...new Set(changes.filter(({ access }) => access !== 'none').map(({ name }) => name))]
     const plan: RegistryPlan = async registry => {
-      const mistake = names.map(grantNameMistake).find(Boolean) ?? tenantRefusal(ports.policy, names)
+      const mistake = names.map(grantNameMistake).find(Boolean) ?? tenantRefusal(ports.policy, names, { despiteRoles })
       if (mistake !== undefined) return invalid(mistake)
       const planned = planGrants(registry, changes)
-      const refusal = planned.ok && names.length > 0 ? await otherRefusal(ports, names) : undefined
+      const refusal = planned.ok && names.length > 0 ? await otherRefusal(ports, { names, despiteRoles }) : undefined
       return refusal === undefined ? planned : invalid(refusal)
     }
     const writable = changes.flatMap(({ keyspace, access }) => (access === 'read-write' ? [keyspace] : []))

@@ -1,27 +1,25 @@
 /** PD's requests for named keyspaces (docs/design/keyspaces.md). The HTTP and gRPC APIs are translations of these. */
-import { grantChange, grantedNames, grantsOf } from '../../meta/grants.js'
+import { grantChange, grantedNames } from '../../meta/grants.js'
 import { guardChange } from '../../meta/guards.js'
-import { keyspaceChange, keyspaceIdMax, keyspaceRanges, keyspacesOf } from '../../meta/keyspaces.js'
+import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
 import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
 import type { ServerError } from '../../common/errors.js'
 import { restoreRecordKey } from '../../meta/files/restore-record.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
+import { firstHistory, historyChange } from '../../meta/histories.js'
 import { changedKeyspace, createdKeyspace } from '../../pd/core/keyspace-rules.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf } from '../../transport/api.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
 import { senderText } from '../../meta/sender.js'
+import { KeyspaceNumbers } from './keyspace-numbers.js'
 import type { RegistryService } from './registry-service.js'
 
 type Change = Requests['ChangeKeyspace']
 
 const pageMax = 1_000
-/** The search for a free number checks this many at first, and four times as many in each further round. */
-const probedFirst = 1
-const probedMax = 256
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
-const busy = (reason: string): Result<never, ServerError> => err({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 
 function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKeyspaces']): Responses['ListKeyspaces'] {
   if (name !== undefined) return { keyspaces: [keyspaces.byName(name) ?? []].flat(), nextId: undefined }
@@ -33,12 +31,12 @@ function pageOf(keyspaces: Keyspaces, { name, startId, limit }: Requests['ListKe
 export class KeyspaceService {
   readonly #node: MemberNode
   readonly #registry: RegistryService
-  /** Every lower number has a record, or had data when this member looked. */
-  #lowestFree = 1
+  readonly #numbers: KeyspaceNumbers
 
   constructor(node: MemberNode, registry: RegistryService) {
     this.#node = node
     this.#registry = registry
+    this.#numbers = new KeyspaceNumbers(node, registry)
   }
 
   readonly handlers: HandlersOf<'ListKeyspaces' | 'ChangeKeyspace'> = {
@@ -65,6 +63,13 @@ export class KeyspaceService {
       const keyspace = (made.keyspace = planned.value)
       made.isNew = keyspace !== keyspaces.byId(keyspace.id)
       if (!made.isNew) return ok([])
+      const isNamesake = ({ name }: Keyspace): boolean => name === keyspace.name
+      if (change.action === 'create' && change.id === undefined && [...keyspaces.closed.values()].some(isNamesake)) {
+        // The consumers of the removed keyspace of this name must not continue here.
+        const began = await this.#registry.timestamp()
+        if (!began.ok) return began
+        return ok([keyspaceChange(keyspace), historyChange(keyspace.id, { ...firstHistory, beganTs: began.value })])
+      }
       const tenants = keyspace.state === 'removed' ? grantedNames(registry, keyspace.id) : []
       const withdrawn = tenants.map(name => grantChange(name, keyspace.id, undefined))
       const unguarded =
@@ -113,40 +118,7 @@ export class KeyspaceService {
     const obstacle = leadership.obstacleTo('registry')
     if (obstacle !== undefined) return err(obstacle)
     if (this.#isRestoring) return invalid('a restore is unfinished: finish or abandon it before you create a keyspace')
-    const id = change.id === undefined ? await this.#freeNumber(keyspaces) : ok(change.id)
+    const id = change.id === undefined ? await this.#numbers.free() : ok(change.id)
     return id.ok ? ok({ ...created.value, id: id.value }) : id
-  }
-
-  /** The lowest number without a record, a grant or data. Clients may use any number without a name, so only the stores know of data. */
-  async #freeNumber(keyspaces: Keyspaces): Promise<Result<number, ServerError>> {
-    const grants = grantsOf(this.#node.state.registry)
-    for (let count = probedFirst; ; count = Math.min(probedMax, 4 * count)) {
-      const ids: number[] = []
-      for (let id = this.#lowestFree; id <= keyspaceIdMax && ids.length < count; id++)
-        if (keyspaces.byId(id) === undefined && grants.accessTo(id) === undefined) ids.push(id)
-      if (ids.length === 0) return invalid(`all ${keyspaceIdMax} numbers of keyspaces are in use`)
-      const used = await this.#usedOf(ids)
-      if (!used.ok) return used
-      const free = ids.find(id => !used.value.has(id))
-      this.#lowestFree = free ?? ids.at(-1)! + 1
-      if (free !== undefined) return ok(free)
-    }
-  }
-
-  /** Asks all stores. The result counts only if the leader of every region of these keyspaces has responded. */
-  async #usedOf(ids: readonly number[]): Promise<Result<ReadonlySet<number>, ServerError>> {
-    const responses = await this.#registry.callStores('SurveyKeyspaces', { ids, subject: 'use' })
-    const { leadership } = this.#node
-    if (leadership === undefined) return err(this.#node.notLeader())
-    for (const { start, end } of ids.flatMap(keyspaceRanges)) {
-      const regions = leadership.tree.scan(start, end, Infinity)
-      const isCovered =
-        regions.every(({ start: from }, at) => at === 0 || regions[at - 1]!.end === from) &&
-        leadership.tree.byKey(start) !== undefined &&
-        leadership.tree.previous(end) !== undefined
-      if (!isCovered || regions.some(({ leaderStore }) => leaderStore === undefined || !responses.has(leaderStore)))
-        return busy(`cannot check that keyspace ${ids[0]} has no data, because a region's leader does not respond`)
-    }
-    return ok(new Set([...responses.values()].flatMap(({ usedIds }) => usedIds)))
   }
 }

@@ -5,22 +5,21 @@
  * Stores would learn of a change only with their next heartbeat. The leader therefore makes them send one at once, and reports those that
  * did not confirm: a caller that has disabled a keyspace needs to know who may still serve it.
  */
-import { grantChange, grantsOf } from '../../meta/grants.js'
 import { guardChange, guardedSince, isGuarded } from '../../meta/guards.js'
-import { Registry, registryLengthMax } from '../../meta/registry.js'
-import type { RegistryChange } from '../../meta/registry.js'
-import { StorageError } from '../../common/errors.js'
+import { registryLengthMax } from '../../meta/registry.js'
+import type { Registry, RegistryChange } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
 import { composeTs } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { planRestore } from '../../pd/core/registry-restore.js'
+import { journalChanges } from '../../meta/registry-journal.js'
+import { historyOf } from '../../pd/core/history-breaks.js'
 import type { Leadership, Proposed } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import { attemptOf } from '../../transport/api.js'
 import type { HandlersOf, RpcChannel } from '../../transport/api.js'
-import type { Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
+import type { Requests, Responses, RpcName } from '../../wire/messages.js'
 
 type Planned = Result<readonly RegistryChange[], ServerError>
 /** Decides on the changes. No other change is made between its call and their commit. It must not throw. */
@@ -33,26 +32,27 @@ export interface Delivery {
 
 const waitingMax = 256
 const confirmMs = 2_000
-/** A restore commits this many entries at a time. */
-const restoredPerCommand = 512
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 
 export class RegistryService {
   readonly #node: MemberNode
   readonly #open: (address: string) => RpcChannel
+  readonly #loggedTs: () => Ts | undefined
   readonly #channels = new Map<string, RpcChannel>()
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
   #calling = 0
 
-  constructor(node: MemberNode, open: (address: string) => RpcChannel) {
+  /** @param loggedTs  up to where a continuous backup has stored the journal; undefined if none logs the registry */
+  constructor(node: MemberNode, open: (address: string) => RpcChannel, loggedTs: () => Ts | undefined) {
+    this.#loggedTs = loggedTs
     this.#node = node
     this.#open = open
   }
 
   /** Commits what the plan returns, and delivers it. A plan without changes only finds out which stores are up to date. */
   async change(plan: RegistryPlan): Promise<Result<Delivery, ServerError>> {
-    const committed = await this.#inTurn(plan)
+    const committed = await this.commit(plan)
     return committed.ok ? ok(await this.#deliver()) : committed
   }
 
@@ -79,7 +79,7 @@ export class RegistryService {
       return { kind: 'InvalidArgument', reason }
     }
     const opened = await this.change(async registry => {
-      const since = await this.#timestamp()
+      const since = await this.timestamp()
       const due = unready(registry).filter(keyspace => isGuarded(registry, keyspace))
       return since.ok ? ok(due.map(keyspace => guardChange(keyspace, since.value))) : since
     })
@@ -87,7 +87,7 @@ export class RegistryService {
   }
 
   /** For a plan, whose leadership is confirmed. */
-  #timestamp(): Promise<Result<Ts, ServerError>> {
+  timestamp(): Promise<Result<Ts, ServerError>> {
     const { leadership } = this.#node
     if (leadership === undefined) return Promise.resolve(err(this.#node.notLeader()))
     return new Promise(resolve => {
@@ -97,10 +97,11 @@ export class RegistryService {
     })
   }
 
-  async #inTurn(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
+  /** Like `change`, without the delivery. */
+  async commit(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
     if (this.#waiting === waitingMax) return err(busy(`${waitingMax} changes of keyspaces or grants are waiting`))
     this.#waiting++
-    const committed = this.#last.then(() => this.#commit(plan))
+    const committed = this.#last.then(() => this.#propose(plan))
     this.#last = Promise.allSettled([committed])
     try {
       return await committed
@@ -109,7 +110,7 @@ export class RegistryService {
     }
   }
 
-  async #commit(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
+  async #propose(plan: RegistryPlan): Promise<Result<Leadership, ServerError>> {
     const node = this.#node
     const leading = await new Promise<Result<Leadership, ServerError>>(resolve => {
       node.confirmLeadership(resolve)
@@ -120,7 +121,7 @@ export class RegistryService {
     const { revision } = registry
     const planned = await plan(registry)
     if (!planned.ok) return planned
-    const changes = planned.value
+    let changes = planned.value
     if (changes.length === 0) return leading
     const actual = registry.excessOf(changes)
     if (actual !== undefined)
@@ -129,6 +130,13 @@ export class RegistryService {
       leading.value.demand('registry', resolve)
     })
     if (refusal !== undefined) return err(refusal)
+    // A log that starts after this check has the change in its first base, because both go through PD's Raft log.
+    const storedTs = this.#loggedTs()
+    if (storedTs !== undefined) {
+      const issued = await this.timestamp()
+      if (!issued.ok) return issued
+      changes = [...changes, ...journalChanges(registry, changes, { ts: issued.value, storedTs })]
+    }
     const result = await new Promise<Proposed>(resolve => {
       node.propose({ kind: 'changeRegistry', revision, changes }, resolve)
     })
@@ -165,51 +173,16 @@ export class RegistryService {
     return responses
   }
 
-  async #restore(bytes: Uint8Array, isCheck: boolean): Promise<RpcResult<'RestoreRegistry'>> {
-    let backup: Registry
-    try {
-      backup = Registry.decode(bytes)
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
-      return err({ kind: 'InvalidArgument', reason: error.message })
-    }
-    const writable = isCheck ? [] : grantsOf(backup).all.filter(({ access }) => access === 'read-write')
-    const refusal = await this.guard(writable.map(({ keyspace }) => keyspace))
-    // The caller repeats the request after any other error, such as a change of leader.
-    if (refusal !== undefined && refusal.kind !== 'InvalidArgument') return err(refusal)
-    // A restore must not need every store. A read-write grant that did not work would look complete, also to `karst cluster deploy`.
-    const narrowed = writable.filter(({ keyspace }) => guardedSince(this.#node.state.registry, keyspace) === undefined)
-    backup.apply(narrowed.map(({ name, keyspace }) => grantChange(name, keyspace, 'read-only')))
-    const narrowing =
-      refusal && `${narrowed.length} of the backup's read-write grants became read-only: ${refusal.reason}`
-    for (;;) {
-      const step = { warnings: [] as readonly string[], isLast: true }
-      const committed = await this.#inTurn(registry => {
-        const planned = planRestore(registry, backup)
-        if (!planned.ok) return planned
-        step.warnings = planned.value.warnings
-        if (isCheck) {
-          const refusal = planned.value.changes.length > 0 ? this.#node.leadership?.obstacleTo('registry') : undefined
-          return refusal === undefined ? ok([]) : err(refusal)
-        }
-        step.isLast = planned.value.changes.length <= restoredPerCommand
-        return ok(planned.value.changes.slice(0, restoredPerCommand))
-      })
-      if (!committed.ok) return committed
-      if (!step.isLast) continue
-      if (!isCheck) await this.#deliver()
-      return ok({ warnings: narrowing === undefined ? step.warnings : [...step.warnings, narrowing] })
-    }
-  }
-
-  readonly handlers: HandlersOf<'GetRegistry' | 'RestoreRegistry'> = {
+  readonly handlers: HandlersOf<'GetRegistry' | 'GetHistory'> = {
     GetRegistry: (_request, respond, context) => {
       this.#node.confirmLeadership(result => {
         respond(result.ok ? ok({ registry: this.#node.state.registry.encode() }) : result)
       }, context)
     },
-    RestoreRegistry: ({ registry, isCheck }, respond) => {
-      void this.#restore(registry, isCheck).then(respond)
+    GetHistory: ({ keyspace }, respond, context) => {
+      this.#node.confirmLeadership(result => {
+        respond(result.ok ? ok(historyOf(this.#node.state, keyspace)) : result)
+      }, context)
     },
   }
 

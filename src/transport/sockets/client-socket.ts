@@ -140,8 +140,10 @@ export class DialledSocket implements Connection, MessageSink {
     const response = unread.toString('latin1', 0, end)
     const status = /^HTTP\/1\.1 (\d{3})/.exec(response)?.[1]
     const refusal = refusalPattern.exec(response)?.[1]
-    if (refusal !== undefined) this.#fail(refusal, dialRefusalOf(refusalCodePattern.exec(response)?.[1], refusal))
-    else if (status !== '101')
+    if (refusal !== undefined) {
+      const code = dialRefusalOf(refusalCodePattern.exec(response)?.[1], refusal)
+      this.#fail(refusal, code === 'Tls' && status === '401' ? 'CertificateRefused' : code)
+    } else if (status !== '101')
       this.#fail(status === undefined ? 'not a WebSocket handshake' : httpProblem(status, response))
     else if (/^sec-websocket-accept: *(\S+)/im.exec(response)?.[1] !== accept)
       this.#fail('Invalid Sec-WebSocket-Accept header')

@@ -1,4 +1,5 @@
 /** Plain words for OpenSSL's codes. */
+import { refusesCertificate } from '../../common/errors.js'
 import type { CallFailure } from '../api.js'
 
 /**
@@ -98,6 +99,6 @@ export function tlsProblem(error: Error): string | undefined {
 
 /** For a list of addresses that did not respond: ` (REASON)` if TLS failed at one of them, otherwise ''. */
 export function tlsCause(failures: readonly (CallFailure | undefined)[]): string {
-  const reason = failures.find(one => one?.refusal === 'Tls' || one?.refusal === 'NameRefused')?.reason
+  const reason = failures.find(one => one?.refusal === 'Tls' || refusesCertificate(one?.refusal))?.reason
   return reason === undefined ? '' : ` (${reason})`
 }

@@ -10,6 +10,7 @@ import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import { composeTs, physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { tsNext, tsPrevious } from '../../common/keys/ts-codec.js'
+import { firstHistory } from '../../meta/histories.js'
 import type { StreamError } from './api.js'
 
 type Gap = StreamError & { readonly kind: 'gap' }
@@ -52,5 +53,15 @@ export function rewindGap(gaps: readonly TsoGap[], position: Ts): Gap | undefine
   const reason =
     `the timestamp ${position} is from a time in which this cluster was down. If the cluster issued it, it has since been ` +
     `started from an older copy of its folders, and has lost the changes after that copy: ${advice}`
+  return { kind: 'gap', cause: 'rewind', reason }
+}
+
+/** A position from before a restore is of the source, or of what the target held before. Only the restored point itself has these rows. */
+export function restoreGap({ restoreOf }: Rewinds, key: Uint8Array, position: Ts): Gap | undefined {
+  const { beganTs, pointTs } = restoreOf?.(key) ?? firstHistory
+  if (position >= beganTs || position === pointTs) return undefined
+  const reason =
+    `these keys were restored from a backup, or their keyspace was created again, at ${beganTs}. A consumer from ${position} may ` +
+    `have rows of another history: discard them, ${advice}`
   return { kind: 'gap', cause: 'rewind', reason }
 }

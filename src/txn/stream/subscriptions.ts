@@ -29,7 +29,7 @@ import type {
 import { contextOf } from './followed-regions.js'
 import type { FollowedRegions, FollowPorts } from './followed-regions.js'
 import { lateCommitGap, upgradeGap } from './gaps.js'
-import { isFromClock, justStarted, knownRewindGap, rewindGap } from './history-breaks.js'
+import { isFromClock, justStarted, knownRewindGap, restoreGap, rewindGap } from './history-breaks.js'
 import type { KnownRewinds } from './history-breaks.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
@@ -174,6 +174,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
       upgradeGap(checkpointTs, this.#ports.recordedSince()) ??
       // A log backup compares the cluster with its location instead.
       (owner.kind === 'feed' ? knownRewindGap(rewinds.rewoundMs, checkpointTs) : undefined) ??
+      (owner.kind === 'feed' ? restoreGap(rewinds, request.start, checkpointTs) : undefined) ??
       (isFromClock(checkpointTs) ? undefined : rewindGap(rewinds.tsoGaps, checkpointTs))
     if (gap !== undefined) return gap
     if (this.#count >= subscriptionsMax)

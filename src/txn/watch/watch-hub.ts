@@ -31,7 +31,15 @@ import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import { watchResponse, WatchResponses } from './watch-responses.js'
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
-import { floorRefusal, historyRefusal, missedIngest, positionOf, suspectsOf, wireCursorOf } from './watch-ingests.js'
+import {
+  floorRefusal,
+  historyRefusal,
+  missedIngest,
+  pastRestore,
+  positionOf,
+  suspectsOf,
+  wireCursorOf,
+} from './watch-ingests.js'
 import type { Position } from './watch-ingests.js'
 import { watchMemory } from './watch-memory.js'
 import { WatchPolls } from './watch-polls.js'
@@ -126,7 +134,8 @@ export class WatchHub implements RegionObserver {
 
   watch(request: Requests['KvWatch'], respond: RespondToWatch): void {
     const { context, start, end, after, afterKey, wanted, waitMs, bounds = [], withOldValues = false } = request
-    const position = positionOf(after, afterKey)
+    const rewinds = this.#ports.rewinds()
+    const position = pastRestore(positionOf(after, afterKey), rewinds, start)
     const { cursor } = position
     const refusal = checkBounds(start, end, cursor.key)
     if (refusal !== undefined) return respond(err(refusal))
@@ -141,8 +150,8 @@ export class WatchHub implements RegionObserver {
     if (tooOld !== undefined) return respond(tooOld)
     const range = { start, end: endWithin(end, led.region) }
     const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
-    const { rewinds, timestamps } = this.#ports
-    const missed = historyRefusal(history, rewinds(), range, position, timestamps) ?? floorRefusal(history, position)
+    const { timestamps } = this.#ports
+    const missed = historyRefusal(history, rewinds, range, position, timestamps) ?? floorRefusal(history, position)
     if (missed !== undefined) return respond(err(missed))
     if (this.#open >= openMax) return respond(overloaded)
     this.#open++

@@ -8,9 +8,10 @@ import type { Ts } from '../../common/ids.js'
 import { ingestsIn, isMissed } from '../../meta/files/ingest-history.js'
 import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
 import { laterTs, readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
+import { firstHistory } from '../../meta/histories.js'
 import { afterAll, neededTs } from '../../mvcc/changes.js'
 import type { Cursor } from '../../mvcc/changes.js'
-import { justStarted, knownRewindGap, recoveryGap, rewindGap } from '../stream/history-breaks.js'
+import { justStarted, knownRewindGap, recoveryGap, restoreGap, rewindGap } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
 
 /**
@@ -35,6 +36,14 @@ export function positionOf(ts: Ts, key: Uint8Array): Position {
   const keyBytes = key.length - groupBytes
   const cursor = keyBytes === 0 ? afterAll(tsPrevious(ts)) : { ts, key: key.subarray(0, keyBytes) }
   return { cursor, seenTs: readTs(key, keyBytes) }
+}
+
+/** A watch from exactly the restored point has the rows with which the new history began, so it continues from there. */
+export function pastRestore(position: Position, rewinds: Rewinds | undefined, key: Uint8Array): Position {
+  const { beganTs, pointTs } = rewinds?.restoreOf?.(key) ?? firstHistory
+  const { cursor } = position
+  const isAtPoint = pointTs !== tsZero && cursor.ts === pointTs && cursor.key.length === 0
+  return isAtPoint ? { cursor: afterAll(beganTs), seenTs: tsZero } : position
 }
 
 /** The cursor for the client. With a key it means "within this timestamp", so the end of one timestamp becomes the start of the next. */
@@ -63,7 +72,11 @@ export function historyRefusal(
   if (rewound !== undefined && clock.ageMs(composeTs(rewoundMs, 0)) < 0)
     return { kind: 'ServerIsBusy', reason: 'the cluster is about to begin a new history', backoffMs: 500 }
   const reachedTs = laterTs(cursor.ts, seenTs)
-  const gap = rewound ?? recoveryGap(history, range, reachedTs) ?? rewindGap(tsoGaps, reachedTs)
+  const gap =
+    rewound ??
+    recoveryGap(history, range, reachedTs) ??
+    restoreGap(rewinds, range.start, cursor.ts) ??
+    rewindGap(tsoGaps, reachedTs)
   return gap && { kind: 'InvalidArgument', code: 'MissedIngest', reason: gap.reason }
 }
 

@@ -988,6 +988,8 @@ export function writeSetGrantsRequest(w: FrameWriter, v: Requests['SetGrants']):
     const list = w.offsetVector(t + 4, v.changes.length)
     for (let i = 0; i < v.changes.length; i++) w.link(list + i * 4, writeGrantChange(w, v.changes[i]!))
   }
+  if (v.despiteRoles === undefined) w.absent(t, 6)
+  else w.setU8(t + 8, v.despiteRoles ? 1 : 0)
   return t
 }
 
@@ -995,6 +997,7 @@ export function readSetGrantsRequest(r: BodyReader, t: number): Requests['SetGra
   const vt = r.vtable(t)
   return {
     changes: r.tables(t, vt, 4, readGrantChange),
+    despiteRoles: r.fieldU8(t, vt, 6) !== 0,
   }
 }
 
@@ -1015,6 +1018,8 @@ export function readSetGrantsResponse(r: BodyReader, t: number): Responses['SetG
 export function writeCheckGrantsRequest(w: FrameWriter, v: Requests['CheckGrants']): number {
   const t = w.table(layouts.checkGrantsRequestLayout)
   w.strings(t + 4, v.names)
+  if (v.despiteRoles === undefined) w.absent(t, 6)
+  else w.setU8(t + 8, v.despiteRoles ? 1 : 0)
   return t
 }
 
@@ -1022,6 +1027,7 @@ export function readCheckGrantsRequest(r: BodyReader, t: number): Requests['Chec
   const vt = r.vtable(t)
   return {
     names: r.strings(t, vt, 4),
+    despiteRoles: r.fieldU8(t, vt, 6) !== 0,
   }
 }
 
@@ -1688,21 +1694,29 @@ export function readCheckpointSpan(r: BodyReader, t: number): Requests['SyncLogB
 export function writeLogTask(w: FrameWriter, v: NonNullable<Responses['SyncLogBackup']['task']>): number {
   const t = w.table(layouts.logTaskLayout)
   w.setBig(t + 4, v.revision)
-  w.string(t + 36, v.name)
-  w.bytes(t + 40, v.info)
+  w.string(t + 52, v.name)
+  w.bytes(t + 56, v.info)
   {
-    const list = w.offsetVector(t + 44, v.ranges.length)
+    const list = w.offsetVector(t + 60, v.ranges.length)
     for (let i = 0; i < v.ranges.length; i++) w.link(list + i * 4, writeKeySpan(w, v.ranges[i]!))
   }
-  w.setU8(t + 60, v.isPaused ? 1 : 0)
+  w.setU8(t + 84, v.isPaused ? 1 : 0)
   w.setBig(t + 12, v.checkpointTs)
   w.setBig(t + 20, v.fromTs)
   w.setBig(t + 28, v.storedTs)
-  w.strings(t + 48, v.heads)
+  w.strings(t + 64, v.heads)
   if (v.endReason === undefined) w.absent(t, 22)
-  else w.string(t + 52, v.endReason)
+  else w.string(t + 68, v.endReason)
   if (v.bases === undefined) w.absent(t, 24)
-  else w.strings(t + 56, v.bases)
+  else w.strings(t + 72, v.bases)
+  if (v.baseTs === undefined) w.absent(t, 26)
+  else w.setBig(t + 36, v.baseTs)
+  if (v.endCause === undefined) w.absent(t, 28)
+  else w.string(t + 76, v.endCause)
+  if (v.registryTs === undefined) w.absent(t, 30)
+  else w.setBig(t + 44, v.registryTs)
+  if (v.registrySteps === undefined) w.absent(t, 32)
+  else w.strings(t + 80, v.registrySteps)
   return t
 }
 
@@ -1720,6 +1734,10 @@ export function readLogTask(r: BodyReader, t: number): NonNullable<Responses['Sy
     heads: r.strings(t, vt, 20),
     endReason: r.stringOrNone(t, vt, 22),
     bases: r.strings(t, vt, 24),
+    baseTs: r.fieldBigOrNone(t, vt, 26) as never,
+    endCause: r.stringOrNone(t, vt, 28),
+    registryTs: r.fieldBigOrNone(t, vt, 30) as never,
+    registrySteps: r.strings(t, vt, 32),
   }
 }
 
@@ -1730,18 +1748,20 @@ export function writeSyncLogBackupRequest(w: FrameWriter, v: Requests['SyncLogBa
   w.setBig(t + 20, v.startTs)
   w.setU64(t + 28, v.flush)
   {
-    const list = w.offsetVector(t + 60, v.spans.length)
+    const list = w.offsetVector(t + 68, v.spans.length)
     for (let i = 0; i < v.spans.length; i++) w.link(list + i * 4, writeCheckpointSpan(w, v.spans[i]!))
   }
-  w.string(t + 64, v.head)
+  w.string(t + 72, v.head)
   w.setBig(t + 36, v.storedTs)
   w.setBig(t + 44, v.wantedTs)
-  w.string(t + 68, v.problem)
-  w.bytes(t + 72, v.failure)
+  w.string(t + 76, v.problem)
+  w.bytes(t + 80, v.failure)
   if (v.endReason === undefined) w.absent(t, 24)
-  else w.string(t + 76, v.endReason)
+  else w.string(t + 84, v.endReason)
   if (v.flushIntervalMs === undefined) w.absent(t, 26)
   else w.setU64(t + 52, v.flushIntervalMs)
+  if (v.storedRegistryTs === undefined) w.absent(t, 28)
+  else w.setBig(t + 60, v.storedRegistryTs)
   return t
 }
 
@@ -1760,6 +1780,7 @@ export function readSyncLogBackupRequest(r: BodyReader, t: number): Requests['Sy
     failure: r.bytes(t, vt, 22),
     endReason: r.stringOrNone(t, vt, 24),
     flushIntervalMs: r.fieldU64OrNone(t, vt, 26) as never,
+    storedRegistryTs: r.fieldBigOrNone(t, vt, 28) as never,
   }
 }
 
@@ -1797,6 +1818,8 @@ export function writeControlLogBackupRequest(w: FrameWriter, v: Requests['Contro
   w.setBig(t + 20, v.wantedTs)
   if (v.baseTs === undefined) w.absent(t, 14)
   else w.string(t + 36, v.baseTs)
+  if (v.isBasePending === undefined) w.absent(t, 16)
+  else w.setU8(t + 40, v.isBasePending ? 1 : 0)
   return t
 }
 
@@ -1809,6 +1832,7 @@ export function readControlLogBackupRequest(r: BodyReader, t: number): Requests[
     startTs: r.fieldBig(t, vt, 10) as never,
     wantedTs: r.fieldBig(t, vt, 12) as never,
     baseTs: r.stringOrNone(t, vt, 14),
+    isBasePending: r.fieldU8(t, vt, 16) !== 0,
   }
 }
 
@@ -1825,6 +1849,8 @@ export function writeControlLogBackupResponse(w: FrameWriter, v: Responses['Cont
   else w.u64s(t + 36, v.tsoGapsMs)
   if (v.rewoundMs === undefined) w.absent(t, 16)
   else w.setU64(t + 12, v.rewoundMs)
+  if (v.baseProblem === undefined) w.absent(t, 18)
+  else w.string(t + 40, v.baseProblem)
   return t
 }
 
@@ -1837,6 +1863,7 @@ export function readControlLogBackupResponse(r: BodyReader, t: number): Response
     recoveredMs: r.fieldU64OrNone(t, vt, 12) as never,
     tsoGapsMs: r.u64sOrNone(t, vt, 14) as never,
     rewoundMs: r.fieldU64OrNone(t, vt, 16) as never,
+    baseProblem: r.stringOrNone(t, vt, 18),
   }
 }
 
@@ -2318,10 +2345,12 @@ export function writeGetMembersResponse(w: FrameWriter, v: Responses['GetMembers
   w.absent(t, 4)
   w.setBig(t + 4, v.clusterId)
   {
-    const list = w.offsetVector(t + 24, v.members.length)
+    const list = w.offsetVector(t + 32, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
   w.setU64(t + 12, v.generation)
+  if (v.historyMark === undefined) w.absent(t, 12)
+  else w.setU64(t + 20, v.historyMark)
   return t
 }
 
@@ -2331,6 +2360,7 @@ export function readGetMembersResponse(r: BodyReader, t: number): Responses['Get
     clusterId: r.fieldBig(t, vt, 6) as never,
     members: r.tables(t, vt, 8, readMember),
     generation: r.fieldU64(t, vt, 10) as never,
+    historyMark: r.fieldU64OrNone(t, vt, 12) as never,
   }
 }
 
@@ -2772,8 +2802,10 @@ export function writeTsoResponse(w: FrameWriter, v: Responses['Tso']): number {
   const t = w.table(layouts.tsoResponseLayout)
   w.absent(t, 4)
   w.setU64(t + 4, v.physicalMs)
-  w.setU32(t + 16, v.logical)
-  w.setU32(t + 20, v.count)
+  w.setU32(t + 24, v.logical)
+  w.setU32(t + 28, v.count)
+  if (v.historyMark === undefined) w.absent(t, 12)
+  else w.setU64(t + 12, v.historyMark)
   return t
 }
 
@@ -2783,6 +2815,7 @@ export function readTsoResponse(r: BodyReader, t: number): Responses['Tso'] {
     physicalMs: r.fieldU64(t, vt, 6) as never,
     logical: r.fieldU32(t, vt, 8),
     count: r.fieldU32(t, vt, 10),
+    historyMark: r.fieldU64OrNone(t, vt, 12) as never,
   }
 }
 
@@ -3687,7 +3720,11 @@ export function readGetRegistryResponse(r: BodyReader, t: number): Responses['Ge
 export function writeRestoreRegistryRequest(w: FrameWriter, v: Requests['RestoreRegistry']): number {
   const t = w.table(layouts.restoreRegistryRequestLayout)
   w.bytes(t + 4, v.registry)
-  w.setU8(t + 8, v.isCheck ? 1 : 0)
+  w.setU8(t + 12, v.isCheck ? 1 : 0)
+  if (v.renumbers === undefined) w.absent(t, 8)
+  else w.setU8(t + 13, v.renumbers ? 1 : 0)
+  if (v.unnamedIds === undefined) w.absent(t, 10)
+  else w.u64s(t + 8, v.unnamedIds)
   return t
 }
 
@@ -3696,6 +3733,8 @@ export function readRestoreRegistryRequest(r: BodyReader, t: number): Requests['
   return {
     registry: r.bytes(t, vt, 4),
     isCheck: r.fieldU8(t, vt, 6) !== 0,
+    renumbers: r.fieldU8(t, vt, 8) !== 0,
+    unnamedIds: r.u64sOrNone(t, vt, 10) as never,
   }
 }
 
@@ -3703,6 +3742,8 @@ export function writeRestoreRegistryResponse(w: FrameWriter, v: Responses['Resto
   const t = w.table(layouts.restoreRegistryResponseLayout)
   w.absent(t, 4)
   w.strings(t + 8, v.warnings)
+  if (v.renumbered === undefined) w.absent(t, 8)
+  else w.setU32(t + 12, v.renumbered)
   return t
 }
 
@@ -3710,6 +3751,38 @@ export function readRestoreRegistryResponse(r: BodyReader, t: number): Responses
   const vt = r.vtable(t)
   return {
     warnings: r.strings(t, vt, 6),
+    renumbered: r.fieldU32OrNone(t, vt, 8),
+  }
+}
+
+export function writeGetHistoryRequest(w: FrameWriter, v: Requests['GetHistory']): number {
+  const t = w.table(layouts.getHistoryRequestLayout)
+  w.setU32(t + 4, v.keyspace)
+  return t
+}
+
+export function readGetHistoryRequest(r: BodyReader, t: number): Requests['GetHistory'] {
+  const vt = r.vtable(t)
+  return {
+    keyspace: r.fieldU32(t, vt, 4),
+  }
+}
+
+export function writeGetHistoryResponse(w: FrameWriter, v: Responses['GetHistory']): number {
+  const t = w.table(layouts.getHistoryResponseLayout)
+  w.absent(t, 4)
+  w.setBig(t + 4, v.beganTs)
+  w.setBig(t + 12, v.pointTs)
+  w.setBig(t + 20, v.tokensFromTs)
+  return t
+}
+
+export function readGetHistoryResponse(r: BodyReader, t: number): Responses['GetHistory'] {
+  const vt = r.vtable(t)
+  return {
+    beganTs: r.fieldBig(t, vt, 6) as never,
+    pointTs: r.fieldBig(t, vt, 8) as never,
+    tokensFromTs: r.fieldBig(t, vt, 10) as never,
   }
 }
 
@@ -6601,6 +6674,12 @@ export const rpcCodecs: { readonly [N in RpcName]: RpcCodec<N> } = {
     requestLayout: layouts.checkGrantsRequestLayout, responseLayout: layouts.emptyResponseLayout,
     writeRequest: writeCheckGrantsRequest, readRequest: readCheckGrantsRequest,
     writeResponse: writeEmptyResponse, readResponse: readEmptyResponse,
+  },
+  GetHistory: {
+    name: 'GetHistory', kind: 290,
+    requestLayout: layouts.getHistoryRequestLayout, responseLayout: layouts.getHistoryResponseLayout,
+    writeRequest: writeGetHistoryRequest, readRequest: readGetHistoryRequest,
+    writeResponse: writeGetHistoryResponse, readResponse: readGetHistoryResponse,
   },
 }
 

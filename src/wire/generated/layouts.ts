@@ -679,9 +679,10 @@ export const grantChangeLayout: Layout = {
 }
 
 export const setGrantsRequestLayout: Layout = {
-  name: 'SetGrantsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  name: 'SetGrantsRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
     { path: 'changes', slot: 4, bytes: 4, kind: FieldKind.Tables, required: true, names: undefined, struct: undefined, table: () => grantChangeLayout },
+    { path: 'despiteRoles', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -694,9 +695,10 @@ export const setGrantsResponseLayout: Layout = {
 }
 
 export const checkGrantsRequestLayout: Layout = {
-  name: 'CheckGrantsRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  name: 'CheckGrantsRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
   fields: [
     { path: 'names', slot: 4, bytes: 4, kind: FieldKind.Strings, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'despiteRoles', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1043,7 +1045,7 @@ export const checkpointSpanLayout: Layout = {
 }
 
 export const logTaskLayout: Layout = {
-  name: 'LogTask', isResponse: false, tableBytes: 64, vtable: [26, 64, 4, 36, 40, 44, 60, 12, 20, 28, 48, 52, 56],
+  name: 'LogTask', isResponse: false, tableBytes: 88, vtable: [34, 88, 4, 52, 56, 60, 84, 12, 20, 28, 64, 68, 72, 36, 76, 44, 80],
   fields: [
     { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'name', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1056,11 +1058,15 @@ export const logTaskLayout: Layout = {
     { path: 'heads', slot: 20, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'endReason', slot: 22, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'bases', slot: 24, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'baseTs', slot: 26, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'endCause', slot: 28, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'registryTs', slot: 30, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'registrySteps', slot: 32, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const syncLogBackupRequestLayout: Layout = {
-  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 80, vtable: [28, 80, 4, 12, 20, 28, 60, 64, 36, 44, 68, 72, 76, 52],
+  name: 'SyncLogBackupRequest', isResponse: false, tableBytes: 88, vtable: [30, 88, 4, 12, 20, 28, 68, 72, 36, 44, 76, 80, 84, 52, 60],
   fields: [
     { path: 'incarnation', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1074,6 +1080,7 @@ export const syncLogBackupRequestLayout: Layout = {
     { path: 'failure', slot: 22, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'endReason', slot: 24, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'flushIntervalMs', slot: 26, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storedRegistryTs', slot: 28, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1091,7 +1098,7 @@ export const syncLogBackupResponseLayout: Layout = {
 }
 
 export const controlLogBackupRequestLayout: Layout = {
-  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 40, vtable: [16, 40, 28, 4, 32, 12, 20, 36],
+  name: 'ControlLogBackupRequest', isResponse: false, tableBytes: 44, vtable: [18, 44, 28, 4, 32, 12, 20, 36, 40],
   fields: [
     { path: 'action', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'revision', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1099,11 +1106,12 @@ export const controlLogBackupRequestLayout: Layout = {
     { path: 'startTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'wantedTs', slot: 12, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'baseTs', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isBasePending', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const controlLogBackupResponseLayout: Layout = {
-  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 40, vtable: [18, 40, 20, 24, 28, 32, 4, 36, 12],
+  name: 'ControlLogBackupResponse', isResponse: true, tableBytes: 44, vtable: [20, 44, 20, 24, 28, 32, 4, 36, 12, 40],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'task', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logTaskLayout },
@@ -1112,6 +1120,7 @@ export const controlLogBackupResponseLayout: Layout = {
     { path: 'recoveredMs', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoGapsMs', slot: 14, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rewoundMs', slot: 16, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'baseProblem', slot: 18, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1329,12 +1338,13 @@ export const splitIdsLayout: Layout = {
 }
 
 export const getMembersResponseLayout: Layout = {
-  name: 'GetMembersResponse', isResponse: true, tableBytes: 28, vtable: [12, 28, 20, 4, 24, 12],
+  name: 'GetMembersResponse', isResponse: true, tableBytes: 36, vtable: [14, 36, 28, 4, 32, 12, 20],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'members', slot: 8, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => memberLayout },
     { path: 'generation', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'historyMark', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1554,12 +1564,13 @@ export const tsoRequestLayout: Layout = {
 }
 
 export const tsoResponseLayout: Layout = {
-  name: 'TsoResponse', isResponse: true, tableBytes: 24, vtable: [12, 24, 12, 4, 16, 20],
+  name: 'TsoResponse', isResponse: true, tableBytes: 32, vtable: [14, 32, 20, 4, 24, 28, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'physicalMs', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'logical', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'count', slot: 10, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'historyMark', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1999,18 +2010,38 @@ export const getRegistryResponseLayout: Layout = {
 }
 
 export const restoreRegistryRequestLayout: Layout = {
-  name: 'RestoreRegistryRequest', isResponse: false, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'RestoreRegistryRequest', isResponse: false, tableBytes: 16, vtable: [12, 16, 4, 12, 13, 8],
   fields: [
     { path: 'registry', slot: 4, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'isCheck', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'renumbers', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'unnamedIds', slot: 10, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const restoreRegistryResponseLayout: Layout = {
-  name: 'RestoreRegistryResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'RestoreRegistryResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'warnings', slot: 6, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'renumbered', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getHistoryRequestLayout: Layout = {
+  name: 'GetHistoryRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  fields: [
+    { path: 'keyspace', slot: 4, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
+export const getHistoryResponseLayout: Layout = {
+  name: 'GetHistoryResponse', isResponse: true, tableBytes: 32, vtable: [12, 32, 28, 4, 12, 20],
+  fields: [
+    { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
+    { path: 'beganTs', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'pointTs', slot: 8, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'tokensFromTs', slot: 10, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -93,6 +93,7 @@ export interface SchemaKinds {
   GetRegistry: 260
   RestoreRegistry: 261
   SyncRegistry: 262
+  GetHistory: 290
   GetScheduling: 58
   ChangeScheduling: 59
   GetOperators: 60
@@ -217,6 +218,7 @@ export interface SchemaRequests {
   GetRegistry: Empty
   RestoreRegistry: RestoreRegistryRequest
   SyncRegistry: SyncRegistryRequest
+  GetHistory: GetHistoryRequest
   GetScheduling: Empty
   ChangeScheduling: ChangeSchedulingRequest
   GetOperators: GetOperatorsRequest
@@ -341,6 +343,7 @@ export interface SchemaResponses {
   GetRegistry: GetRegistryResponse
   RestoreRegistry: RestoreRegistryResponse
   SyncRegistry: Empty
+  GetHistory: GetHistoryResponse
   GetScheduling: SchedulingResponse
   ChangeScheduling: Empty
   GetOperators: OperatorsResponse
@@ -490,12 +493,14 @@ export interface GrantChange {
 }
 export interface SetGrantsRequest {
   readonly changes: readonly (GrantChange)[]
+  readonly despiteRoles?: boolean | undefined
 }
 export interface SetGrantsResponse {
   readonly unconfirmed: readonly number[]
 }
 export interface CheckGrantsRequest {
   readonly names: readonly string[]
+  readonly despiteRoles?: boolean | undefined
 }
 export interface StageRowsRequest {
   readonly context: RequestContext
@@ -671,6 +676,7 @@ export interface SyncLogBackupRequest {
   readonly failure: Uint8Array
   readonly endReason?: string | undefined
   readonly flushIntervalMs?: number | undefined
+  readonly storedRegistryTs?: bigint | undefined
 }
 export interface SyncLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
@@ -687,6 +693,7 @@ export interface ControlLogBackupRequest {
   readonly startTs: bigint
   readonly wantedTs: bigint
   readonly baseTs?: string | undefined
+  readonly isBasePending?: boolean | undefined
 }
 export interface ControlLogBackupResponse {
   readonly task?: NonNullable<Responses['SyncLogBackup']['task']> | undefined
@@ -695,6 +702,7 @@ export interface ControlLogBackupResponse {
   readonly recoveredMs?: number | undefined
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly rewoundMs?: number | undefined
+  readonly baseProblem?: string | undefined
 }
 export interface BackgroundJobs {
   readonly group: string
@@ -712,6 +720,7 @@ export interface GetMembersResponse {
   readonly clusterId: bigint
   readonly members: readonly (Member)[]
   readonly generation: number
+  readonly historyMark?: number | undefined
 }
 export interface BootstrappedResponse {
   readonly bootstrapped: boolean
@@ -819,6 +828,7 @@ export interface TsoResponse {
   readonly physicalMs: number
   readonly logical: number
   readonly count: number
+  readonly historyMark?: number | undefined
 }
 export interface AddOperatorRequest {
   readonly operator: ReceivedOperator
@@ -996,9 +1006,20 @@ export interface GetRegistryResponse {
 export interface RestoreRegistryRequest {
   readonly registry: Uint8Array
   readonly isCheck: boolean
+  readonly renumbers?: boolean | undefined
+  readonly unnamedIds?: readonly number[] | undefined
 }
 export interface RestoreRegistryResponse {
   readonly warnings: readonly string[]
+  readonly renumbered?: number | undefined
+}
+export interface GetHistoryRequest {
+  readonly keyspace: number
+}
+export interface GetHistoryResponse {
+  readonly beganTs: bigint
+  readonly pointTs: bigint
+  readonly tokensFromTs: bigint
 }
 export interface SyncRegistryRequest {
   readonly revision: number

@@ -1,0 +1,84 @@
+/** Finds the keyspaces and grants of a point in time, and what became of them later. It reads only the location. */
+import type { Ts } from '../common/ids.js'
+import { laterTs, tsMax } from '../common/keys/ts-codec.js'
+import { keyspacesOf } from '../meta/keyspaces.js'
+import type { RegistryStep } from '../meta/registry-journal.js'
+import { Registry } from '../meta/registry.js'
+import type { RegistryChange } from '../meta/registry.js'
+import { backupFolders, manifestPath } from './catalog.js'
+import type { Backup } from './catalog.js'
+import { isDamage } from './errors.js'
+import type { BackupError } from './errors.js'
+import type { Manifest } from './format.js'
+import { logFoldersOf } from './log/intervals.js'
+import type { Point } from './log/intervals.js'
+
+export interface RegistryAt {
+  readonly registry: Registry
+  /** The keyspaces that were removed between the base and the point. */
+  readonly removed: ReadonlySet<number>
+  /** The newest state that the location has. */
+  readonly latest: Registry
+  /** False if the log lacks changes since the base, so that rows may be in keyspaces whose names are not known. */
+  readonly isComplete: boolean
+  /** The files of the point's own log that cannot be read. */
+  readonly problems: readonly BackupError[]
+  readonly warnings: readonly string[]
+}
+
+const applied = ({ changes }: RegistryStep): RegistryChange[] =>
+  changes.map(([table, key, , after]) => ({ table, key, value: after ?? undefined }))
+const undone = ({ changes }: RegistryStep): RegistryChange[] =>
+  changes.map(([table, key, before]) => ({ table, key, value: before ?? undefined }))
+
+/** A manifest has the registry of the backup's end, which can be after the point. So the later steps are undone first. */
+function stateAt({ registry = [] }: Manifest, steps: readonly RegistryStep[], toTs: Ts): Registry {
+  const later = steps.filter(({ ts }) => BigInt(ts) > toTs)
+  const earlier = steps.filter(({ ts }) => BigInt(ts) <= toTs)
+  return Registry.of(1, [...registry, ...later.reverse().flatMap(undone), ...earlier.flatMap(applied)])
+}
+
+/** The cluster's newest readable manifest, with all logged changes since. */
+async function latestState({
+  folder: { storage, name },
+  manifest: base,
+}: Backup): Promise<Pick<RegistryAt, 'latest' | 'warnings'>> {
+  const problems: BackupError[] = []
+  let newest = base
+  for (const folder of (await backupFolders(storage)).filter(one => one.name > name)) {
+    const manifest = await folder.readDocument<Manifest>(manifestPath).catch((error: unknown) => {
+      if (!isDamage(error)) throw error
+      return void problems.push(error)
+    })
+    if (manifest?.clusterId !== base.clusterId) continue
+    newest = manifest
+    break
+  }
+  let steps: readonly RegistryStep[] = []
+  for (const log of await logFoldersOf(storage)) {
+    const { checkpoint, problems: unread } = await log.readCheckpoint()
+    problems.push(...unread.slice(0, 1))
+    if (checkpoint?.clusterId !== base.clusterId) continue
+    const read = await log.readSteps(checkpoint, laterTs(BigInt(newest.ts) as Ts, checkpoint.fromTs))
+    steps = [...steps, ...read.steps]
+    problems.push(...read.problems.slice(0, 1))
+  }
+  const warnings = problems.map(({ message }) => `grants that were withdrawn later may have been restored: ${message}`)
+  return { latest: stateAt(newest, steps, tsMax), warnings }
+}
+
+/** @param point  absent for the backup itself @throws BackupError */
+export async function registryAt(base: Backup, point?: Point): Promise<RegistryAt> {
+  const { manifest } = base
+  const { steps = [], problems = [] } = (await point?.log.folder.readSteps(point.log.checkpoint, point.base.ts)) ?? {}
+  const isLogged = manifest.isRegistryLogged === true && point?.log.checkpoint.registryTs !== undefined
+  const isComplete = point === undefined || (isLogged && problems.length === 0)
+  // Some of the steps could give one name to two numbers, so they count only if all are known.
+  const known = isComplete ? steps : []
+  const registry = stateAt(manifest, known, point?.toTs ?? tsMax)
+  const removed = known
+    .flatMap(applied)
+    .flatMap(({ table, key }) => (table === 'keyspaces' ? [Number(key)] : []))
+    .filter(id => keyspacesOf(registry).byId(id)?.state === 'removed')
+  return { registry, removed: new Set(removed), isComplete, problems, ...(await latestState(base)) }
+}

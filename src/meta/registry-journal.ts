@@ -1,0 +1,65 @@
+/**
+ * The registry's table `journal`: the changes of keyspaces and grants that a continuous backup has yet to store.
+ *
+ * PD cannot reach the backup's location. So it commits each change together with a *step* that describes it, and a store writes the steps
+ * to the location before the checkpoint that names the last of them. A key is a step's timestamp. All functions are pure.
+ */
+import type { Ts } from '../common/ids.js'
+import { laterTs, tsZero } from '../common/keys/ts-codec.js'
+import { registryTables } from './registry.js'
+import type { Registry, RegistryChange, RegistryTable } from './registry.js'
+
+export interface RegistryStep {
+  /** Timestamps are decimal. */
+  readonly ts: string
+  /** That of the step before it, or 0. A reader follows these links, and so notices a missing step. */
+  readonly previousTs: string
+  /** null: the key does not exist. */
+  readonly changes: readonly (readonly [
+    table: RegistryTable,
+    key: string,
+    before: string | null,
+    after: string | null,
+  ])[]
+}
+
+/** Beyond this length the oldest steps are dropped, which leaves a hole in the log. A withdrawal must not wait for a backup. */
+export const journalLengthMax = 1 << 20
+
+const stepsOf = (registry: Registry): { readonly ts: Ts; readonly text: string }[] =>
+  [...registry.table('journal')].map(([key, text]) => ({ ts: BigInt(key) as Ts, text }))
+
+export const lastStepTs = (registry: Registry): Ts =>
+  stepsOf(registry).reduce((last, { ts }) => laterTs(last, ts), tsZero)
+
+/** As JSON, oldest first. */
+export const stepsAfter = (registry: Registry, afterTs: Ts): string[] =>
+  stepsOf(registry).flatMap(({ ts, text }) => (ts > afterTs ? [text] : []))
+
+/**
+ * The changes of the journal that record `changes`.
+ * @param storedTs  the location has the steps up to here
+ */
+export function journalChanges(
+  registry: Registry,
+  changes: readonly RegistryChange[],
+  { ts, storedTs }: { readonly ts: Ts; readonly storedTs: Ts },
+): RegistryChange[] {
+  const step: RegistryStep = {
+    ts: String(ts),
+    previousTs: String(lastStepTs(registry)),
+    changes: changes
+      .filter(({ table }) => registryTables[table].isBackedUp)
+      .map(({ table, key, value }) => [table, key, registry.table(table).get(key) ?? null, value ?? null]),
+  }
+  if (step.changes.length === 0) return []
+  const value = JSON.stringify(step)
+  const journal: RegistryChange[] = [{ table: 'journal', key: step.ts, value }]
+  let { length } = value
+  for (const earlier of stepsOf(registry).reverse()) {
+    length += earlier.text.length
+    if (earlier.ts <= storedTs || length > journalLengthMax)
+      journal.push({ table: 'journal', key: String(earlier.ts), value: undefined })
+  }
+  return journal
+}
