@@ -23,6 +23,12 @@ const [startPath, donePath, missedPath] = [join(stateFolder, 'start'), join(stat
 const dayMs = 86_400_000
 /** A backup that did not become a base, as beside a stalled log, is a full copy that nothing prunes. The next attempt waits this long. */
 const retryMs = 6 * 3_600_000
+/**
+ * A command that hangs, as on a dead mount, would keep the timer from ever starting the job again. So the job fails after this long. The
+ * next run resumes an unfinished base.
+ */
+const limitMs = Number(process.env['KARST_BACKUP_JOB_LIMIT_MS'] ?? 12 * 3_600_000)
+const startedMs = performance.now()
 /** A running backup renews its GC barrier to an hour every minute. */
 const renewedLeftMs = 57 * 60_000
 /** The owner of that barrier. Only an admin can use it: PD puts the name of any other certificate in front. */
@@ -31,10 +37,13 @@ const backupOwner = /^backup-[\da-f]{12}$/
 /** @param {string[]} words @returns the command's JSON, also if it reports problems with its exit code */
 function karst(...words) {
   const env = { ...process.env, ...job.environment, ...target.environment }
-  const { stdout, stderr, error } = spawnSync('karst', [...words, '--json'], { env, encoding: 'utf8', maxBuffer: 256 << 20 })
+  const timeout = Math.max(1, Math.ceil(startedMs + limitMs - performance.now()))
+  const { stdout, stderr, error } = spawnSync('karst', [...words, '--json'], { env, encoding: 'utf8', maxBuffer: 256 << 20, timeout, killSignal: 'SIGKILL' })
+  if (error !== undefined && 'code' in error && error.code === 'ETIMEDOUT')
+    throw new Error(`karst ${words[0]} ${words[1]} was stopped at the job's time limit of ${limitMs / 1_000} s: check the location`)
   const result = stdout?.startsWith('{') ? JSON.parse(stdout) : { error: error ?? { message: stderr.trim() } }
   if (result.error !== undefined) throw new Error(`karst ${words[0]} ${words[1]}: ${result.error.message}`)
-  for (const warning of result.warnings ?? []) console.log(`warning: ${warning}`)
+  for (const warning of result.warnings ?? []) console.log(`warning: ${warning.text ?? warning}`)
   return result
 }
 
@@ -94,8 +103,10 @@ function tick() {
   const dueMs = Math.floor((Date.now() - atMs) / dayMs) * dayMs + atMs
   const mark = `${dueMs} ${target.location}`
   const mustResume = task.state === 'failed' || task.state === 'paused'
-  if (!mustResume && existsSync(donePath) && readFileSync(donePath, 'utf8') === mark) return
-  let base = mustResume ? undefined : newestBase(clusterId, dueMs)
+  // The day's base may be that of an earlier log.
+  const hasBase = task.baseTs !== null
+  if (!mustResume && hasBase && existsSync(donePath) && readFileSync(donePath, 'utf8') === mark) return
+  let base = mustResume || !hasBase ? undefined : newestBase(clusterId, dueMs)
   const hasJustMissed = Math.abs(Date.now() - (statSync(missedPath, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < retryMs
   if (mustResume || (base === undefined && !hasJustMissed)) {
     if (isAnotherRunning()) return console.log('another backup is running')

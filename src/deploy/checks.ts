@@ -4,7 +4,7 @@ import { isIP, SocketAddress } from 'node:net'
 import { bytesText } from '../dashboard/format.js'
 import { dataDirsKey, storesKey } from '../config/node-schema.js'
 import { readToml } from '../config/toml.js'
-import { configPathOf, dataPathOf, hostPaths, instanceOf, ports, services, unitOf } from './layout.js'
+import { apiV2Ports, configPathOf, dataPathOf, hostPaths, instanceOf, ports, services, unitOf } from './layout.js'
 import type { Service } from './layout.js'
 import { nodeOn, storesOn } from './live-cluster.js'
 import { stateOf } from './probe.js'
@@ -14,6 +14,7 @@ import type { DebianPackage } from './scripts.js'
 import type { HostRecord, State } from './state.js'
 import { serviceNames } from './steps.js'
 import type { Survey, Surveyed } from './steps.js'
+import type { Topology } from './topology.js'
 
 /** Beyond this difference, stores stop trusting their own clock. */
 export const clockOffsetMsMax = 2_000
@@ -165,14 +166,15 @@ function checkNewDisks(found: Findings, one: Surveyed): void {
 }
 
 /** Whether a host can run its services. */
-export function checkHost(found: Findings, one: Surveyed): void {
+export function checkHost(found: Findings, one: Surveyed, { apiV2 }: Topology): void {
   const { host, facts } = one
   checkClock(found, one)
   checkAddress(found, one)
   checkNewDisks(found, one)
   for (const service of host.services) {
     if (!['inactive', 'failed'].includes(stateOf(facts, host.address, service))) continue
-    for (const port of Object.values(ports[service]).filter(port => facts.listeningPorts.includes(port)))
+    const needed = [...Object.values(ports[service]), ...(apiV2 ? [apiV2Ports[service]] : [])]
+    for (const port of needed.filter(port => facts.listeningPorts.includes(port)))
       found.refuse(host.address, `${serviceNames[service]} needs port ${port}, which is in use: see \`ss -ltnp\` there`)
   }
   if (facts.openFilesMax < openFilesMin)

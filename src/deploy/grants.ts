@@ -5,12 +5,20 @@
  * The file decides all grants of the names that it has, or that it had at the last deployment. Grants that an operator has made online
  * for other names stay.
  */
+import { listText } from '../common/error-text.js'
+import { roles } from '../common/roles.js'
+import { readToml } from '../config/toml.js'
+import { defaultKeyspace } from '../meta/keyspaces.js'
 import { CommandError } from '../runtime/process/command-error.js'
 import type { StepContext } from './executor.js'
-import type { Extension, ExtensionInput, ExtensionPlan } from './extension.js'
+import type { Extension, ExtensionInput, ExtensionPlan, ServiceStatus, StatusInput } from './extension.js'
+import { configPathOf } from './layout.js'
 import type { LiveGrant } from './live-cluster.js'
+import { isOlder } from './plan-rolling.js'
+import type { Survey } from './steps.js'
 import { tenantsOf } from './topology-grants.js'
 import type { WantedGrant } from './topology-grants.js'
+import { clusterTask } from './trust-steps.js'
 
 const isFor = (wanted: WantedGrant, live: LiveGrant): boolean =>
   wanted.name === live.name && (wanted.keyspace === live.keyspace || wanted.keyspace === live.keyspaceName)
@@ -28,32 +36,94 @@ async function apply({ world, state, update }: StepContext, wanted: readonly Wan
   const earlier = state().tenants ?? []
   // Record the names first, so that an interrupted run leaves no grant that a later one would keep.
   update({ tenants: [...new Set([...earlier, ...tenantsOf(wanted)])] })
-  const { removed, added } = differences(wanted, earlier, await world.cluster.grants())
+  const live = await world.cluster.grants()
+  const { removed, added } = differences(wanted, earlier, live)
   for (const { name, keyspace } of removed) await world.cluster.grant(name, keyspace, undefined)
   // A read-write grant can be refused while a store is down. That must not leave another name with a right that the file has taken away.
-  const ordered = added.toSorted(
-    (left, right) => Number(left.access === 'read-write') - Number(right.access === 'read-write'),
-  )
+  // Grants by number come next, so that PD gives none of those numbers to a new name.
+  const rankOf = (grant: WantedGrant): number => {
+    if (grant.access === 'read-only' && live.some(one => isFor(grant, one))) return 0
+    return (typeof grant.keyspace === 'number' ? 1 : 3) + Number(grant.access === 'read-write')
+  }
+  const ordered = added.toSorted((left, right) => rankOf(left) - rankOf(right))
   for (const { name, keyspace, access } of ordered) await world.cluster.grant(name, keyspace, access)
   update({ tenants: tenantsOf(wanted) })
 }
 
-async function plan({ command, folder, state, world }: ExtensionInput): Promise<ExtensionPlan> {
-  const [wanted, earlier] = [folder.topology.grants, state.tenants ?? []]
-  if (command !== 'deploy' || wanted.length + earlier.length === 0) return {}
-  // The step reads the grants again. A cluster that does not run yet has none.
-  const live = await world.cluster.grants().catch((error: unknown) => {
-    if (!(error instanceof CommandError)) throw error
-    return []
-  })
-  const { removed, added } = differences(wanted, earlier, live)
-  const changes = [
-    ...removed.map(({ name, keyspace, keyspaceName }) => `${name}: withdraw keyspace ${keyspaceName ?? keyspace}`),
-    ...added.map(({ name, keyspace, access }) => `${name}: ${access} in keyspace ${keyspace}`),
-  ]
-  if (changes.length === 0 && String(earlier) === String(tenantsOf(wanted))) return {}
-  const run = (context: StepContext): Promise<void> => apply(context, wanted)
-  return { after: [[{ kind: 'task', host: { address: 'cluster' }, text: 'change the grants', changes, run }]] }
+/** For a cluster that does not serve, or not yet. */
+function unknown(error: unknown): undefined {
+  if (!(error instanceof CommandError)) throw error
+  return undefined
 }
 
-export const grantsExtension: Extension = { plan }
+const grantText = ({ name, keyspace, access }: WantedGrant): string => `${name}: ${access} in keyspace ${keyspace}`
+const withdrawalText = ({ name, keyspace, keyspaceName }: LiveGrant): string =>
+  `${name}: withdraw keyspace ${keyspaceName ?? keyspace}`
+
+/** The names in the role lists of the hosts' present files. */
+function namesWithRoles({ hosts }: Survey): Set<unknown> {
+  const keys = roles.map(role => `security.${role}-cn`)
+  return new Set(
+    hosts
+      .flatMap(({ host, facts }) =>
+        host.services.map(service => facts.texts.get(configPathOf(host.address, service)) ?? ''),
+      )
+      .flatMap(text => readToml(text).entries)
+      .flatMap(({ path, value }) => (keys.includes(path.join('.')) ? value : [])),
+  )
+}
+
+/** A name that moves from `[certificates]` gets its grants before any service loses its role, so that every node admits it throughout. */
+function earlyGrants({ survey, found }: ExtensionInput, added: readonly WantedGrant[]): readonly WantedGrant[] {
+  const withRoles = namesWithRoles(survey)
+  const moving = survey.live === undefined ? [] : added.filter(({ name }) => withRoles.has(name))
+  if (moving.length === 0 || !survey.hosts.some(({ facts }) => facts.version !== '' && isOlder(facts.version, '0.7')))
+    return moving
+  found.warnings.push(
+    `${tenantsOf(moving).join(', ')} will be refused until all services have restarted. An upgrade to karst 0.7.0 avoids that`,
+  )
+  return []
+}
+
+async function plan(input: ExtensionInput): Promise<ExtensionPlan> {
+  const { command, folder, state, world } = input
+  const wanted = folder.topology.grants
+  const earlier = state.tenants ?? []
+  // `reload` also writes the role lists, which the next restart applies.
+  if ((command !== 'deploy' && command !== 'reload') || wanted.length + earlier.length === 0) return {}
+  // The step reads the grants again.
+  const { removed, added } = differences(wanted, earlier, (await world.cluster.grants().catch(unknown)) ?? [])
+  const existing = new Set((await world.cluster.keyspaceNames().catch(unknown)) ?? [defaultKeyspace.name])
+  const linesOf = (grant: WantedGrant): string[] => {
+    const { keyspace } = grant
+    if (typeof keyspace === 'number' || existing.has(keyspace)) return [grantText(grant)]
+    existing.add(keyspace)
+    return [`create the empty keyspace ${keyspace}`, grantText(grant)]
+  }
+  const early = earlyGrants(input, added)
+  const grantEarly = clusterTask('add the grants of the clients that lose their role', async context => {
+    context.update({ tenants: [...new Set([...earlier, ...tenantsOf(early)])] })
+    for (const { name, keyspace, access } of early)
+      await context.world.cluster.grant(name, keyspace, access, { despiteRole: true })
+  })
+  const before = early.length === 0 ? [] : [[{ ...grantEarly, changes: early.flatMap(linesOf) }]]
+  const changes = [...removed.map(withdrawalText), ...added.filter(grant => !early.includes(grant)).flatMap(linesOf)]
+  if (command === 'reload' || (changes.length === 0 && String(earlier) === String(tenantsOf(wanted)))) return { before }
+  return { before, after: [[{ ...clusterTask('change the grants', context => apply(context, wanted)), changes }]] }
+}
+
+async function status({ folder, state, world, found }: StatusInput): Promise<ServiceStatus[]> {
+  const wanted = folder.topology.grants
+  const earlier = state.tenants ?? []
+  const live = wanted.length + earlier.length === 0 ? undefined : await world.cluster.grants().catch(unknown)
+  if (live === undefined) return []
+  const { removed, added } = differences(wanted, earlier, live)
+  const changes = [...removed.map(withdrawalText), ...added.map(grantText)]
+  if (changes.length > 0)
+    found.problems.push(
+      `the grants differ from the topology. Run \`karst cluster deploy\` for these changes: ${listText(changes)}`,
+    )
+  return []
+}
+
+export const grantsExtension: Extension = { plan, status }

@@ -15,6 +15,9 @@ export const ports = {
   node: { client: 20160, status: 20180, grpc: 21160, storeStatus: 22160 },
 } as const
 
+/** With `api-v2` in the topology. */
+export const apiV2Ports = { pd: 2381, node: 23160 } as const
+
 export const hostPaths = {
   secret: '/etc/karst/cluster-secret',
   ca: '/etc/karst/tls/ca.pem',

@@ -71,8 +71,14 @@ export interface LiveCluster {
   /** The page `/metrics`, which for a node includes its stores. */
   metrics(address: string, service: Service): Promise<string>
   grants(): Promise<readonly LiveGrant[]>
+  keyspaceNames(): Promise<readonly string[]>
   /** @param keyspace  a number, or a name, which is created if it is new @param access  undefined withdraws the grant */
-  grant(name: string, keyspace: string | number, access: Grant['access'] | undefined): Promise<void>
+  grant(
+    name: string,
+    keyspace: string | number,
+    access: Grant['access'] | undefined,
+    options?: { readonly despiteRole: boolean },
+  ): Promise<void>
   /** The SHA-256 fingerprint of the certificate that the service presents. */
   fingerprint(address: string, service: Service): Promise<string>
 }
@@ -137,6 +143,8 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
       throw new CommandError('Unreachable', `this machine cannot reach ${target}: ${(error as Error).message}`)
     }
   }
+  const keyspaceNames = async (): Promise<string[]> =>
+    (await ctl<{ keyspaces: { name: string }[] }>('keyspace', 'list')).keyspaces.map(({ name }) => name)
   return {
     health: async () => healthOf(await ctl<StatusJson>('status')),
     nodes: async () => {
@@ -184,12 +192,14 @@ export function openLiveCluster(folder: string, tls: boolean, timeoutMs: number)
       throw new CommandError('NotReady', `/metrics returns ${response.statusCode}: ${body?.trim() ?? 'it was cut off'}`)
     },
     grants: async () => (await ctl<{ grants: LiveGrant[] }>('grant', 'list')).grants,
-    grant: async (name, keyspace, access) => {
-      if (typeof keyspace === 'string') {
-        const { keyspaces } = await ctl<{ keyspaces: { name: string }[] }>('keyspace', 'list')
-        if (!keyspaces.some(one => one.name === keyspace)) await ctl('keyspace', 'create', keyspace)
-      }
-      const flags = access === 'read-only' ? ['--read-only'] : []
+    keyspaceNames,
+    grant: async (name, keyspace, access, options) => {
+      if (typeof keyspace === 'string' && !(await keyspaceNames()).includes(keyspace))
+        await ctl('keyspace', 'create', keyspace)
+      const flags = [
+        ...(access === 'read-only' ? ['--read-only'] : []),
+        ...(options?.despiteRole ? ['--despite-role'] : []),
+      ]
       await ctl('grant', access === undefined ? 'remove' : 'add', name, String(keyspace), ...flags)
     },
     fingerprint: async (address, service) => {

@@ -221,7 +221,7 @@ export function planDeployment(input: DeployInput): Plan {
   for (const one of survey.hosts) {
     if (release !== undefined) checkSystem(found, one, release)
     checkOwner(found, one, credentials)
-    checkHost(found, one)
+    checkHost(found, one, topology)
     checkShrinking(found, one, survey)
     checkLostData(found, one, survey)
   }

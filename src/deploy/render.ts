@@ -1,6 +1,7 @@
 /** Derives the files of each host, of TiDB and of Prometheus from the topology. */
 import { roles } from '../common/roles.js'
 import {
+  apiV2Ports,
   backupDropInOf,
   configPathOf,
   dataPathOf,
@@ -170,6 +171,9 @@ export function hostFiles(topology: Topology, state: State, host: Host, credenti
   const config = (service: Service): RenderedFile => ({
     path: configPathOf(host.address, service),
     text: toml({
+      ...(topology.apiV2 && {
+        [service === 'pd' ? 'grpc-addr' : 'server.grpc-addr']: withPort(host.address, apiV2Ports[service]),
+      }),
       ...host.settings[service],
       ...securitySettings(topology, credentials),
       ...(service === 'pd' ? pdSettings(topology, state, host) : nodeSettings(topology, host)),

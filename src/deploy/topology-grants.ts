@@ -1,6 +1,7 @@
 /** Reads the section `[grants]` of the topology. grants.ts applies it. */
 import { grantKeyspaceMistake } from '../meta/grants.js'
 import type { GrantAccess } from '../common/tenant.js'
+import { nameProblem } from '../pd/core/keyspace-rules.js'
 import { expected, listOf } from './topology-reader.js'
 import type { Expected, Reader } from './topology-reader.js'
 
@@ -34,6 +35,10 @@ export function readGrants(reader: Reader, withRoles: readonly string[], tls: bo
         access,
       })),
     )
+    for (const { keyspace } of grants) {
+      const problem = typeof keyspace === 'string' ? nameProblem(keyspace) : undefined
+      if (problem !== undefined) reader.report(`[grants]: ${name}: ${problem}`)
+    }
     if (new Set(grants.map(({ keyspace }) => keyspace)).size < grants.length)
       reader.report(`[grants]: ${name} has a keyspace in both read-write and read-only`)
     return grants

@@ -5,7 +5,7 @@ import { readToml } from '../config/toml.js'
 import type { TomlEntry } from '../config/toml.js'
 import { memoryLimitKey } from '../config/tuning-fields.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
-import { readGrants } from './topology-grants.js'
+import { readGrants, tenantsOf } from './topology-grants.js'
 import type { WantedGrant } from './topology-grants.js'
 import { readEncryption } from './encryption-section.js'
 import { addonCertificates, addons, hostPaths, services, slugOf } from './layout.js'
@@ -35,6 +35,8 @@ export interface Host {
 
 export interface Topology {
   readonly tls: boolean
+  /** PD and the stores also listen on the ports that serve TiKV's API V2. */
+  readonly apiV2: boolean
   readonly ssh: { readonly user?: string; readonly port?: number; readonly config?: string }
   /** The names of the client certificates, by role. */
   readonly clients: Readonly<Record<'admin' | 'read-write' | 'read-only', readonly string[]>>
@@ -156,6 +158,7 @@ export function parseTopology(file: string, source: string): Topology {
   const tls = reader.take('tls', expected.boolean) ?? true
   const topology: Topology = {
     tls,
+    apiV2: reader.take('api-v2', expected.boolean) ?? false,
     ssh: {
       ...(user !== undefined && { user }),
       ...(port !== undefined && { port }),
@@ -176,7 +179,8 @@ export function parseTopology(file: string, source: string): Topology {
     hosts,
   }
   reader.reportUnknown()
-  for (const { name } of addonCertificates(topology).filter(one => topology.clientHosts.has(one.name)))
+  const clientNames = [...topology.clientHosts.keys(), ...tenantsOf(topology.grants)]
+  for (const { name } of addonCertificates(topology).filter(one => clientNames.includes(one.name)))
     reader.report(`the certificate ${name} is that of a host's service: give the client another name`)
   for (const name of repeated(Object.values(clients).flat())) reader.report(`the certificate ${name} has two roles`)
   for (const address of repeated(hosts.map(host => host.address).filter(Boolean)))
@@ -216,6 +220,7 @@ export function topologyTemplate(addresses: readonly string[]): string {
   return `# The hosts and settings of a karst cluster. After each edit, run \`karst cluster deploy\`.
 
 tls = true                            # mutual TLS on every port; fixed by the first deployment
+# api-v2 = true                       # opens the ports on which TiKV's clients use keyspaces: 2381, and 23160 upwards
 
 [ssh]                                 # anything that is not set here comes from your ssh configuration
 # user = "admin"                      # root, or a user who may run sudo without a password

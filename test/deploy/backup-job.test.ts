@@ -38,9 +38,11 @@ const usual = {
 const karst = `#!/bin/sh
 cd "$(dirname "$0")"
 case "$2" in create|prune) echo "$@" >> changes; esac
+[ ! -e "$1-$2.hangs" ] || exec sleep 600
 [ -e created ] && cat "$1-$2.next" 2>/dev/null || cat "$1-$2"
 [ "$2" != create ] || touch created`
 let runs = 0
+let output = ''
 
 /** @returns the exit code, and the commands that change the location */
 function run(results: Record<string, unknown>, keys = 's3-access-key-id = "a"\ns3-secret-access-key = "b"'): string {
@@ -58,9 +60,15 @@ function run(results: Record<string, unknown>, keys = 's3-access-key-id = "a"\ns
       Object.entries({ ...usual, ...results }).map(([name, result]) => [name, JSON.stringify(result)]),
     ),
   })
-  const { status: code } = spawnSync(process.execPath, [join(path, 'backup-job.mjs'), path, 'run'], {
-    env: { PATH: `${path}:/usr/bin:/bin` },
+  const {
+    status: code,
+    stdout,
+    stderr,
+  } = spawnSync(process.execPath, [join(path, 'backup-job.mjs'), path, 'run'], {
+    env: { PATH: `${path}:/usr/bin:/bin`, ...('ctl-status.hangs' in results && { KARST_BACKUP_JOB_LIMIT_MS: '200' }) },
+    encoding: 'utf8',
   })
+  output = stdout + stderr
   const changes = existsSync(join(path, 'changes')) ? readFileSync(join(path, 'changes'), 'utf8') : ''
   return [code, ...changes.trim().split('\n')].join('; ').replace(/backup | s3:\S+| --pd \S+| --json|; $/g, '')
 }
@@ -111,4 +119,16 @@ t.test('it resumes a log, and starts one only for deploy', async t => {
     t.equal(run({ 'backup-status': { task } }), '1')
   t.equal(run({ start: '', 'backup-status': { task: null } }), '0; create --continuous')
   t.equal(run({ start: '' }, ''), '0; create --node-credentials')
+})
+
+t.test('the job prints warnings as text, gives a new log its base, and has a time limit', async t => {
+  const warned = { ...(status('pd-db-1') as object), warnings: [{ kind: 'too-few-nodes', text: 'one node' }] }
+  const withoutBase = {
+    'backup-status': { task: { ...running, baseTs: null } },
+    'backup-list': { backups: [base(11)] },
+  }
+  t.equal(run({ 'ctl-status': warned, ...withoutBase }), `0; create; ${prune}`)
+  t.match(output, 'warning: one node')
+  t.equal(run({ 'ctl-status.hangs': true }), '1')
+  t.match(output, "stopped at the job's time limit")
 })

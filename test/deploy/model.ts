@@ -310,6 +310,7 @@ export class Model {
       if (!this.#hasMajority('pd')) throw new CommandError('CtlFailed', 'PD is unavailable')
       return [...this.grants.values()]
     },
+    keyspaceNames: async () => this.keyspaces,
     grant: async (name, named, access) => {
       if (typeof named === 'string' && !this.keyspaces.includes(named)) this.keyspaces.push(named)
       const keyspace = typeof named === 'string' ? this.keyspaces.indexOf(named) : named

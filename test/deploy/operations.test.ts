@@ -64,6 +64,24 @@ t.test("deploy makes the topology's grants, and keeps those of other names", asy
   await t.rejects(async () => await redeploy(model), /the certificate app has a role/)
 })
 
+t.test('a client that moves to [grants] has its grant before any restart, and status compares the grants', async t => {
+  const model = blank(3, true)
+  await deploy(model.session, next, [])
+  model.starts.length = 0
+  model.edit(text => text.replace('["app"]', '[]').replace(/^\[grants].*\n/m, '$&app = { read-write = ["shop"] }\n'))
+  const set = model.grants.set.bind(model.grants)
+  model.grants.set = (key, grant) => {
+    t.same(model.starts, [])
+    return set(key, grant)
+  }
+  await deploy(model.session, next, [])
+  t.match(model.plan.join(), 'create the empty keyspace shop')
+  t.same([[...model.grants.keys()], model.starts.length], [['app 1'], 6])
+  await assertSettled(model, next.version)
+  model.grants.clear()
+  t.match((await status(model.session.folder, model.session.world)).problems, [/grants differ.*app: read-write/])
+})
+
 t.test('a first deployment starts PD and then the nodes, and a second changes nothing', async t => {
   const model = blank(4)
   await redeploy(model)

@@ -140,3 +140,12 @@ t.test('TiDB and Prometheus get complete folders, with or without TLS', async t 
     t.same(load(text).pd.list('security.tidb-hosts'), tls ? [] : ['10.0.0.21'])
   }
 })
+
+t.test("tenants' ports and names", async t => {
+  const { pd, node } = load(`api-v2 = true\n${host}`)
+  t.same([pd.text('grpc-addr'), node.text('server.grpc-addr')], ['db-1:2381', 'db-1:23160'])
+  t.match(mistakesOf(`[grants]\nshop = { read-write = ["1"] }\n${host}`), [/shop: .*number/])
+  t.match(mistakesOf(`[grants]\ntidb-db-1 = { read-write = ["a"] }\n${host.replace('"node"', '"node", "tidb"')}`), [
+    /tidb-db-1 is that of a host's service/,
+  ])
+})

@@ -189,6 +189,7 @@ async function planDeployment({ folder, survey, world, found }: ExtensionInput):
     )
   const startsLog =
     hasNoLog(log) ||
+    log?.baseTs === null ||
     !survey.hosts.some(hasJob) ||
     members.some(
       ({ one, files }) =>
