@@ -1,13 +1,13 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { drawDisasterPlan } from '../../src/sim/disaster/plan.js'
+import { drawDisasterPlan, hasTenants } from '../../src/sim/disaster/plan.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { runTwice } from '../../src/sim/run.js'
 import { isLong } from '../long.js'
 import { mustPass } from './runs.js'
 
-const seeds = Array.from({ length: 40 }, (_, at) => at + 1)
+const seeds = Array.from({ length: 40 }, (_, at) => at + 1).filter(seed => !hasTenants(seed))
 const disastersOf = (seed: number): string =>
   drawDisasterPlan(new SimRandom(seed, 'disaster').fork('plan')).disasters.join()
 
@@ -21,19 +21,36 @@ t.test('backups and consumers are right after each kind of disaster', async t =>
   }
 })
 
+t.test('tenants get their own rows and grants on a second site', async t => {
+  for (const seed of isLong ? [4, 8, 12, 16, 20, 24] : [4]) {
+    const { faults, operations } = await mustPass(t, 'disaster', seed, false, true)
+    t.same([faults.site, operations.ok], [1, 1])
+  }
+})
+
 t.test('a watch advances although its client has cached routes from before a rewind', async t => {
   const { faults } = await mustPass(t, 'disaster', 7_900_431, false, true)
   t.ok(faults.rewindDeclared)
 })
 
 t.test('the drill is deterministic', { skip: !isLong }, async t => {
-  const { outcome, otherHash } = await runTwice('disaster', { seed: 11, untilMs: undefined, print: undefined })
-  t.same([outcome.failure, otherHash], [undefined, undefined])
+  for (const seed of [11, 12]) {
+    const { outcome, otherHash } = await runTwice('disaster', { seed, untilMs: undefined, print: undefined })
+    t.same([outcome.failure, otherHash], [undefined, undefined])
+  }
 })
 
 t.test('the drill catches the injected bugs', { skip: !isLong }, async t => {
   const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
-  const names = ['disaster-recovery-unnoticed', 'disaster-copy-overwrites-log', 'disaster-rewind-unnoticed']
+  const names = [
+    'disaster-recovery-unnoticed',
+    'disaster-copy-overwrites-log',
+    'disaster-rewind-unnoticed',
+    'disaster-names-of-base',
+    'disaster-position-unchecked',
+    'disaster-token-unchecked',
+    'disaster-latest-from-older-log',
+  ]
   const { stdout } = spawnSync(process.execPath, [hunter, '--json', '--seeds', '20', ...names], { encoding: 'utf8' })
   const results = stdout
     .trim()

@@ -15,6 +15,7 @@ interface Options extends ClientOptions {
   readonly pdTimeoutMs: number
   readonly prefersStoreTimestamps?: boolean
   readonly onWarning?: WarningSink
+  readonly keyspaceName?: string
   /** Default: karst's own. */
   readonly protocol?: Protocol | undefined
 }
@@ -32,7 +33,7 @@ export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
 
 /** Assembles the client library on a simulated machine, as `connect` does on a real one. */
 export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
-  const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, onWarning, ...rest } = options
+  const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, onWarning, keyspaceName, ...rest } = options
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   if (protocol !== undefined) {
@@ -43,5 +44,8 @@ export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options
   const openTunnel: OpenTunnel = (address, forwardTo) =>
     openChannel({ env, address, hello: () => ({ ...hello(), forwardTo }), aborts })
   const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, openTunnel, deadlineMs: pdTimeoutMs })
-  return new KarstClient({ env, pd, openChannel: open, openTunnel, aborts, prefersStoreTimestamps, onWarning }, rest)
+  return new KarstClient(
+    { env, pd, openChannel: open, openTunnel, aborts, prefersStoreTimestamps, onWarning, keyspaceName },
+    rest,
+  )
 }

@@ -35,20 +35,22 @@ const rules = {
 const catchUpMsMax = 45_000
 const stepMs = 500
 
-function storageOf({ files }: Bucket): BackupStorage {
+export function storageOf({ files }: Bucket): BackupStorage {
   const below = (folder: string): string[] =>
     [...files.keys()].filter(path => path.startsWith(`${folder}/`)).map(path => path.slice(folder.length + 1))
-  const refuse = (): Promise<never> => Promise.reject(new Error('the drill only lists and reads the location'))
+  const refuse = (): Promise<never> => Promise.reject(new Error('the drill deletes no file'))
   return {
     endpoint: '',
+    codec: plainCodec,
     describe: path => path,
     read: path => Promise.resolve(files.has(path) ? Buffer.from(files.get(path)!) : undefined),
     folders: () => Promise.resolve([...new Set([...files.keys()].map(path => path.split('/')[0]!))]),
     async *files(folder) {
       yield* await Promise.resolve(below(folder))
     },
-    sizes: refuse,
-    write: refuse,
+    sizes: folder =>
+      Promise.resolve(new Map(below(folder).map(name => [name, files.get(`${folder}/${name}`)!.length]))),
+    write: (path, bytes) => Promise.resolve(void files.set(path, bytes)),
     delete: refuse,
   }
 }

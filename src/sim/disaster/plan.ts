@@ -51,3 +51,12 @@ export function drawDisasterPlan(random: SimRandom): DisasterPlan {
   }
   return { cluster, feed, disasters, flushIntervalMs: random.pick([500, 2_000])! }
 }
+
+/** These seeds run the drill of tenants.ts, which draws its own disasters. */
+export const hasTenants = (seed: number): boolean => seed % 4 === 0
+
+/** Its consumers pause for long, so GC is off. */
+export const tenantsPlan = (cluster: ClusterPlan): ClusterPlan => ({
+  ...cluster,
+  pd: { ...cluster.pd, gcLifeTimeMs: 0 },
+})

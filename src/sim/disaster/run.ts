@@ -19,9 +19,10 @@ import { SimRandom } from '../random.js'
 import { Trace } from '../trace.js'
 import { Backup } from './backup.js'
 import { Consumers } from './consumers.js'
-import { drawDisasterPlan } from './plan.js'
+import { drawDisasterPlan, hasTenants, tenantsPlan } from './plan.js'
 import type { Disaster, DisasterPlan } from './plan.js'
 import { declareCopy, newHistoryTs, rebuildPd, recoverUnsafely, tombstone } from './procedures.js'
+import { TenantDrill } from './tenants.js'
 import { Timelines } from './timelines.js'
 import { readSnapshot, Workload } from './workload.js'
 import { DisasterWorld, keys, RunCut } from './world.js'
@@ -49,6 +50,10 @@ class Drill {
     this.#workload = new Workload(world, this.#timelines)
     this.#consumers = new Consumers(world, this.#timelines, plan.feed)
     this.backup = new Backup(world, this.#timelines, plan.flushIntervalMs)
+  }
+
+  get restores(): number {
+    return this.backup.restores.length
   }
 
   async run(): Promise<void> {
@@ -263,11 +268,13 @@ export async function runDisasterDrill(options: RunOptions): Promise<Outcome> {
   const startedAt = wallMs()
   const random = new SimRandom(seed, 'disaster')
   const plan = drawDisasterPlan(random.fork('plan'))
-  const cluster = drawsKnobs === true ? withKnobs(plan.cluster, random.fork('knob-plan')) : plan.cluster
+  const drawn = drawsKnobs === true ? withKnobs(plan.cluster, random.fork('knob-plan')) : plan.cluster
+  const cluster = hasTenants(seed) ? tenantsPlan(drawn) : drawn
   const trace = new Trace(print)
   const store = { ...cluster.store, ...(hasStoreLeases === true && { storeLeases: true }) }
   const world = new DisasterWorld({ ...cluster, store }, random, trace, untilMs)
-  const drill = new Drill(world, plan)
+  const openWorld = (): DisasterWorld => new DisasterWorld(world.plan, random.fork('second-site'), trace, untilMs)
+  const drill = hasTenants(seed) ? new TenantDrill(world, openWorld) : new Drill(world, plan)
   const onRejection = (error: unknown): void => {
     world.guarded(() => {
       throw error
@@ -288,12 +295,12 @@ export async function runDisasterDrill(options: RunOptions): Promise<Outcome> {
     simulatedMs: world.scheduler.now,
     wallMs: wallMs() - startedAt,
     events: world.scheduler.events,
-    operations: { ok: drill.backup.restores.length, fail: 0, info: 0 },
+    operations: { ok: drill.restores, fail: 0, info: 0 },
     faults: Object.fromEntries(world.nemesis.counts),
     logged: Object.fromEntries(world.logged),
     plan:
-      `${plan.disasters.join(', then ')}; ${cluster.pds} pd, ${cluster.stores} stores; ${describePlan(cluster.faults)}; ` +
-      `flush=${plan.flushIntervalMs}ms life=${cluster.pd.gcLifeTimeMs}ms`,
+      `${hasTenants(seed) ? 'tenants' : plan.disasters.join(', then ')}; ${cluster.pds} pd, ${cluster.stores} stores; ` +
+      `${describePlan(cluster.faults)}; flush=${plan.flushIntervalMs}ms life=${cluster.pd.gcLifeTimeMs}ms`,
     ...(drawsKnobs === true && { knobs: world.knobs?.describe() ?? [] }),
     lastEvents: failure === undefined ? [] : lastEventsOf(trace, failure.regions, 40),
   }

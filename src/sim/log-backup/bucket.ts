@@ -23,6 +23,7 @@ export class Bucket {
   /** Until this time of the scheduler, every request fails. */
   downUntilMs = 0
   failureChance = 0
+  failureCode: ExternalStorageError['code'] = 'unavailable'
   meanDelayMs = 5
 
   constructor(
@@ -57,7 +58,7 @@ export class Bucket {
       world.scheduler.after(delayMs / 2, () => {
         const bytes = this.files.get(path)
         const respond = (): void => {
-          if (fails) reject(new ExternalStorageError('unavailable', 'the simulated storage has failed'))
+          if (fails) reject(new ExternalStorageError(this.failureCode, 'the simulated storage has failed'))
           else if (bytes === undefined) reject(new ExternalStorageError('missing', `there is no ${path}`))
           else resolve(bytes)
         }
@@ -79,7 +80,7 @@ export class Bucket {
     }
     return new Promise((resolve, reject) => {
       const respond = (): void => {
-        if (fails) reject(new ExternalStorageError('unavailable', 'the simulated storage has failed'))
+        if (fails) reject(new ExternalStorageError(this.failureCode, 'the simulated storage has failed'))
         else resolve()
       }
       world.scheduler.after(delayMs + 1, () => env.post(0, respond))

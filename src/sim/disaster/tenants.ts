@@ -1,0 +1,243 @@
+/**
+ * The drill with tenants. An operator changes keyspaces and grants beside a continuous backup, while applications write, take locks and
+ * save watch positions. The cluster may suffer a disaster. Then a second site is deployed, and restores the backup.
+ *
+ * The steps run one after another, amid random faults, so the state between two of them is known exactly.
+ */
+import { BackupError } from '../../backup/errors.js'
+import { removeKeyspace } from '../../backup/remove-keyspace.js'
+import type { Ts } from '../../common/ids.js'
+import { OracleFailure } from '../failure.js'
+import type { SimRandom } from '../random.js'
+import { Application } from './application.js'
+import { declareCopy } from './procedures.js'
+import { Site } from './site.js'
+import type { DisasterWorld } from './world.js'
+
+const file = 'sim/disaster/tenants.ts'
+const rules = {
+  registry: 'keyspaces and grants are those of the restored point',
+  restores: 'an intact location is restored',
+  latest: 'a restore of the latest point loses nothing or fails',
+} as const
+const names = ['blog', 'mail', 'shop'] as const
+const steps = ['write', 'write', 'lock', 'lock', 'lock', 'consume', 'withdraw', 'disable', 'recreate'] as const
+
+interface Tenant {
+  readonly id: number
+  readonly isEnabled: boolean
+  readonly isGranted: boolean
+  readonly orders: readonly string[]
+}
+type Tenants = ReadonlyMap<string, Tenant>
+
+export class TenantDrill {
+  /** The number of restores that have succeeded. */
+  restores = 0
+  readonly #random: SimRandom
+  readonly #site: Site
+  readonly #openWorld: () => DisasterWorld
+  readonly #applications = new Map<string, Application>(names.map(name => [name, new Application(name)]))
+  readonly #orders: string[] = []
+  #tenants: Tenants = new Map()
+  /** The bases of the newest log, and points that it can restore. */
+  #bases: { readonly name: string; readonly tenants: Tenants }[] = []
+  #points: { readonly ts: Ts; readonly tenants: Tenants }[] = []
+
+  /** @param openWorld  returns the machines of the second site */
+  constructor(world: DisasterWorld, openWorld: () => DisasterWorld) {
+    this.#random = world.random.fork('tenants')
+    this.#site = new Site(world)
+    this.#openWorld = openWorld
+  }
+
+  async run(): Promise<void> {
+    await this.#site.boot()
+    await this.#work(this.#random.below(3))
+    await this.#startLog()
+    await this.#work(1 + this.#random.below(4))
+    await this.#suffer()
+    await this.#check(this.#site, this.#tenants)
+    if (this.#random.chance(0.3)) await this.#takeBase()
+    await this.#work(3 + this.#random.below(5))
+    await this.#site.catchUp()
+    await this.#moveSite()
+  }
+
+  async #startLog(): Promise<void> {
+    await this.#site.startLog()
+    this.#bases = []
+    this.#points = []
+    await this.#takeBase()
+  }
+
+  async #takeBase(): Promise<void> {
+    this.#bases.push({ name: await this.#site.takeBase(), tenants: this.#tenants })
+  }
+
+  #change(name: string, change: Partial<Tenant>): void {
+    this.#tenants = new Map(this.#tenants).set(name, { ...this.#tenants.get(name)!, ...change })
+  }
+
+  /** Takes random steps, amid faults for the first seconds. */
+  async #work(count: number): Promise<void> {
+    const { world } = this.#site
+    const heal = (): void => {
+      world.isHealed = true
+      world.nemesis.heal()
+    }
+    world.isHealed = false
+    world.nemesis.start()
+    world.scheduler.after(this.#random.between(1_000, 6_000), heal)
+    for (let left = count; left > 0; left--) {
+      const name = this.#random.pick(names)!
+      const tenant = this.#tenants.get(name)
+      await this.#take(
+        tenant === undefined ? 'create' : tenant.isEnabled ? this.#random.pick(steps)! : 'recreate',
+        name,
+      )
+      // A one-phase commit can have the timestamp that PD issues next.
+      await world.now()
+      this.#points.push({ ts: await world.now(), tenants: this.#tenants })
+    }
+    heal()
+  }
+
+  async #take(step: (typeof steps)[number] | 'create', name: string): Promise<void> {
+    const site = this.#site
+    const application = this.#applications.get(name)!
+    site.world.note(`tenant-${step}`, name)
+    switch (step) {
+      case 'create':
+        this.#change(name, { id: await site.create(name), isEnabled: true, isGranted: true, orders: [] })
+        await site.grant(name, 'read-write')
+        await this.#take('lock', name)
+        return await this.#take('write', name)
+      case 'write': {
+        const order = `${name}-${this.#orders.length}`
+        this.#orders.push(order)
+        await site.use(name, client => application.write(client, order))
+        return this.#change(name, { orders: [...this.#tenants.get(name)!.orders, order] })
+      }
+      case 'lock':
+        return await site.use(name, client => application.lock(client))
+      case 'consume':
+        return await site.use(name, client => application.consume(client, this.#tenants.get(name)!.orders))
+      case 'withdraw':
+        await site.grant(name, 'none')
+        return this.#change(name, { isGranted: false })
+      case 'disable':
+        await site.operate('keyspace disable', ({ pd }) => pd.changeKeyspace({ action: 'disabled', name }))
+        return this.#change(name, { isEnabled: false })
+      case 'recreate':
+        await this.#take('disable', name)
+        await site.operate('keyspace remove', async link => {
+          for (const keyspace of (await link.pd.listKeyspaces({ name })).keyspaces)
+            await removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 })
+        })
+        application.mayBeRefused = true
+        return await this.#take('create', name)
+    }
+  }
+
+  /** A disaster that the site survives. */
+  async #suffer(): Promise<void> {
+    const site = this.#site
+    const { world } = site
+    const disaster = this.#random.pick(['outage', 'pd', 'copy', 'newLog'] as const)!
+    world.note(disaster)
+    await this.#check(site, this.#tenants)
+    if (disaster === 'outage') {
+      world.stop(world.nodes)
+      return world.start(world.nodes)
+    }
+    if (disaster === 'pd') {
+      await site.losePd()
+      for (const [name, { isGranted }] of this.#tenants) if (isGranted) await site.grant(name, 'read-write')
+    } else if (disaster === 'copy') {
+      const copied = this.#tenants
+      const putBack = site.copy()
+      await this.#work(3)
+      await putBack()
+      await declareCopy(world)
+      this.#tenants = copied
+      for (const application of this.#applications.values()) application.mayBeRefused = true
+    }
+    await this.#startLog()
+  }
+
+  async #moveSite(): Promise<void> {
+    const random = this.#random
+    const source = this.#site
+    const latest = this.#tenants
+    const target = new Site(this.#openWorld())
+    source.world.note('site')
+    await target.overtake(source)
+    await target.boot()
+    // `karst cluster deploy` creates the keyspaces of the topology's grants, in the order of that file.
+    const deployed = random.chance(0.75) ? names.filter(name => latest.get(name)?.isGranted === true) : []
+    const expected = new Map<string, Tenant>()
+    for (const name of deployed) {
+      expected.set(name, { id: await target.create(name), isEnabled: true, isGranted: true, orders: [] })
+      await target.grant(name, 'read-write')
+    }
+    if (this.#bases.length === 1) await this.#restoreWithoutBase(target)
+    for (const [name, tenant] of await this.#restore(target)) {
+      const isKept = tenant.isGranted && latest.get(name)!.id === tenant.id && latest.get(name)!.isGranted
+      expected.set(name, { ...tenant, isGranted: isKept || expected.has(name) })
+    }
+    // A restore that undoes a mistake leaves the old cluster running, so positions from there can be later than the restore.
+    if (random.chance(0.5)) {
+      await source.overtake(target)
+      for (const [name, { isEnabled }] of latest)
+        if (isEnabled) for (const step of ['write', 'consume'] as const) await this.#take(step, name)
+      // The source's timestamps can be ahead of its clock.
+      await target.world.pass(Math.max(0, source.world.issuedUntilMs - target.world.wallMs))
+    }
+    for (const application of this.#applications.values()) application.mayBeRefused = true
+    await this.#check(target, expected)
+    for (const [name, { isEnabled }] of expected)
+      if (isEnabled) await target.use(name, client => this.#applications.get(name)!.lock(client))
+  }
+
+  /** Hides a file of the newest log's only base for one attempt. */
+  async #restoreWithoutBase(target: Site): Promise<void> {
+    const { files } = this.#site.bucket
+    const needed = [...files].filter(
+      ([path]) => path.startsWith(this.#bases[0]!.name) && /(\.gz|manifest\.json)$/.test(path),
+    )
+    const [path, bytes] = this.#random.pick(needed)!
+    files.delete(path)
+    if (!((await target.restore(this.#site, { to: 'latest' })) instanceof BackupError))
+      throw new OracleFailure(rules.latest, file, `it has succeeded without ${path}`)
+    files.set(path, bytes)
+  }
+
+  /** Restores the latest point, an earlier one, or a base alone. @returns the state that it had */
+  async #restore(target: Site): Promise<Tenants> {
+    const point = this.#random.pick(this.#points)!
+    const newest = { to: 'latest', tenants: this.#tenants } as const
+    const earlier = { to: { fromTs: point.ts, toTs: point.ts }, tenants: point.tenants }
+    const { tenants, ...options } = this.#random.pick([newest, newest, earlier, earlier, this.#bases.at(-1)!])!
+    const restored = await target.restore(this.#site, options)
+    if (restored instanceof BackupError) throw new OracleFailure(rules.restores, file, restored.message)
+    this.restores++
+    return tenants
+  }
+
+  async #check(site: Site, tenants: Tenants): Promise<void> {
+    const found = await site.keyspaces()
+    for (const [name, { isEnabled, orders }] of tenants) {
+      if (isEnabled && found.some(line => line.startsWith(`${name} enabled`)))
+        await site.use(name, client => this.#applications.get(name)!.check(client, orders, this.#orders))
+    }
+    const expected = [...tenants]
+      .map(
+        ([name, { isEnabled, isGranted }]) =>
+          `${name} ${isEnabled ? 'enabled' : 'disabled'}${isGranted ? ` ${name}-app read-write` : ''}`,
+      )
+      .sort()
+    if (found.join() !== expected.join())
+      throw new OracleFailure(rules.registry, file, `${found.join('; ')}, and not ${expected.join('; ')}`)
+  }
+}

@@ -1,0 +1,226 @@
+/** The keyspaces, grants and histories that a restore leaves, and the health of its bases, in virtual time. */
+import t from 'tap'
+import { manifestPath } from '../../src/backup/catalog.js'
+import { taskStatus } from '../../src/backup/continuous.js'
+import { readDocument, writeDocument } from '../../src/backup/format.js'
+import type { Manifest } from '../../src/backup/format.js'
+import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
+import type { KarstClient } from '../../src/client/client.js'
+import { openTable } from '../../src/client/table/table.js'
+import { grantChange } from '../../src/meta/grants.js'
+import { Registry } from '../../src/meta/registry.js'
+import { declareCopy } from '../../src/sim/disaster/procedures.js'
+import type { Site } from '../../src/sim/disaster/site.js'
+import { addTenant, lastingClient, openSite, ownerOf } from './site-kit.js'
+
+const disable = (site: Site, name: string) =>
+  site.operate('disable', ({ pd }) => pd.changeKeyspace({ action: 'disabled', name }))
+async function remove(site: Site, name: string): Promise<void> {
+  const { keyspace } = await disable(site, name)
+  await site.operate('remove', link => removeKeyspace(link, keyspace, { ignoresFeeds: true, timeoutMs: 10_000 }))
+}
+async function restore(target: Site, ...given: Parameters<Site['restore']>): Promise<string> {
+  const restored = await target.restore(...given)
+  if (restored instanceof Error) throw restored
+  return restored.warnings.join('\n')
+}
+/** Follows the keyspace up to the present. @returns its position, or the error */
+async function follow(client: KarstClient, from?: string | bigint): Promise<string> {
+  const nowTs = await client.pd.tso(1)
+  await client.transact(txn => txn.put('present', ''))
+  const watch = client.watch({ from: from ?? nowTs })
+  try {
+    for await (const { commitTs } of watch) if (commitTs > nowTs) break
+    return watch.position!
+  } catch (error) {
+    return String(error)
+  }
+}
+const problemsOf = (site: Site): Promise<string[]> =>
+  site.operate('status', async ({ pd }) =>
+    (await pd.getHealth()).problems.flatMap(({ kind }) => (kind.includes('backup') ? kind : [])),
+  )
+const granted = (name: string, state = 'enabled'): string => `${name} ${state} ${name}-app read-write`
+
+const source = await openSite()
+for (const name of ['fired', 'closed', 'again']) await addTenant(source, name, name)
+await source.use('again', client => client.raw.put('raw', 'old'))
+await source.startLog()
+const base = await source.takeBase()
+for (const name of ['shop', 'mail']) await addTenant(source, name, name)
+const pointTs = await source.world.now()
+await source.grant('fired', 'none')
+await disable(source, 'closed')
+await remove(source, 'again')
+await addTenant(source, 'again', 'new')
+await source.catchUp()
+
+await t.test('the latest point has all changes after the base, whatever numbers the target gave the names', async t => {
+  const target = await openSite(source)
+  for (const name of ['mail', 'other', 'shop']) await addTenant(target, name)
+  const early = lastingClient(target, 'mail', 1)
+  t.equal(await early(ownerOf), undefined)
+  t.match(await restore(target, source, { to: 'latest' }), '"mail" 5 instead of 1')
+  t.same(await target.keyspaces(), [
+    granted('again'),
+    granted('closed', 'disabled'),
+    'fired enabled',
+    ...['mail', 'other', 'shop'].map(name => granted(name)),
+  ])
+  for (const [name, owner] of Object.entries({ shop: 'shop', mail: 'mail', again: 'new', other: undefined }))
+    t.equal(await target.use(name, ownerOf), owner)
+  t.equal(await target.use('again', client => client.raw.get('raw')), undefined)
+  for (const call of [(client: KarstClient) => client.raw.put('key', 'late'), ownerOf])
+    t.match(await early<unknown>(call), { message: /"mail" no longer has the number 1/ })
+})
+
+await t.test('an earlier point lacks the grants that were withdrawn later, and begins a new history', async t => {
+  const target = await openSite(source)
+  t.match(
+    await restore(target, source, { to: { fromTs: pointTs, toTs: pointTs } }),
+    /fired-app .* withdrawn .* was not restored/,
+  )
+  t.same(await target.keyspaces(), [
+    'again enabled',
+    granted('closed'),
+    'fired enabled',
+    granted('mail'),
+    granted('shop'),
+  ])
+  t.equal(await target.use('again', ownerOf), 'again')
+  await source.overtake(target)
+  const foreign = await source.use('shop', follow)
+  await target.overtake(source)
+  const resume = (from: string | bigint): Promise<string> => target.use('shop', client => follow(client, from))
+  for (const from of [foreign, pointTs + 1n, `ts:${pointTs + 1n}`]) t.match(await resume(from), /^MissedIngestError/)
+  const own = await resume(pointTs)
+  t.match(own, /^ts:/, 'a watch continues from exactly the restored point')
+  await target.losePd()
+  for (const from of [own, own.split('@')[0]!]) t.match(await resume(from), /^ts:/, 'a rebuilt PD keeps the history')
+})
+
+await t.test("the target's own grants never reach restored rows silently", async t => {
+  const target = await openSite(source)
+  await addTenant(target, 'fired')
+  const registry = Registry.of(1, [grantChange('legacy', 2, 'read-only')]).encode()
+  await target.operate('grant', link => link.callPd('RestoreRegistry', { registry, isCheck: false }))
+  t.match(await target.restore(source, { to: 'latest' }), { message: /grant of legacy is for the number 2/ })
+  await target.operate('grant', ({ pd }) => pd.setGrants([{ name: 'legacy', keyspace: 2, access: 'none' }]))
+  t.match(await restore(target, source, { to: 'latest' }), 'the target gives fired-app read-write access')
+})
+
+await t.test('a keyspace with data does not give way', async t => {
+  const target = await openSite(source)
+  await target.create('shop')
+  await target.use('shop', client => client.raw.put('key', 'own'))
+  t.match(await target.restore(source, { name: base }), { message: /"shop" \(1\) has data/ })
+  t.same(await target.keyspaces(), ['shop enabled'])
+})
+
+await t.test('no name leads to the rows of keyspaces that the log does not name', async t => {
+  const target = await openSite(source)
+  for (const name of ['fired', 'closed', 'again', 'mail', 'shop']) await addTenant(target, name)
+  const { files } = source.bucket
+  const steps = [...files.keys()].filter(path => path.includes('/registry/'))
+  files.delete(steps[1]!)
+  t.match(await target.restore(source, { to: 'latest' }), { code: 'FileMissing', message: /--no-metadata/ })
+  const path = `${base}/${manifestPath}`
+  // As release 0.6.0 writes it.
+  const { isRegistryLogged, ...manifest } = (await readDocument<Manifest>(source.storage, path))!
+  t.ok(isRegistryLogged)
+  await writeDocument(source.storage, path, manifest)
+  t.match(
+    await restore(target, source, { to: 'latest', withMetadata: false }),
+    'no name for the rows in keyspace 4, 5, 6',
+  )
+  for (const name of ['mail', 'shop']) t.equal(await target.use(name, ownerOf), undefined)
+})
+
+await t.test('a removed keyspace is restored beside its neighbours, whose history goes on', async t => {
+  await source.create('empty')
+  const name = await source.takeBase()
+  await addTenant(source, 'empty', 'later')
+  t.match(await source.restore(source, { name, keyspace: 'empty' }), { message: /already has transactional data/ })
+  const positions = { shop: await source.use('shop', follow), mail: await source.use('mail', follow) }
+  await remove(source, 'shop')
+  t.match(await source.restore(source, { name }), { message: /--keyspace/ })
+  t.match(
+    await restore(source, source, { name, keyspace: 'shop', withWithdrawnGrants: true }),
+    /shop-app .* and was restored/,
+  )
+  t.equal(await source.use('shop', ownerOf), 'shop')
+  t.equal((await source.keyspaces()).at(-1), granted('shop'))
+  t.match(await source.use('shop', client => follow(client, positions.shop)), /^MissedIngestError/)
+  t.match(await source.use('mail', client => follow(client, positions.mail)), /^ts:/)
+})
+
+await t.test('a rewind ends superseded tokens, and the tables that were opened before it', async t => {
+  const site = await openSite()
+  const app = lastingClient(site, 'shop', await site.create('shop'))
+  const lock = (): Promise<bigint> =>
+    site.use('shop', async client => (await client.lock('job', { ttlMs: 1_000 })).token)
+  const open = (name: string) => (client: KarstClient) =>
+    openTable(client, { name, columns: { id: 'integer' }, primaryKey: ['id'] })
+  const kept = await app(open('kept'))
+  const token = await lock()
+  const putBack = site.copy()
+  const later = await lock()
+  const lost = await app(open('lost'))
+  if (kept instanceof Error || lost instanceof Error) throw new Error('cannot open the tables')
+  await putBack()
+  await declareCopy(site.world)
+  await site.use('shop', open('successor'))
+  t.match(await app(client => client.transact(txn => txn.put('key', 'late'), { fence: { name: 'job', token } })), {
+    code: 'LockLost',
+  })
+  t.ok((await lock()) > later)
+  t.match(await app(client => client.transact(txn => lost.insert(txn, { id: 1 }))), { message: /call openTable again/ })
+  t.match(await app(client => lost.get(client.snapshot(), { id: 1 })), { message: /call openTable again/ })
+  t.equal(await app(client => client.transact(txn => kept.insert(txn, { id: 1 }))), undefined)
+})
+
+await t.test(
+  'a log is healthy only with a complete and recent base, and `latest` never takes an older log',
+  async t => {
+    const site = await openSite(undefined, { baseAgeMsMax: 15_000 })
+    await addTenant(site, 'shop', 'old')
+    await site.startLog()
+    await site.takeBase()
+    await site.startLog()
+    const write = site.storage.write.bind(site.storage)
+    const whileWritten: unknown[] = []
+    site.storage.write = (path, bytes) => {
+      if (path.endsWith(manifestPath))
+        whileWritten.push(...site.world.pdHosts[0]!.pd!.leadership!.health.logBackupProblems().map(({ kind }) => kind))
+      return write(path, bytes)
+    }
+    t.match((await site.operate('status', ({ pd }) => taskStatus(pd))).problems, [/no complete base/])
+    const name = await site.takeBase()
+    t.same(whileWritten, ['backup-without-base'])
+    await site.world.pass(2_000)
+    t.same(await problemsOf(site), [])
+    await site.world.pass(15_000)
+    t.same(await problemsOf(site), ['backup-base-old'])
+    const { files } = site.bucket
+    for (const part of ['.gz', manifestPath, '']) {
+      for (const path of files.keys()) if (path.startsWith(name) && path.endsWith(part)) files.delete(path)
+      t.match(await site.restore(site, { to: 'latest' }), {
+        code: 'PointUnavailable',
+        message: /the latest point cannot be restored/,
+      })
+    }
+  },
+)
+
+await t.test('a location that denies access for a while stalls the log, which then continues by itself', async t => {
+  const site = await openSite()
+  await site.startLog()
+  await site.takeBase()
+  site.bucket.failureCode = 'denied'
+  site.bucket.downUntilMs = Infinity
+  await addTenant(site, 'shop', 'shop')
+  await site.world.pass(10_000)
+  t.same(await problemsOf(site), ['log-backup-stalled'])
+  site.bucket.downUntilMs = 0
+  await t.resolves(site.catchUp())
+})
