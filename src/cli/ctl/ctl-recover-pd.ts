@@ -13,6 +13,7 @@ import { CommandError, exitCodes, usageError } from '../../runtime/process/comma
 import { addressesOption } from '../arguments.js'
 import { tlsSettings } from '../../config/security-fields.js'
 import type { TlsSettings } from '../../config/security-fields.js'
+import { stateKinds } from '../../pd/core/state-kinds.js'
 import { commandTls } from '../../security/command-tls.js'
 import { addNodeOptions, readNodeOptions } from '../node/node-options.js'
 import type { NodeOptions } from '../node/node-options.js'
@@ -28,18 +29,12 @@ It also applies when PD refuses to serve because its data is an old copy: first 
      This dry run prints the plan and anything missing or contradictory. One store is enough if it knows the others.
   3. Repeat the command with --yes to write the new state into an empty directory.
   4. Start \`karst pd\` as usual. Start any other members with empty data directories.
-  5. Set placement rules, labels, schedulers and grants again. Then run: karst ctl scheduler resume all
+  5. Set placement rules, labels, schedulers, grants and resource groups again. Then run: karst ctl scheduler resume all
   6. Start the continuous backup or the task of \`br log\` again. Until then, \`karst ctl status\` reports its loss.
 New ids and timestamps are higher than all that were issued before. Stores reject members of the old PD if they return.
 All scheduling is paused until step 5: no replica is moved or repaired.`
 
-const lost = [
-  'placement rules',
-  'labels given by ctl',
-  'schedulers and store limits',
-  'barriers against garbage collection',
-  'grants',
-]
+const lost = Object.values(stateKinds).flatMap(({ name, rebuild }) => (rebuild === 'setAgain' ? name : []))
 
 interface RecoverOptions extends NodeOptions {
   readonly stores: readonly string[]
