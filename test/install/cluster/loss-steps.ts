@@ -42,7 +42,7 @@ const bases = async (): Promise<number> =>
   ).length
 
 /** Waits until the log has everything that is committed by now. */
-async function awaitLog(): Promise<void> {
+export async function awaitLog(): Promise<void> {
   const nowMs = Date.now()
   const hasPassed = async (): Promise<true | undefined> => {
     const { task } = await ask<{ task: { checkpointTs: string } }>('karst backup status')

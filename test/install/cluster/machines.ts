@@ -168,6 +168,13 @@ export class Machine {
     return text
   }
 
+  /** Boots the same system, also after `kill`. */
+  async reboot(): Promise<void> {
+    await this.kill()
+    this.#mount()
+    await this.boot()
+  }
+
   /** Boots a new system that has the ssh keys of the old one. */
   async reinstall(): Promise<void> {
     const keys = ['/etc/ssh/ssh_host_ed25519_key', '/root/.ssh/authorized_keys'].map(

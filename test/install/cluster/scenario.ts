@@ -33,6 +33,7 @@ import {
   takeBackSettings,
   upgrade,
 } from './storage-steps.js'
+import { loseSite } from './tenant-steps.js'
 
 type Step = () => Promise<void>
 
@@ -49,6 +50,7 @@ const steps = [
   stopAndStart,
   checkPorts,
   restoreIntoOldCluster,
+  loseSite,
 ]
 
 async function startLoad(): Promise<Load> {
