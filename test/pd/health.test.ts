@@ -65,7 +65,7 @@ t.test('a healthy region, then one with two of three replicas, then one with a l
   t.match(cluster.health.text, /has 2 of 3 replicas/)
   cluster.beat({ confVer: 5, pending: [cluster.peers[1]] })
   t.same(cluster.health.kinds, ['region-pending-replicas'])
-  t.strictSame(cluster.health.full.problems[0]!.storeIds, [cluster.peers[1].storeId])
+  t.match(cluster.health.full, { problems: [{ storeIds: [cluster.peers[1].storeId] }] })
   cluster.beat({ confVer: 5, down: [{ peer: cluster.peers[2], downSeconds: 30 }] })
   t.same(cluster.health.kinds, ['region-down-replicas'])
 })
