@@ -8,7 +8,7 @@ const pause = ms => new Promise(resolve => { setTimeout(resolve, ms).unref?.() }
 export async function openQueue(client, name, now = Date.now, sleep = pause) {
   const jobs = await openTable(client, {
     name,
-    columns: { id: 'text', payload: 'json', dueAt: 'timestamp', failures: 'integer', claim: 'bigint?' },
+    columns: { id: 'text', payload: 'json', dueAt: 'timestamp', failures: 'integer', claim: 'bigint?', firstClaim: 'bigint?' },
     primaryKey: ['id'],
     indexes: { byDueAt: { columns: ['dueAt'] } },
     alterable: true,
@@ -21,11 +21,11 @@ export async function openQueue(client, name, now = Date.now, sleep = pause) {
   /** Claims the job that has been due for longest. No other transaction has this start timestamp, so it identifies the claim. */
   const claimNext = () => client.transact(async txn => {
     const job = await jobs.query(txn).where(row => row.dueAt.lte(after(0))).orderBy('dueAt').forUpdate({ skipLocked: true }).first()
-    return job && await jobs.update(txn, job, { dueAt: after(leaseMs), claim: txn.startTs })
-  }, { pessimistic: true })
+    return job && await jobs.update(txn, job, { dueAt: after(leaseMs), claim: txn.startTs, firstClaim: job.firstClaim ?? txn.startTs })
+  }, { pessimistic: true, lockTtlMs: 3_000 })               // a dead worker's lock must expire before other calls time out
 
-  const ifClaimed = (job, write) => client.transact(async txn => {
-    if ((await jobs.getForUpdate(txn, job))?.claim === job.claim) await write(txn)
+  const ifSame = (column, job, write) => client.transact(async txn => {
+    if ((await jobs.getForUpdate(txn, job))?.[column] === job[column]) await write(txn)
   })
 
   /**
@@ -37,19 +37,19 @@ export async function openQueue(client, name, now = Date.now, sleep = pause) {
     const job = await claimNext()
     if (job === undefined) return false
     let isRunning = true
-    const renew = () => ifClaimed(job, txn => jobs.update(txn, job, { dueAt: after(leaseMs) })).catch(() => {})
+    const renew = () => ifSame('claim', job, txn => jobs.update(txn, job, { dueAt: after(leaseMs) })).catch(() => {})
     const keepLease = async () => { for (await sleep(leaseMs / 4); isRunning; await sleep(leaseMs / 4)) await renew() }
     void keepLease()
     try {
       const finish = await handle({ id: job.id, payload: job.payload, failures: job.failures })
-      await ifClaimed(job, async txn => {
+      await ifSame('firstClaim', job, async txn => {        // the first to finish commits, even if it has lost its lease
         await jobs.delete(txn, job)                         // first, so that `finish` can add a job with the same id
         if (typeof finish === 'function') await finish(txn)
       })
       return true
     } catch (error) {
       const retry = { dueAt: after(Math.min(60_000, 100 * 2 ** job.failures)), failures: job.failures + 1, claim: null }
-      await ifClaimed(job, txn => jobs.update(txn, job, retry)).catch(() => {})   // or else the lease ends
+      await ifSame('claim', job, txn => jobs.update(txn, job, retry)).catch(() => {})   // or else the lease ends
       throw error
     } finally {
       isRunning = false

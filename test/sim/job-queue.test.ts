@@ -52,3 +52,36 @@ void t.test('a job of 35 s runs once while other jobs go on, and a job can sched
   await simulate({ seeds: 1, stores: 3, pd: 1, faults: [] }, { actors: [worker] })
   t.same(runs, [35_000, 1, 2, 3])
 })
+
+void t.test('the first worker to finish commits, even without its lease, unless the job was replaced', async t => {
+  const finished: string[] = []
+  const worker = async ({ client, clock }: Stage): Promise<void> => {
+    // A handler that blocks its process lets time pass, and no renewal runs.
+    let blockedMs = 0
+    const now = (): number => Math.floor(clock.now()) + blockedMs
+    const queue = await openQueue(client, 'blocking', now, () => new Promise(() => undefined))
+    const add = (): Promise<void> => client.transact(txn => queue.add(txn, 'job', 0))
+    /** Resolves when the job runs, with a function that finishes it. */
+    const start = (name: string): Promise<() => Promise<boolean>> =>
+      new Promise(started => {
+        const done: Promise<boolean> = queue.runNext(
+          () =>
+            new Promise(resolve => {
+              started(() => {
+                resolve(() => finished.push(name))
+                return done
+              })
+            }),
+        )
+      })
+    await add()
+    const replaced = await start('replaced')
+    await add()
+    const first = await start('first')
+    blockedMs = 15_000
+    const second = await start('second')
+    for (const finish of [replaced, first, second]) await finish()
+  }
+  await simulate({ seeds: 1, stores: 3, pd: 1, faults: [] }, { actors: [worker] })
+  t.same(finished, ['first'])
+})
