@@ -16,6 +16,7 @@ export type WarningCode =
   | 'KARST_LOST_UPDATE'
   | 'KARST_V1_KEYSPACE'
   | 'KARST_MISSING_INDEX'
+  | 'KARST_GETTER_NOT_STORED'
   | 'KARST_SCHEMA_CHANGES_VALUE'
 export type WarningSink = (code: WarningCode, text: string) => void
 
@@ -26,6 +27,8 @@ export interface OptionNames {
   readonly names: ReadonlySet<string>
   /** The call must not fail, and has nothing to protect. */
   readonly ignoresFence?: boolean
+  /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
+  readonly isCommit?: boolean
 }
 
 /** Each field of `T`. The compiler rejects a value of this type that lacks a field, or has one too many. */
@@ -50,6 +53,18 @@ export function unknownOptionText({ owner, names }: OptionNames, name: string): 
         : `it takes ${[...names].join(', ')}`
   return `${owner} ignores the unknown option ${JSON.stringify(name)}: ${advice}`
 }
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** A fencing token is a timestamp, so a short number, such as a PIN, is not one. */
+function looksLikeFence(value: unknown): boolean {
+  const { name, token } = (value ?? {}) as Fields
+  const isToken = typeof token === 'bigint' || (typeof token === 'string' && /^\d{12,20}$/.test(token))
+  return isToken && typeof name === 'string'
+}
+
+const looksLikeFences = (value: unknown): boolean =>
+  Array.isArray(value) ? value.some(looksLikeFence) : looksLikeFence(value)
 
 export class Warnings {
   readonly #sink: WarningSink
@@ -80,10 +95,14 @@ export class Warnings {
   /** Reports the unknown fields of `options`. Anything but an object is left to the caller's validation. @throws InvalidArgumentError */
   // Hot path: valid options cost one set lookup per field, and no allocation.
   checkOptions(known: OptionNames, options: unknown): void {
-    if (typeof options !== 'object' || ArrayBuffer.isView(options) || Array.isArray(options)) return
+    if (typeof options !== 'object' || ArrayBuffer.isView(options)) return
+    if (Array.isArray(options)) {
+      if (looksLikeFences(options)) this.#requireEnforced(known, options)
+      return
+    }
     for (const field in options) {
       if (known.names.has(field)) continue
-      if (known.ignoresFence !== true) this.#checkFence(known, field, (options as Record<string, unknown>)[field])
+      this.#checkFence(known, field, options as Fields)
       const name = field.slice(0, nameCharsMax)
       if (this.#isNew('KARST_UNKNOWN_OPTION', `${known.owner} ${name}`))
         this.#sink('KARST_UNKNOWN_OPTION', unknownOptionText(known, name))
@@ -98,10 +117,23 @@ export class Warnings {
     return Object.fromEntries([...known.names].filter(name => name in given).map(name => [name, given[name]])) as T
   }
 
-  #checkFence({ owner, names }: OptionNames, field: string, value: unknown): void {
-    if (field === 'token' && typeof value === 'bigint' && names.has('fence'))
-      throw new InvalidArgumentError(`${owner} got a lock in place of its options: pass { fence: lock }`)
-    if (field !== 'fence' || this.#isEnforced?.(value) === true) return
+  /** Refuses an unknown field that is meant as a fence. */
+  #checkFence(known: OptionNames, field: string, options: Fields): void {
+    const takesFence = known.names.has('fence')
+    if (takesFence && options['fence'] !== undefined) return
+    const value = options[field]
+    if (field === 'fence' || looksLikeFences(value)) this.#requireEnforced(known, value)
+    if (field !== 'token') return
+    // A Lock is a valid `{ signal }`, and released programs may pass it as that.
+    const isSignal = !takesFence && known.isCommit !== true && known.names.has('signal') && 'signal' in options
+    if ((looksLikeFence(options) && !isSignal) || (takesFence && typeof value === 'bigint'))
+      this.#requireEnforced(known, options)
+  }
+
+  #requireEnforced({ owner, names, ignoresFence }: OptionNames, fence: unknown): void {
+    if (ignoresFence === true || this.#isEnforced?.(fence) === true) return
+    if (names.has('fence'))
+      throw new InvalidArgumentError(`${owner} got a lock outside its option fence: pass { fence: lock }`)
     throw new InvalidArgumentError(
       `${owner} cannot enforce a fence: use a transaction, and pass the fence to transact, begin or beginLarge`,
     )

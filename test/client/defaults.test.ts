@@ -56,7 +56,7 @@ test("processes that each stay for half of the TTL get a dead holder's lock, and
     job.crash()
     stayedMs += cluster.nowMs - startMs
   }
-  t.match(errors, [{ code: 'Aborted', message: /must stay 50\d\d ms longer/ }, { code: 'Aborted' }])
+  t.match(errors, [{ code: 'Aborted', message: /must stay 50\d\d ms longer.*call again/ }, { code: 'Aborted' }])
   t.ok(stayedMs >= 10_000, 'the time between the runs does not count')
 })
 
@@ -139,4 +139,45 @@ test('a quiet watch reports positions that keep up with the time, and never one 
   const failing = client.watch({ prefix: 'none/', onProgress: () => Promise.reject(new Error('not saved')) })
   await t.rejects(failing.transactions().next(), /not saved/)
   t.throws(() => client.watch({ onProgress: 1 as never }), { code: 'InvalidArgument' })
+})
+
+test('withLock calls with a body of 2 s take at most four commits each', async t => {
+  const busy = new ObservedClient(cluster)
+  await Promise.all(Array.from({ length: 8 }, () => busy.client.withLock('slow', () => pause(2_000))))
+  t.ok(commitsOf(busy) <= 4 * 8, `${commitsOf(busy)} commits`)
+})
+
+const refusedFence = { code: 'InvalidArgument', message: /fence/ }
+
+test('a commit that refuses a fence rolls back, even if its error is caught', async t => {
+  const options = { fence: await client.withLock('refused', lock => lock) } as never
+  const catching = client.transact(async txn => {
+    txn.put('refused', '1')
+    await txn.commit(options).catch(() => undefined)
+  })
+  await t.rejects(catching, refusedFence)
+  const [locking, large] = [client.begin({ pessimistic: true }), client.beginLarge()]
+  await locking.getForUpdate('refused')
+  await large.put('refused/large', '1')
+  for (const txn of [locking, large]) {
+    await t.rejects(txn.commit(options), refusedFence)
+    t.notOk(txn.isOpen)
+  }
+  t.equal(await client.add('refused', 0, { timeoutMs: 1_000 }).catch(String), 0)
+})
+
+test('a fence in any other form is refused, unless the call is fenced', async t => {
+  await using lock = await client.lock('forms')
+  const { name, token } = lock
+  const write = (txn: Transaction): void => txn.put('forms', '1')
+  for (const form of [lock.toJSON(), { name, token }, [lock], { fences: [lock] }, { lock }]) {
+    await t.rejects(client.transact(write, form as never), refusedFence)
+    await t.rejects(client.begin().commit(form as never), refusedFence)
+    await t.rejects(client.raw.put('forms', '1', form as never), refusedFence)
+    await t.resolves(client.begin({ fence: lock }).commit(form as never))
+  }
+  await t.rejects(client.begin().commit(lock), refusedFence)
+  await t.resolves(client.transact(write, { fence: lock, token } as never))
+  await t.resolves(client.transact(write, { user: { name, token: '123456' } } as never))
+  await t.resolves(client.snapshot().get('forms', lock), 'a lock still passes its signal')
 })

@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { isPlainObject } from '../../src/client/values/json-text.js'
 import { decoderOf, encodeValue } from '../../src/client/values/typed-values.js'
 import { Warnings } from '../../src/client/warnings.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
@@ -36,7 +37,7 @@ class Secret {
 const lossy: unknown[] = [
   ...[new ArrayBuffer(2), new DataView(new ArrayBuffer(2)), Uint8Array.of(1), new Blob(['a']), /a/, new WeakMap()],
   ...[new Error('a'), Object.assign(new Error('a'), { code: 1 }), new URLSearchParams('a=1'), [1].values()],
-  ...[new Secret(), new Date(NaN), () => 1, Symbol('a'), [undefined]],
+  ...[new Secret(), new Date(NaN), [() => 1], Symbol('a'), Object.assign([1], { total: 2 })],
   runInNewContext('new Map([[1, 2]])'),
 ]
 
@@ -49,6 +50,25 @@ t.test('JSON refuses what would lose its contents, at any depth, and keeps the b
   }
   for (const value of [new Date(0), new Point(), new URL('file:///a'), Buffer.from('a'), { a: undefined }, {}])
     t.equal(fromUtf8(write(value)), JSON.stringify(value))
+})
+
+t.test('JSON writes what loses no data, and warns once of a getter that it leaves out', async t => {
+  class Settings {
+    describe(): string {
+      return 'settings'
+    }
+  }
+  class Account extends Secret {
+    id = 1
+  }
+  const { write, warnings } = storeOf(codecs.json())
+  for (const value of [{ a: 1, method: () => 1 }, [1, undefined], new Settings(), /a/.exec('a')]) {
+    t.doesNotThrow(() => assert.equal(fromUtf8(write(value)), JSON.stringify(value)))
+    t.throws(() => storeOf(codecs.json(z.unknown(), output)).write(value), { code: 'InvalidValue' })
+  }
+  t.strictSame(await warnings(), [])
+  for (let round = 0; round < 2; round++) t.equal(fromUtf8(write([new Account()])), '[{"id":1}]')
+  t.match(await warnings(), { length: 1, 0: /getter "text"/ })
 })
 
 const cents = (price: number): number => price * 100
@@ -124,6 +144,29 @@ t.test('a reader is warned of a default that the stored value lacks, also of one
   }
 })
 
+t.test('a codec that stores the output gets advice that applies to it', async t => {
+  let nowMs = 0
+  const stamping = z.object({}).transform(() => ({ at: nowMs }))
+  const { write, read, warnings } = storeOf(codecs.json(stamping, output))
+  const bytes = write({})
+  for (nowMs = 1; nowMs < 3; nowMs++) {
+    read(bytes)
+    await warnings()
+  }
+  t.match(await warnings(), { length: 1, 0: /reads the clock/ })
+})
+
+t.test('only a sample of the writes runs the schema again, but each is checked for a stripped field', async t => {
+  let runs = 0
+  const { write, warnings } = storeOf(codecs.json(libraries.Zod.harmless.refine(() => ++runs > 0)))
+  for (let round = 0; round < 100; round++) write({ name: ' a' })
+  await warnings()
+  runs = 0
+  write({ name: ' a', password: 'b' })
+  t.match(await warnings(), { length: 1, 0: /strips a field/ })
+  t.equal(runs, 1)
+})
+
 t.test('bad options and asynchronous schemas are refused', async t => {
   for (const options of [{ store: 'outputs' }, { stores: 'output' }, 'output', true, null])
     t.throws(() => codecs.json(z.string(), options as never), { code: 'InvalidArgument' })
@@ -140,6 +183,13 @@ function normal(value: unknown): unknown {
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, field]) => (field === undefined ? [] : [[name, normal(field)]])),
   )
+}
+
+/** Without a schema, JSON stores undefined in an array as null. */
+function withNulls(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map((item: unknown) => withNulls(item ?? null))
+  if (!isPlainObject(value)) return value
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, withNulls(field)]))
 }
 
 const anything = (withDate: boolean) =>
@@ -194,8 +244,7 @@ function checkRoundTrips(
 t.test('each drawn value is refused, or reads back the same every time', async t => {
   const { text, integer, bigInteger } = codecs
   // Without a schema, JSON stores a Date as its text.
-  for (const codec of [text, integer, bigInteger, codecs.json()])
-    t.ok(checkRoundTrips(codec, false, value => value) > 0)
+  for (const codec of [text, integer, bigInteger, codecs.json()]) t.ok(checkRoundTrips(codec, false, withNulls) > 0)
   const withSchemas: [string, ValueCodec<unknown, never>, StandardSchema][] = [
     ['text', text, z.string().toLowerCase()],
     ['integer', integer, z.number().transform(Math.abs)],

@@ -88,7 +88,10 @@ export class LockQueue {
     const { leader } = this.view
     if (leader === undefined || !this.isOverdue(leader.ticket)) return undefined
     const leftMs = this.view.leftMs(leader.ticket, this.nowMs)
-    return `the holder of lock ${JSON.stringify(this.name)} seems dead, and a caller must stay ${leftMs} ms longer for it to expire`
+    return (
+      `the holder of lock ${JSON.stringify(this.name)} seems dead, and a caller must stay ${leftMs} ms longer for it to expire: ` +
+      "raise the signal's timeout, or call again"
+    )
   }
 
   /** Whether the holder and all waiters before `ticket` are probably dead. */

@@ -19,7 +19,7 @@ export const lockLimits = {
   /** The holder and the waiters of one lock. */
   contendersMax: 1_024,
   /** The calls of one client that have an entry. */
-  placesMax: 4,
+  placesMax: 2,
   fencesMax: 16,
 } as const
 

@@ -424,7 +424,13 @@ export class LargeTransaction {
    * @returns the commit timestamp, or 0 if nothing was written
    */
   async commit(options?: ReadOptions): Promise<bigint> {
-    this.#services.warnings.checkOptions(txnNames.commit, options)
+    try {
+      this.#services.warnings.checkOptions(txnNames.commit, options)
+    } catch (error) {
+      // After a refused fence, no later commit may write without it.
+      if (this.isOpen) this.#interrupt('rolled back', error as Error)
+      throw error
+    }
     if (this.#services.isClosed() && this.isOpen) this.#interrupt('rolled back', new ClosedError())
     if (this.#end !== undefined) throw this.#failure ?? new TxnEndedError(this.#end)
     const deadline = this.#deadline(options)

@@ -511,12 +511,19 @@ export class Transaction {
    * It first waits for the transaction's calls that are still running, and for those that they lead to. If one of them fails, or an
    * earlier one has failed without being awaited, it rejects with that error.
    *
-   * The transaction ends in every case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
+   * The transaction ends in every case, unless `timeoutMs` or `signal` is invalid. One that only locked keys commits if none of them
+   * has changed.
    *
    * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either
    */
   async commit(options?: ReadOptions): Promise<bigint> {
-    this.#services.warnings.checkOptions(txnNames.commit, options)
+    try {
+      this.#services.warnings.checkOptions(txnNames.commit, options)
+    } catch (error) {
+      // After a refused fence, no later commit may write without it.
+      if (this.isOpen || this.#isCalledByAwaitedWork) this.#interrupt('rolled back', error as KarstError)
+      throw error
+    }
     if (this.#isCalledByAwaitedWork) return (await this.#attempt.pendingCommit) as bigint
     if (this.#end !== undefined) throw this.#endError()
     if (this.#services.isClosed()) return this.#commitAfterClose()

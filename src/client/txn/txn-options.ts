@@ -100,7 +100,7 @@ export const txnNames = {
   delete: optionNames<object>('txn.delete', {}),
   getForUpdate: optionNames<LockOptions>('txn.getForUpdate', lockFields),
   lock: optionNames<LockOptions>('txn.lock', lockFields),
-  commit: optionNames<ReadOptions>('txn.commit', readFields),
+  commit: { ...optionNames<ReadOptions>('txn.commit', readFields), isCommit: true },
   rollback: { ...optionNames<object>('txn.rollback', {}), ignoresFence: true },
 } as const
 

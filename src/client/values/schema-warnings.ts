@@ -2,7 +2,7 @@
  * Warns about a schema whose reads do not return what is stored, in one of the ways that damage data.
  *
  * Standard Schema does not describe a schema, so the only way to find out is to run it again. That happens only for a value that the
- * schema has changed, and after the first reads only for a sample of them. It never delays or fails the call.
+ * schema has changed, and after the first calls only for a sample of them. It never delays or fails the call.
  */
 import { ignore } from '../../common/assert.js'
 import { copyBytes } from '../../common/encoding/bytes.js'
@@ -12,13 +12,17 @@ import { encodedBytes, isPromise, storedValue } from './value-codecs.js'
 import type { SchemaCodec } from './value-codecs.js'
 import { differenceOf, lacksField } from './value-difference.js'
 
-/** So many reads are checked, and after them one in so many. */
-const sampleReads = 100
+/** So many reads are checked, and after them one in so many. The same holds for writes that the schema changes. */
+const sampleSize = 100
+const isSampled = (count: number): boolean => count <= sampleSize || count % sampleSize === 0
 
 const advice = "Write the values with a codec that has { store: 'output' }"
 const texts = {
   stripped: `strips a field from what reads return, but that field is stored. ${advice}`,
   unstable: `returns another value at each read of the same bytes, as a generated default does. ${advice}`,
+  unstableOutput:
+    'returns another value at each read of the same bytes. If a transform reads the clock, set that field before the write instead. ' +
+    'If a generated default is new, read each value and write it back',
   repeated: 'changes a value again each time that it is read and written back. Transform the value before you write it',
 } as const
 
@@ -29,6 +33,8 @@ interface Family {
 
 interface Checks {
   reads: number
+  changedWrites: number
+  readonly reported: Set<keyof typeof texts>
   /** The last value that the schema has changed. A default from the clock shows only when it is read again later. */
   earlier?: { readonly bytes: Uint8Array; readonly output: unknown }
 }
@@ -44,11 +50,13 @@ export class SchemaWarnings {
 
   /** @param output  what the codec has decoded from `bytes` */
   check(warn: WarningSink, bytes: Uint8Array, output: unknown, during: 'read' | 'write'): void {
-    const checks = this.#ofClients.get(warn) ?? { reads: 0 }
+    const checks: Checks = this.#ofClients.get(warn) ?? { reads: 0, changedWrites: 0, reported: new Set() }
     this.#ofClients.set(warn, checks)
-    if (during === 'read' && ++checks.reads > sampleReads && checks.reads % sampleReads !== 0) return
-    const report = (kind: keyof typeof texts): void =>
+    if (during === 'read' && !isSampled(++checks.reads)) return
+    const report = (kind: keyof typeof texts): void => {
+      checks.reported.add(kind)
       warn('KARST_SCHEMA_CHANGES_VALUE', `the schema of ${keyText(this.#family.start)} ${texts[kind]}`)
+    }
     this.#check(checks, copyBytes(bytes), output, during, report).catch((error: unknown) => {
       ignore(error, 'an output that cannot be written back cannot be transformed twice')
     })
@@ -65,13 +73,22 @@ export class SchemaWarnings {
     const decoding = codec[storedValue]!(bytes)
     const stored = isPromise(decoding) ? await decoding : decoding
     if (differenceOf(stored, given) === undefined) return
+    if (during === 'write') {
+      if (lacksField(given, stored)) report('stripped')
+      if (!isSampled(++checks.changedWrites)) return
+    }
+    const unstable = codec.checksWrites === true ? 'unstable' : 'unstableOutput'
+    const { reported } = checks
+    if (reported.has(unstable) && reported.has('repeated')) return
     // The program may change the value that it was given.
     const output = await codec.decode(bytes)
-    if (during === 'write' && lacksField(output, stored)) report('stripped')
     const { earlier } = checks
     checks.earlier = { bytes, output }
-    for (const read of earlier === undefined ? [checks.earlier] : [checks.earlier, earlier])
-      if (differenceOf(await codec.decode(read.bytes), read.output) !== undefined) report('unstable')
+    for (const read of earlier === undefined ? [checks.earlier] : [checks.earlier, earlier]) {
+      if (reported.has(unstable)) break
+      if (differenceOf(await codec.decode(read.bytes), read.output) !== undefined) report(unstable)
+    }
+    if (reported.has('repeated')) return
     const again = await codec.decode(encodedBytes(codec.encode(output)))
     if (differenceOf(again, output) !== undefined) report('repeated')
   }

@@ -69,7 +69,7 @@ export function encodeValue(key: Bytes, value: unknown, warnings?: Warnings): En
   const family = familyOf(key)
   if (family === undefined || value === noValue) return undefined
   const own = Uint8Array.from(key as Uint8Array)
-  const bytes = toBytes(family.encode(own, value), 'an encoded value')
+  const bytes = toBytes(family.encode(own, value, warnings), 'an encoded value')
   const checked = family.codec.checksWrites === true ? family.decode(own, bytes, 'write', warnings) : undefined
   if (!isPromise(checked)) return { bytes, checking: undefined }
   // The call may fail for another reason before it awaits the check.

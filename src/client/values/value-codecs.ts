@@ -108,8 +108,11 @@ const bigInteger: ValueCodec<bigint> = {
   decode: bytes => BigInt(checkedDigits(strictUtf8.decode(bytes))),
 }
 
+export const encodeJson = (value: unknown, onGetter?: (name: string) => void): string =>
+  jsonText(value, onGetter) ?? refuse('a JSON value', value)
+
 const anyJson: ValueCodec<unknown> = {
-  encode: value => jsonText(value) ?? refuse('a JSON value', value),
+  encode: value => encodeJson(value),
   decode: bytes => parseJson(strictUtf8.decode(bytes)),
 }
 

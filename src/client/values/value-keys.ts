@@ -5,10 +5,10 @@
  * bounds of a range. That lets one transaction use many families of keys without a wrapper object for each, and costs a call with
  * a plain key one property lookup.
  */
-import { InvalidArgumentError, InvalidValueError } from '../errors.js'
+import { InvalidArgumentError, InvalidValueError, keyText } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 import { SchemaWarnings } from './schema-warnings.js'
-import { isPromise, SchemaError, storedValue } from './value-codecs.js'
+import { codecs, encodeJson, isPromise, SchemaError, storedValue } from './value-codecs.js'
 import type { ValueCodec } from './value-codecs.js'
 
 /** A registered symbol, so that keys which were defined with `karst-client` also work with the client of `karst/sim`. */
@@ -71,9 +71,15 @@ export class ValueFamily {
   }
 
   /** @throws InvalidValueError */
-  encode(key: Uint8Array, value: unknown): string | Uint8Array {
+  encode(key: Uint8Array, value: unknown, warnings?: Warnings): string | Uint8Array {
     try {
-      return this.codec.encode(value)
+      if (warnings === undefined || this.codec !== codecs.json()) return this.codec.encode(value)
+      return encodeJson(value, getter => {
+        warnings.warn(
+          'KARST_GETTER_NOT_STORED',
+          `the codec of ${keyText(this.start)} does not store the getter ${JSON.stringify(getter)}: give its class a toJSON method`,
+        )
+      })
     } catch (error) {
       throw invalidValue(key, 'write', error)
     }

@@ -97,7 +97,7 @@ await t.test('a write under a released lock rejects, and a call may repeat the f
     client.raw.put('fenced', 'v', released),
     client.raw.delete('fenced', released),
     client.raw.putIfAbsent('fenced', 'v', released),
-    txn.commit(released),
+    client.begin(held).commit(released),
     call(large, 'put', 'fenced', 'v', released) as Promise<void>,
     orders.upsert(txn, orderOf(1), released),
     orders.dropIndex('byCode', released),
