@@ -17,6 +17,7 @@ import { LeaseOverlapWatch } from '../../oracles/lease-overlap.js'
 import { LeaseWatch } from '../../oracles/leases.js'
 import type { LeaseClaim } from '../../oracles/leases.js'
 import { ChangeWatch } from '../../oracles/member-changes.js'
+import { PromiseWatch } from '../../oracles/promises.js'
 import type { LogView } from '../../oracles/raft-safety.js'
 import { RaftSafety } from '../../oracles/raft-safety.js'
 import { RemovalWatch } from '../../oracles/removals.js'
@@ -88,6 +89,7 @@ export class ClusterOracles {
   /** False in a run whose disasters break Raft's rules on purpose. */
   isOn = true
   readonly #leaseOverlap = new LeaseOverlapWatch()
+  readonly #promises = new PromiseWatch()
   readonly #removals = new RemovalWatch()
   readonly #changes = new ChangeWatch()
   readonly #seen = new Map<string, SeenPeer>()
@@ -156,7 +158,12 @@ export class ClusterOracles {
     const { regionId, message, from, to, isTombstone } = envelope
     if (isLeaseEnvelope(envelope) && message.type === MessageType.HeartbeatResponse)
       this.#supportedAtMs.set(`${from.storeId}>${to.storeId}`, this.view.nowMs())
+    if (isLeaseEnvelope(envelope))
+      this.#promises.onSent(envelope, this.view.nowMs(), this.view.leaseMsOf(host.node.name))
     if (isTombstone || !this.isOn) return
+    // A pre-candidate may have promised since it queued this message. It is a follower then.
+    if (message.type === MessageType.PreVote && host.store?.peers(regionId)[0]?.role === 'preCandidate')
+      this.#promises.onCampaign(regionId, from.peerId, this.safety.leaderTerm(regionId), this.view.nowMs())
     const { disk, node } = host
     this.#storeOf.set(from.peerId, from.storeId)
     this.#storeOf.set(to.peerId, to.storeId)
