@@ -41,12 +41,8 @@ async function unfinished(state: RestoreState): Promise<RestoreRecord> {
 /** Removes the unfinished-restore record, and keeps the rows. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
 export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
   const state = new RestoreState(link)
-  const { name, keyspace } = await state.claim(await unfinished(state))
-  const restored =
-    keyspace === undefined
-      ? (['all'] as const)
-      : (await link.pd.listKeyspaces({ name: keyspace })).keyspaces.map(({ id }) => id)
-  await beginHistory(link, restored, { ...firstHistory, beganTs: await link.pd.tso(1) })
+  const { name, keyspaceIds } = await state.claim(await unfinished(state))
+  await beginHistory(link, keyspaceIds ?? ['all'], { ...firstHistory, beganTs: await link.pd.tso(1) })
   await state.clear()
   return { name, emptied: [] }
 }

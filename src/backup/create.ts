@@ -98,8 +98,11 @@ export async function createBackup(
       'a manifest covers every range of its plan',
     )
     const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
-    const isRegistryLogged = log !== null && (await continuousTask(link))?.registryTs !== undefined
+    const logsRegistry = async (): Promise<boolean> => (await continuousTask(link))?.registryTs !== undefined
+    const wasLogged = log !== null && (await logsRegistry())
     const registry = await readRegistry(link)
+    // In a mixed cluster, the first change of the registry ends its logging.
+    const isRegistryLogged = wasLogged && (registry.length === 0 || (await logsRegistry()))
     const manifest: Manifest = {
       ts: plan.ts,
       clusterId,

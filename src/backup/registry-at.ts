@@ -2,6 +2,7 @@
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsMax } from '../common/keys/ts-codec.js'
 import { keyspacesOf } from '../meta/keyspaces.js'
+import { unloggedTs } from '../meta/registry-journal.js'
 import type { RegistryStep } from '../meta/registry-journal.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
@@ -12,6 +13,7 @@ import type { BackupError } from './errors.js'
 import type { Manifest } from './format.js'
 import { logFoldersOf } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
+import type { LogFolder } from './log/log-folder.js'
 
 export interface RegistryAt {
   readonly registry: Registry
@@ -23,6 +25,7 @@ export interface RegistryAt {
   readonly isComplete: boolean
   /** The files of the point's own log that cannot be read. */
   readonly problems: readonly BackupError[]
+  /** The damage that may hide later withdrawals from `latest`. */
   readonly warnings: readonly string[]
 }
 
@@ -36,6 +39,35 @@ function stateAt({ registry = [] }: Manifest, steps: readonly RegistryStep[], to
   const later = steps.filter(({ ts }) => BigInt(ts) > toTs)
   const earlier = steps.filter(({ ts }) => BigInt(ts) <= toTs)
   return Registry.of(1, [...registry, ...later.reverse().flatMap(undone), ...earlier.flatMap(applied)])
+}
+
+async function hasSteps(log: LogFolder): Promise<boolean> {
+  for await (const name of log.files('registry')) if (name.endsWith('.json')) return true
+  return false
+}
+
+/** Every grant that a readable manifest or step of the location shows, with the widest access that it ever had. */
+export async function pastGrants({ folder: { storage }, manifest: { clusterId } }: Backup): Promise<Registry> {
+  const widest = new Map<string, RegistryChange>()
+  const add = (entries: readonly RegistryChange[]): void => {
+    for (const entry of entries) {
+      if (entry.table === 'grants' && entry.value !== undefined && widest.get(entry.key)?.value !== 'read-write')
+        widest.set(entry.key, entry)
+    }
+  }
+  for (const folder of await backupFolders(storage)) {
+    const manifest = await folder.readDocument<Manifest>(manifestPath).catch((error: unknown) => {
+      if (!isDamage(error)) throw error
+      return undefined
+    })
+    if (manifest?.clusterId === clusterId) add(manifest.registry ?? [])
+  }
+  for (const log of await logFoldersOf(storage)) {
+    const { checkpoint } = await log.readCheckpoint()
+    if (checkpoint?.clusterId === clusterId)
+      add((await log.readSteps(checkpoint, checkpoint.fromTs)).steps.flatMap(undone))
+  }
+  return Registry.of(1, [...widest.values()])
 }
 
 /** The cluster's newest readable manifest, with all logged changes since. */
@@ -56,22 +88,31 @@ async function latestState({
   }
   let steps: readonly RegistryStep[] = []
   for (const log of await logFoldersOf(storage)) {
+    if (log.name < (newest.log ?? '')) continue
     const { checkpoint, problems: unread } = await log.readCheckpoint()
     problems.push(...unread.slice(0, 1))
+    if (checkpoint === undefined && unread.length === 0 && (await hasSteps(log)))
+      problems.push(log.missing('checkpoints/*.json'))
     if (checkpoint?.clusterId !== base.clusterId) continue
     const read = await log.readSteps(checkpoint, laterTs(BigInt(newest.ts) as Ts, checkpoint.fromTs))
     steps = [...steps, ...read.steps]
     problems.push(...read.problems.slice(0, 1))
   }
-  const warnings = problems.map(({ message }) => `grants that were withdrawn later may have been restored: ${message}`)
+  const warnings = problems.map(({ message }) => `it is not known which grants were withdrawn later: ${message}`)
   return { latest: stateAt(newest, steps, tsMax), warnings }
 }
 
 /** @param point  absent for the backup itself @throws BackupError */
 export async function registryAt(base: Backup, point?: Point): Promise<RegistryAt> {
   const { manifest } = base
-  const { steps = [], problems = [] } = (await point?.log.folder.readSteps(point.log.checkpoint, point.base.ts)) ?? {}
-  const isLogged = manifest.isRegistryLogged === true && point?.log.checkpoint.registryTs !== undefined
+  const {
+    steps = [],
+    problems = [],
+    previousTs,
+  } = (await point?.log.folder.readSteps(point.log.checkpoint, point.base.ts)) ?? {}
+  // A cluster without keyspaces and grants can still run 0.6.0, and does not log those that are created meanwhile.
+  const hasUnlogged = manifest.registry === undefined && previousTs === unloggedTs
+  const isLogged = !hasUnlogged && manifest.isRegistryLogged === true && point?.log.checkpoint.registryTs !== undefined
   const isComplete = point === undefined || (isLogged && problems.length === 0)
   // Some of the steps could give one name to two numbers, so they count only if all are known.
   const known = isComplete ? steps : []

@@ -73,6 +73,10 @@ export interface RestoredRegistry extends Pick<RegistryAt, 'registry' | 'removed
   readonly only?: number | undefined
   /** The target is the backup's own cluster, and has not been rewound since. Its registry is then a later state of the backup's. */
   readonly isOwn: boolean
+  /** As in `RegistryAt`. */
+  readonly warnings?: readonly string[]
+  /** Reads all grants that the source ever had. Absent if the target may have withdrawn ones. */
+  readonly readPastGrants?: (() => Promise<Registry>) | undefined
 }
 
 /** A client learns within `memberRefreshMs` that it must look its keyspace up again. */
@@ -128,6 +132,34 @@ export class RegistryRestore {
     }
   }
 
+  /** Refuses the target's grants that the source has withdrawn. Removing them would not last: the next deploy adds the topology's again. */
+  async #checkWithdrawn(target: Registry): Promise<void> {
+    const { registry, latest, only, readPastGrants } = this.#source
+    const withdrawn: string[] = []
+    let past: Registry | undefined
+    for (const { name, keyspace, access } of grantsOf(target).all) {
+      const keyspaceName = keyspacesOf(target).byId(keyspace)?.name
+      const idIn = (state: Registry): number | undefined =>
+        keyspaceName === undefined ? keyspace : keyspacesOf(state).byName(keyspaceName)?.id
+      const allows = (state: Registry, id: number): boolean => {
+        const given = grantsOf(state).tenant(name)?.keyspaces.get(id)
+        return given === access || given === 'read-write'
+      }
+      const restoredId = idIn(registry)
+      if (restoredId === undefined || restoredId !== (only ?? restoredId) || allows(latest, idIn(latest) ?? restoredId))
+        continue
+      past ??= await readPastGrants?.()
+      if (past !== undefined && allows(past, restoredId))
+        withdrawn.push(`${name} (${access}, keyspace ${keyspaceName ?? keyspace})`)
+    }
+    if (withdrawn.length === 0) return
+    throw new BackupError(
+      'TargetMismatch',
+      `the source had withdrawn or narrowed these grants of the target: ${withdrawn.join(', ')}. Nothing was written. Remove them ` +
+        'with `karst ctl grant remove` and from the topology, or pass --withdrawn-grants to keep them',
+    )
+  }
+
   /** Lists the target's own grants for restored keyspaces that the source no longer had, as those of an old topology. */
   #extraGrants(target: Registry): string[] {
     const { latest, isOwn } = this.#source
@@ -154,7 +186,10 @@ export class RegistryRestore {
   async check(readLog?: () => Promise<Iterable<number>>): Promise<void> {
     const { registry, only, isOwn } = this.#source
     const present = await fetchRegistry(this.#link)
-    if (!isOwn) this.#checkGrantsByNumber(present)
+    if (!isOwn) {
+      this.#checkGrantsByNumber(present)
+      await this.#checkWithdrawn(present)
+    }
     const target = keyspacesOf(present)
     const wanted = keyspacesOf(registry)
     const records = [...target.all, ...target.closed.values()]
@@ -213,9 +248,11 @@ export class RegistryRestore {
     const { registry, only, isOwn } = this.#source
     const target = await fetchRegistry(this.#link)
     // A cluster that gets one keyspace back may have withdrawn its grants, even if the backup is from an earlier site.
-    const latest = grantsOf(isOwn || only !== undefined ? target : this.#source.latest)
+    const followsTarget = isOwn || only !== undefined
+    const damage = followsTarget ? [] : (this.#source.warnings ?? [])
+    const latest = grantsOf(followsTarget || damage.length > 0 ? target : this.#source.latest)
     const changes: RegistryChange[] = []
-    const warnings: string[] = []
+    const warnings = [...damage]
     for (const { name, keyspace, access } of grantsOf(registry).all.filter(
       one => one.keyspace === (only ?? one.keyspace),
     )) {
@@ -226,7 +263,8 @@ export class RegistryRestore {
       if (isKept || grantsOf(target).tenant(name)?.keyspaces.get(keyspace) === access) continue
       const shown = keyspacesOf(registry).byId(keyspace)?.name ?? String(keyspace)
       const change = left === undefined ? 'withdrawn' : 'made read-only'
-      const fate = `the ${access} grant of ${name} for keyspace ${shown} was ${change} after this point`
+      const verb = damage.length > 0 ? 'may have been' : 'was'
+      const fate = `the ${access} grant of ${name} for keyspace ${shown} ${verb} ${change} after this point`
       const command = `karst ctl grant add ${shellWord(name)} ${shown}${access === 'read-only' ? ' --read-only' : ''}`
       warnings.push(
         withWithdrawn ? `${fate}, and was restored` : `${fate}, and was not restored: \`${command}\` adds it`,

@@ -22,7 +22,7 @@ import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
 import { presplit } from './presplit.js'
-import { registryAt } from './registry-at.js'
+import { pastGrants, registryAt } from './registry-at.js'
 import type { RegistryAt } from './registry-at.js'
 import { beginHistory, RegistryRestore } from './registry.js'
 import type { RestoredRegistry } from './registry.js'
@@ -188,7 +188,8 @@ export class Restore {
     if (contents.spaces.some(({ prefix }) => dependsOnView(prefix))) await checkKeyView(link, backup.manifest)
     const used = contents.spaces.flatMap(({ prefix }) => keyspaceIdOf(prefix) ?? [])
     const isOwn = await isOwnHistory(link.pd, backup.manifest)
-    return new Restore(link, backup, contents, { ...found, used, only, isOwn }, options)
+    const readPastGrants = options.withWithdrawnGrants === true ? undefined : () => pastGrants(backup)
+    return new Restore(link, backup, contents, { ...found, used, only, isOwn, readPastGrants }, options)
   }
 
   get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {
@@ -273,7 +274,7 @@ export class Restore {
       warnings.push(...(await restorePlacement(this.#link.pd, this.#backup.manifest.placement)))
     }
     if (withMetadata && this.registryAt.registry.table('grants').size > 0)
-      warnings.push(...this.registryAt.warnings, ...(await this.registry.restoreGrants(withWithdrawnGrants)))
+      warnings.push(...(await this.registry.restoreGrants(withWithdrawnGrants)))
     await this.state.clear()
     return warnings
   }
@@ -291,6 +292,7 @@ export class Restore {
       firstTs,
       keyspace: this.#options.keyspace,
       hasNeighbours: this.#hasNeighbours,
+      ...(this.#hasNeighbours && { keyspaceIds: this.registry.keyspaces }),
       ...toPoint,
     })
   }

@@ -13,6 +13,7 @@ interface PdFacts {
   readonly hadLogTask: boolean
   readonly tsoGapsMs: readonly number[]
   readonly rewoundMs?: number | undefined
+  readonly recoveredMs?: number | undefined
 }
 
 const storeRecord = regionId(0)
@@ -30,21 +31,29 @@ export function loadPdFacts(log: RaftLog): PdFacts {
   const rewound = (flags & flagBits.rewound) !== 0 && { rewoundMs: reader.uint() }
   const tsoGapsMs: number[] = []
   while (!reader.isAtEnd) tsoGapsMs.push(reader.uint())
-  return { hadLogTask: (flags & flagBits.logTask) !== 0, tsoGapsMs, ...rewound }
+  const recovered = tsoGapsMs.length % 2 === 1 && { recoveredMs: tsoGapsMs.pop() }
+  return { hadLogTask: (flags & flagBits.logTask) !== 0, tsoGapsMs, ...rewound, ...recovered }
 }
 
-function encode({ hadLogTask, tsoGapsMs, rewoundMs }: PdFacts): Uint8Array {
+function encode({ hadLogTask, tsoGapsMs, rewoundMs, recoveredMs }: PdFacts): Uint8Array {
   const flags = (hadLogTask ? flagBits.logTask : 0) | (rewoundMs === undefined ? 0 : flagBits.rewound)
   const writer = new ByteWriter('varint').u8(version).u8(flags)
   if (rewoundMs !== undefined) writer.uint(rewoundMs)
   for (const ms of tsoGapsMs) writer.uint(ms)
+  // The gaps are pairs, and release 0.6.0 ignores a number after the last pair.
+  if (recoveredMs !== undefined) writer.uint(recoveredMs)
   return writer.finish()
 }
 
 /** Writes only what has changed. */
 export function savePdFacts(log: RaftLog, response: Responses['StoreHeartbeat']): void {
-  const { hasLogTask, hasEndedLogTask, tsoGapsMs = [], rewoundMs } = response
-  const bytes = encode({ hadLogTask: hasLogTask === true || hasEndedLogTask === true, tsoGapsMs, rewoundMs })
+  const { hasLogTask, hasEndedLogTask, tsoGapsMs = [], rewoundMs, recoveredMs } = response
+  const bytes = encode({
+    hadLogTask: hasLogTask === true || hasEndedLogTask === true,
+    tsoGapsMs,
+    rewoundMs,
+    recoveredMs,
+  })
   if (equalBytes(bytes, log.state(storeRecord, LogStateKind.PdFacts) ?? encode(noFacts))) return
   const batch = log.batch()
   batch.state(storeRecord, LogStateKind.PdFacts, bytes)

@@ -12,7 +12,7 @@ import type { Registry, RegistryChange, RegistryTable } from './registry.js'
 export interface RegistryStep {
   /** Timestamps are decimal. */
   readonly ts: string
-  /** That of the step before it, or 0. A reader follows these links, and so notices a missing step. */
+  /** That of the step before it, or 0, or `unloggedTs`. A reader follows these links, and so notices a missing step. */
   readonly previousTs: string
   /** null: the key does not exist. */
   readonly changes: readonly (readonly [
@@ -26,11 +26,24 @@ export interface RegistryStep {
 /** Beyond this length the oldest steps are dropped, which leaves a hole in the log. A withdrawal must not wait for a backup. */
 export const journalLengthMax = 1 << 20
 
-const stepsOf = (registry: Registry): { readonly ts: Ts; readonly text: string }[] =>
-  [...registry.table('journal')].map(([key, text]) => ({ ts: BigInt(key) as Ts, text }))
+/** Stands for the step before the first if keyspaces or grants existed by then, so that the log does not have their creation. */
+export const unloggedTs = 1n as Ts
 
-export const lastStepTs = (registry: Registry): Ts =>
-  stepsOf(registry).reduce((last, { ts }) => laterTs(last, ts), tsZero)
+/** The only key that is not a step's. */
+const droppedKey = 'dropped'
+
+/** The last step that was dropped before a store had written it, or 0. The log does not continue an earlier base. */
+export const droppedStepTs = (registry: Registry): Ts => BigInt(registry.table('journal').get(droppedKey) ?? 0) as Ts
+
+const stepsOf = (registry: Registry): { readonly ts: Ts; readonly text: string }[] =>
+  [...registry.table('journal')]
+    .filter(([key]) => key !== droppedKey)
+    .map(([key, text]) => ({ ts: BigInt(key) as Ts, text }))
+
+export function lastStepTs(registry: Registry): Ts {
+  const isUsed = registry.table('keyspaces').size + registry.table('grants').size > 0
+  return stepsOf(registry).reduce((last, { ts }) => laterTs(last, ts), isUsed ? unloggedTs : tsZero)
+}
 
 /** As JSON, oldest first. */
 export const stepsAfter = (registry: Registry, afterTs: Ts): string[] =>
@@ -56,10 +69,13 @@ export function journalChanges(
   const value = JSON.stringify(step)
   const journal: RegistryChange[] = [{ table: 'journal', key: step.ts, value }]
   let { length } = value
+  let droppedTs = tsZero
   for (const earlier of stepsOf(registry).reverse()) {
     length += earlier.text.length
     if (earlier.ts <= storedTs || length > journalLengthMax)
       journal.push({ table: 'journal', key: String(earlier.ts), value: undefined })
+    if (earlier.ts > storedTs && length > journalLengthMax) droppedTs = laterTs(droppedTs, earlier.ts)
   }
+  if (droppedTs !== tsZero) journal.push({ table: 'journal', key: droppedKey, value: String(droppedTs) })
   return journal
 }

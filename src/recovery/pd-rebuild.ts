@@ -114,8 +114,10 @@ export const nextGeneration = ({ surveys }: Surveyed, { random }: Env): number =
 export function rebuildFrom({ surveys }: Surveyed, { clock }: Env, generation: number): Rebuild {
   const rebuild = rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
   const rewoundMs = Math.max(...surveys.map(survey => survey.rewoundMs ?? 0))
+  const recoveredMs = Math.max(...surveys.map(survey => survey.recoveredMs ?? 0))
   const { parts } = rebuild
-  return rewoundMs === 0 ? rebuild : { ...rebuild, parts: { ...parts, breaks: { ...parts.breaks, rewoundMs } } }
+  const breaks = { ...parts.breaks, ...(rewoundMs > 0 && { rewoundMs }), ...(recoveredMs > 0 && { recoveredMs }) }
+  return { ...rebuild, parts: { ...parts, breaks } }
 }
 
 /** The lost GC barriers were all at or above the safe point. So one barrier there stands in for them, until their owners are back. */

@@ -312,9 +312,10 @@ export interface StoreSurvey {
   readonly features: bigint
   /** Ingests before this time may be missing from the regions' histories. Absent if PD has not responded since this store started. */
   readonly historySinceMs?: number | undefined
-  /** These three are from PD's last response to a heartbeat, also across restarts. */
+  /** These are from PD's last response to a heartbeat, also across restarts. */
   readonly tsoGapsMs?: readonly number[] | undefined
   readonly rewoundMs?: number | undefined
+  readonly recoveredMs?: number | undefined
   readonly hadLogTask?: boolean | undefined
   readonly tsoBoundMs?: number | undefined
   /** Its copy of the registry, in the first page. */
@@ -491,6 +492,8 @@ interface NarrowedResponses
     readonly tsoGapsMs?: readonly number[] | undefined
     /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
     readonly rewoundMs?: number | undefined
+    /** The time of the last unsafe recovery, which the store keeps for a rebuild of PD. */
+    readonly recoveredMs?: number | undefined
     /** Absent: resource groups are not enforced. */
     readonly resourceControl?: ResourceControl | undefined
     /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */

@@ -1,12 +1,15 @@
 /** The keyspaces, grants and histories that a restore leaves, and the health of its bases, in virtual time. */
 import t from 'tap'
+import { forgetRestore } from '../../src/backup/abandon.js'
 import { manifestPath } from '../../src/backup/catalog.js'
 import { taskStatus } from '../../src/backup/continuous.js'
+import { BackupError } from '../../src/backup/errors.js'
 import { readDocument, writeDocument } from '../../src/backup/format.js'
 import type { Manifest } from '../../src/backup/format.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { openTable } from '../../src/client/table/table.js'
+import { LogCoordinator } from '../../src/logbackup/pd/coordinator.js'
 import { grantChange } from '../../src/meta/grants.js'
 import { Registry } from '../../src/meta/registry.js'
 import { declareCopy } from '../../src/sim/disaster/procedures.js'
@@ -106,7 +109,12 @@ await t.test("the target's own grants never reach restored rows silently", async
   await target.operate('grant', link => link.callPd('RestoreRegistry', { registry, isCheck: false }))
   t.match(await target.restore(source, { to: 'latest' }), { message: /grant of legacy is for the number 2/ })
   await target.operate('grant', ({ pd }) => pd.setGrants([{ name: 'legacy', keyspace: 2, access: 'none' }]))
-  t.match(await restore(target, source, { to: 'latest' }), 'the target gives fired-app read-write access')
+  for (const options of [{ to: 'latest' }, { name: base, withMetadata: false }] as const)
+    t.match(await target.restore(source, options), { message: /had withdrawn .* fired-app .* Nothing was written/ })
+  t.match(
+    await restore(target, source, { to: 'latest', withWithdrawnGrants: true }),
+    'the target gives fired-app read-write access',
+  )
 })
 
 await t.test('a keyspace with data does not give way', async t => {
@@ -119,7 +127,7 @@ await t.test('a keyspace with data does not give way', async t => {
 
 await t.test('no name leads to the rows of keyspaces that the log does not name', async t => {
   const target = await openSite(source)
-  for (const name of ['fired', 'closed', 'again', 'mail', 'shop']) await addTenant(target, name)
+  for (const name of ['fired', 'closed', 'again', 'mail', 'shop']) await target.create(name)
   const { files } = source.bucket
   const steps = [...files.keys()].filter(path => path.includes('/registry/'))
   files.delete(steps[1]!)
@@ -223,4 +231,102 @@ await t.test('a location that denies access for a while stalls the log, which th
   t.same(await problemsOf(site), ['log-backup-stalled'])
   site.bucket.downUntilMs = 0
   await t.resolves(site.catchUp())
+})
+
+await t.test('a base does not claim the names that were created while a node could not log them', async t => {
+  const site = await openSite()
+  await site.startLog()
+  await site.takeBase()
+  // PD journals nothing, as with a node of 0.6.0.
+  const { prototype } = LogCoordinator
+  const original = Object.getOwnPropertyDescriptor(prototype, 'storedRegistryTs')!
+  Object.defineProperty(prototype, 'storedRegistryTs', { get: () => undefined })
+  await addTenant(site, 'shop', 'shop')
+  Object.defineProperty(prototype, 'storedRegistryTs', original)
+  for (const name of ['shop', 'later']) {
+    await site.create(name)
+    await site.catchUp()
+    t.match(await (await openSite(site)).restore(site, { to: 'latest' }), {
+      isRegistryLogged: false,
+      warnings: [/no name for the rows in keyspace 1/],
+    })
+  }
+})
+
+await t.test('a token that an unsafe recovery has ended stays so after a rebuild of PD', async t => {
+  const site = await openSite()
+  const app = lastingClient(site, 'shop', await site.create('shop'))
+  const lock = (name: string) =>
+    site.use('shop', async client => ({ name, token: (await client.lock(name, { ttlMs: 600_000 })).token }))
+  const ended = await lock('ended')
+  await site.world.pass(1_000)
+  await site.operate('recover', ({ pd }) => pd.controlLogBackup({ action: 'recover' }))
+  await site.world.pass(5_000)
+  const held = await lock('held')
+  await site.losePd()
+  t.match(await app(client => client.transact(txn => txn.put('key', ''), { fence: ended })), { code: 'LockLost' })
+  t.equal(await app(client => client.transact(txn => txn.put('key', ''), { fence: held })), undefined)
+})
+
+await t.test('grants are left out if damage may hide their withdrawal', async t => {
+  const site = await openSite()
+  await addTenant(site, 'shop', 'shop')
+  await site.startLog()
+  const name = await site.takeBase()
+  await site.grant('shop', 'none')
+  await site.catchUp()
+  const { files } = site.bucket
+  const checkpoints = [...files.keys()].filter(path => path.includes('/checkpoints/'))
+  for (const damage of [(path: string) => files.set(path, new Uint8Array(9)), (path: string) => files.delete(path)]) {
+    for (const path of checkpoints) damage(path)
+    const target = await openSite(site)
+    t.match(await restore(target, site, { name }), /shop-app .* may have been withdrawn .* was not restored/)
+    t.same(await target.keyspaces(), ['shop enabled'])
+  }
+})
+
+await t.test('a log needs a new base after an overflow of the journal, and after the loss of its base', async t => {
+  const site = await openSite()
+  const status = () => site.operate('status', ({ pd }) => taskStatus(pd, () => site.storage))
+  await site.startLog()
+  await site.takeBase()
+  site.bucket.downUntilMs = Infinity
+  const names = Array.from({ length: 500 }, (_, at) => String(at).padStart(60, 'a'))
+  const registry = Registry.of(
+    1,
+    names.map(name => grantChange(name, 1, 'read-only')),
+  ).encode()
+  for (let round = 0; round < 13; round++) {
+    await site.operate('grant', async link => {
+      await link.callPd('RestoreRegistry', { registry, isCheck: false })
+      await link.pd.setGrants(names.map(name => ({ name, keyspace: 1, access: 'none' })))
+    })
+  }
+  site.bucket.downUntilMs = 0
+  await site.catchUp()
+  await site.world.pass(5_000)
+  t.match(await status(), { task: { baseTs: null }, problems: [/lacks changes of keyspaces or grants/] })
+  await addTenant(site, 'shop', 'shop')
+  const name = await site.takeBase()
+  t.same((await status()).problems, [])
+  const { files } = site.bucket
+  for (const part of ['.gz', '']) {
+    for (const path of files.keys()) if (path.startsWith(name) && path.endsWith(part)) files.delete(path)
+    t.match(await status(), { task: { baseTs: null }, problems: [/newest base cannot be restored/] })
+  }
+})
+
+await t.test('abandoning a restore with its rows ends only the histories of its own keyspaces', async t => {
+  const site = await openSite()
+  await addTenant(site, 'shop', 'shop')
+  const name = await site.takeBase()
+  await addTenant(site, 'mail', 'mail')
+  await remove(site, 'shop')
+  const read = site.storage.read.bind(site.storage)
+  site.storage.read = path => (path.endsWith('.gz') ? Promise.reject(new BackupError('FileMissing', path)) : read(path))
+  t.match(await site.restore(site, { name }), { message: /is unfinished/ })
+  await site.operate('abandon', forgetRestore)
+  const beganTs = async (id: number) => (await site.operate('history', ({ pd }) => pd.getHistory(id))).beganTs
+  t.not(await beganTs(1), 0n)
+  t.equal(await beganTs(2), 0n)
 })

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { listBackups } from '../../src/backup/catalog.js'
@@ -79,6 +79,10 @@ await t.test('create --continuous, status and stop', async t => {
     run => BigInt(/"checkpointTs": ?"(\d+)/.exec(run.out)![1]!) > written,
     karst,
   )
+  const [base] = await listBackups(new DirectoryStorage(location))
+  renameSync(join(location, base!.name), join(root, 'moved'))
+  t.match(await karst(command('status')), { code: 1, out: /the newest base cannot be restored/ })
+  renameSync(join(root, 'moved'), join(location, base!.name))
   const metrics = await (await fetch(`http://${cluster.stores[0]!.statusAddress}/metrics`)).text()
   t.match(metrics, /^tikv_log_backup_handle_kv_batch_sum 1$/m)
   t.match(await karst(command('create', join(allowed, 'second'), '--continuous')), {

@@ -108,11 +108,18 @@ export class LogFolder {
     }
   }
 
-  /** The files with the changes of keyspaces and grants after `afterTs`, oldest first, and the holes among them. */
+  /**
+   * The files with the changes of keyspaces and grants after `afterTs`, oldest first, and the holes among them. `previousTs` is the step
+   * before them.
+   */
   async registryFiles(
     { registryTs = tsZero }: LogCheckpoint,
     afterTs: Ts,
-  ): Promise<{ readonly names: readonly string[]; readonly problems: readonly BackupError[] }> {
+  ): Promise<{
+    readonly names: readonly string[]
+    readonly previousTs: Ts
+    readonly problems: readonly BackupError[]
+  }> {
     const listed: { readonly name: string; readonly ts: Ts; readonly previousTs: Ts }[] = []
     for await (const name of registryTs > afterTs ? this.files('registry') : []) {
       const link = parseStepName(name)
@@ -127,14 +134,18 @@ export class LogFolder {
       wantedTs = previousTs
     }
     const problems = wantedTs > afterTs ? [this.missing(`${logFolders.registry}/${wantedTs}-*.json`)] : []
-    return { names: names.reverse(), problems }
+    return { names: names.reverse(), previousTs: wantedTs, problems }
   }
 
   /** Reads those files. */
   async readSteps(
     checkpoint: LogCheckpoint,
     afterTs: Ts,
-  ): Promise<{ readonly steps: readonly RegistryStep[]; readonly problems: readonly BackupError[] }> {
+  ): Promise<{
+    readonly steps: readonly RegistryStep[]
+    readonly previousTs: Ts
+    readonly problems: readonly BackupError[]
+  }> {
     const listed = await this.registryFiles(checkpoint, afterTs)
     const problems = [...listed.problems]
     const steps = new Map<string, RegistryStep>()
@@ -149,7 +160,7 @@ export class LogFolder {
         problems.push(error)
       }
     })
-    return { steps: listed.names.flatMap(name => steps.get(name) ?? []), problems }
+    return { steps: listed.names.flatMap(name => steps.get(name) ?? []), previousTs: listed.previousTs, problems }
   }
 
   /** Those of the data files that are missing. It lists only their folders. */

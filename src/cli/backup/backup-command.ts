@@ -88,12 +88,7 @@ const pointOption = (text: string): TypedPoint =>
 function addRestoreOptions(command: Command): void {
   command
     .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
-    .addOption(
-      new Option(
-        '--withdrawn-grants',
-        'also restore the grants that were withdrawn after the restored point',
-      ).conflicts('metadata'),
-    )
+    .addOption(new Option('--withdrawn-grants', 'also restore the grants that were withdrawn after the restored point'))
     .addOption(
       new Option(
         '--keyspace <name>',

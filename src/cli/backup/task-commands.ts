@@ -5,6 +5,7 @@ import type { ClusterLink } from '../../backup/cluster-link.js'
 import { stopTask, taskStatus } from '../../backup/continuous.js'
 import type { TaskStatus } from '../../backup/continuous.js'
 import { BackupError } from '../../backup/errors.js'
+import { DirectoryStorage } from '../../backup/storage/directory.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
@@ -46,7 +47,9 @@ const describe = ({ kind, name, location }: TaskStatus): string =>
   `${kind === 'karst' ? 'the continuous backup' : `the task ${name} of br log`} to ${location}`
 
 async function status(link: ClusterLink, options: Options): Promise<void> {
-  const { task, problems } = await taskStatus(link.pd)
+  const { task, problems } = await taskStatus(link.pd, location =>
+    location.kind === 'directory' ? new DirectoryStorage(location.path) : undefined,
+  )
   if (problems.length > 0 || task?.state === 'failed' || task?.state === 'paused') process.exitCode = exitCodes.failed
   if (options.json)
     return printJson({ task: task ?? null, ...(task === undefined && problems.length > 0 && { problems }) })

@@ -4,7 +4,7 @@ import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { allKeys } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
-import { lastStepTs, stepsAfter } from '../../meta/registry-journal.js'
+import { droppedStepTs, lastStepTs, stepsAfter } from '../../meta/registry-journal.js'
 import type { Registry } from '../../meta/registry.js'
 import { EtcdError } from '../../pd/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
@@ -116,6 +116,12 @@ export class Advancer {
   /** The storage has the registry's journal up to here, or does not need it. Undefined if this task does not log the registry. */
   get storedRegistryTs(): Ts | undefined {
     return this.#registry && laterTs(this.#storedRegistryTs, this.#startTs)
+  }
+
+  /** Whether the registry's journal has overflowed since the newest base. */
+  get hasRegistryHole(): boolean {
+    const registry = this.#registry
+    return registry !== undefined && droppedStepTs(registry) > this.task.progress.baseTs
   }
 
   /** Rewrites the progress, so that a write of an earlier PD leader that is still on its way fails. It may name other heads. */
@@ -294,7 +300,7 @@ export class Advancer {
       heads: Object.values(progress.heads),
       endReason: progress.endReason,
       bases: progress.bases,
-      baseTs: progress.baseTs,
+      baseTs: this.hasRegistryHole ? tsZero : progress.baseTs,
       endCause: progress.endCause,
       registryTs: registry && lastStepTs(registry),
     }

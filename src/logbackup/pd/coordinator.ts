@@ -60,12 +60,16 @@ function problemsOf(advancer: Advancer): KnownProblem[] {
 }
 
 /** A log restores nothing without a base. From an old one a restore takes long, and loses the raw keys that were written since. */
-function baseProblemsOf({ task }: Advancer, { config, timestamps }: Leadership): KnownProblem[] {
+function baseProblemsOf({ task, hasRegistryHole }: Advancer, { config, timestamps }: Leadership): KnownProblem[] {
   if (!task.isContinuous || task.hasEnded) return []
   const { baseTs } = task.progress
   const advice = 'Unless a backup is running, take one with `karst backup create LOCATION --continuous`'
   if (baseTs === tsZero) {
     const text = `the continuous backup has no complete base, so its log cannot be restored. ${advice}`
+    return [{ kind: 'backup-without-base', subject: 0, text }]
+  }
+  if (hasRegistryHole) {
+    const text = `the continuous backup's log lacks changes of keyspaces or grants, so it needs a new base. ${advice}`
     return [{ kind: 'backup-without-base', subject: 0, text }]
   }
   const ageMs = timestamps.clockMs - physicalOf(baseTs)
@@ -135,7 +139,7 @@ export class LogCoordinator {
     if (this.#advancerOf(leadership)?.task.hasEnded !== false) await releaseGc(leadership.gc)
   }
 
-  /** @param storeHeartbeat  PD's handler, whose response gets the task's state and the last rewind */
+  /** @param storeHeartbeat  PD's handler, whose response gets the task's state and the last rewind and recovery */
   handlers(storeHeartbeat: RpcHandler<'StoreHeartbeat'>) {
     return handlersOf({
       StoreHeartbeat: (request, respond, context) => {
@@ -144,8 +148,12 @@ export class LogCoordinator {
           if (!result.ok || leadership === undefined) return respond(result.ok ? err(this.#node.notLeader()) : result)
           const task = this.#advancerOf(leadership)?.task
           const hasEnded = task?.hasEnded ?? this.#breaks.logTaskLostMs > 0
-          const { rewoundMs } = this.#breaks
-          const response = rewoundMs === undefined ? result.value : { ...result.value, rewoundMs }
+          const { rewoundMs, recoveredMs } = this.#breaks
+          const response = {
+            ...result.value,
+            ...(rewoundMs !== undefined && { rewoundMs }),
+            ...(recoveredMs > 0 && { recoveredMs }),
+          }
           if (hasEnded) respond(ok({ ...response, hasEndedLogTask: true }))
           else respond(ok(task === undefined ? response : { ...response, hasLogTask: true }))
           this.#tidy(leadership).catch((error: unknown) => {

@@ -23,6 +23,8 @@ export interface RestoreRecord {
   readonly keyspace?: string | undefined
   /** The target had transactional rows in other keyspaces, whose history goes on. */
   readonly hasNeighbours?: boolean | undefined
+  /** Set with `hasNeighbours`: the keyspaces that the restore fills. */
+  readonly keyspaceIds?: readonly number[] | undefined
 }
 
 export interface PointRecord {

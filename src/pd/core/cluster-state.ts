@@ -78,7 +78,7 @@ export interface RebuiltParts {
   readonly incarnations: ReadonlyMap<StoreId, number>
   readonly features: bigint
   readonly historySinceMs: number
-  readonly breaks: Omit<HistoryBreaks, 'recoveredMs'>
+  readonly breaks: Omit<HistoryBreaks, 'recoveredMs'> & { readonly recoveredMs?: number }
   readonly registry?: Registry
 }
 

@@ -2498,40 +2498,42 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   const t = w.table(layouts.storeHeartbeatResponseLayout)
   w.absent(t, 4)
   {
-    const list = w.offsetVector(t + 48, v.stores.length)
+    const list = w.offsetVector(t + 56, v.stores.length)
     for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.stores[i]!))
   }
-  w.u64s(t + 52, v.fullStoreIds)
-  w.u64s(t + 56, v.lowStoreIds)
+  w.u64s(t + 60, v.fullStoreIds)
+  w.u64s(t + 64, v.lowStoreIds)
   w.setBig(t + 4, v.features)
   w.setU64(t + 12, v.tsoBoundMs)
   w.setBig(t + 20, v.safePoint)
-  w.setU32(t + 60, v.pollMs)
+  w.setU32(t + 68, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
-  else w.link(t + 64, writePdPosition(w, v.position))
-  w.setU8(t + 96, v.hasV1Transactions ? 1 : 0)
+  else w.link(t + 72, writePdPosition(w, v.position))
+  w.setU8(t + 104, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
-  else w.setU32(t + 68, v.placementDigest)
+  else w.setU32(t + 76, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
-  else w.u64s(t + 72, v.barredStoreIds)
+  else w.u64s(t + 80, v.barredStoreIds)
   if (v.hostParents === undefined) w.absent(t, 28)
-  else w.strings(t + 76, v.hostParents)
+  else w.strings(t + 84, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 97, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 105, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
-  else w.u64s(t + 80, v.tsoGapsMs)
+  else w.u64s(t + 88, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 98, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 106, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
-  else w.setU32(t + 84, v.slowScore)
+  else w.setU32(t + 92, v.slowScore)
   if (v.rewoundMs === undefined) w.absent(t, 40)
   else w.setU64(t + 36, v.rewoundMs)
   if (v.registry === undefined) w.absent(t, 42)
-  else w.bytes(t + 88, v.registry)
+  else w.bytes(t + 96, v.registry)
   if (v.resourceControl === undefined) w.absent(t, 44)
-  else w.link(t + 92, writeResourceControl(w, v.resourceControl))
+  else w.link(t + 100, writeResourceControl(w, v.resourceControl))
+  if (v.recoveredMs === undefined) w.absent(t, 46)
+  else w.setU64(t + 44, v.recoveredMs)
   return t
 }
 
@@ -2558,6 +2560,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     rewoundMs: r.fieldU64OrNone(t, vt, 40) as never,
     registry: r.bytesOrNone(t, vt, 42),
     resourceControl: r.tableOrNone(t, vt, 44, readResourceControl),
+    recoveredMs: r.fieldU64OrNone(t, vt, 46) as never,
   }
 }
 
@@ -4264,32 +4267,34 @@ export function writeSurveyStoreResponse(w: FrameWriter, v: Responses['SurveySto
   const t = w.table(layouts.surveyStoreResponseLayout)
   w.absent(t, 4)
   w.setBig(t + 4, v.clusterId)
-  w.link(t + 88, writeStoreMeta(w, v.store))
+  w.link(t + 96, writeStoreMeta(w, v.store))
   w.setU64(t + 12, v.incarnation)
   w.setU64(t + 20, v.generation)
-  w.strings(t + 92, v.pdAnswers)
+  w.strings(t + 100, v.pdAnswers)
   {
-    const list = w.offsetVector(t + 96, v.knownStores.length)
+    const list = w.offsetVector(t + 104, v.knownStores.length)
     for (let i = 0; i < v.knownStores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.knownStores[i]!))
   }
   w.setU64(t + 28, v.idMax)
   w.setU64(t + 36, v.timestampMs)
-  blocks.writeRegions(w, t + 100, v.regions)
-  w.setU8(t + 112, v.more ? 1 : 0)
+  blocks.writeRegions(w, t + 108, v.regions)
+  w.setU8(t + 120, v.more ? 1 : 0)
   w.setBig(t + 44, v.features)
   w.setBig(t + 52, v.safePoint)
   if (v.historySinceMs === undefined) w.absent(t, 30)
   else w.setU64(t + 60, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 32)
-  else w.u64s(t + 104, v.tsoGapsMs)
+  else w.u64s(t + 112, v.tsoGapsMs)
   if (v.hadLogTask === undefined) w.absent(t, 34)
-  else w.setU8(t + 113, v.hadLogTask ? 1 : 0)
+  else w.setU8(t + 121, v.hadLogTask ? 1 : 0)
   if (v.tsoBoundMs === undefined) w.absent(t, 36)
   else w.setU64(t + 68, v.tsoBoundMs)
   if (v.rewoundMs === undefined) w.absent(t, 38)
   else w.setU64(t + 76, v.rewoundMs)
   if (v.registry === undefined) w.absent(t, 40)
-  else w.bytes(t + 108, v.registry)
+  else w.bytes(t + 116, v.registry)
+  if (v.recoveredMs === undefined) w.absent(t, 42)
+  else w.setU64(t + 84, v.recoveredMs)
   return t
 }
 
@@ -4314,6 +4319,7 @@ export function readSurveyStoreResponse(r: BodyReader, t: number): Responses['Su
     tsoBoundMs: r.fieldU64OrNone(t, vt, 36) as never,
     rewoundMs: r.fieldU64OrNone(t, vt, 38) as never,
     registry: r.bytesOrNone(t, vt, 40),
+    recoveredMs: r.fieldU64OrNone(t, vt, 42) as never,
   }
 }
 

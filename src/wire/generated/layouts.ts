@@ -1417,7 +1417,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 100, vtable: [46, 100, 44, 48, 52, 56, 4, 12, 20, 60, 64, 96, 68, 72, 76, 97, 28, 80, 98, 84, 36, 88, 92],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 108, vtable: [48, 108, 52, 56, 60, 64, 4, 12, 20, 68, 72, 104, 76, 80, 84, 105, 28, 88, 106, 92, 36, 96, 100, 44],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1440,6 +1440,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'rewoundMs', slot: 40, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registry', slot: 42, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'resourceControl', slot: 44, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => resourceControlLayout },
+    { path: 'recoveredMs', slot: 46, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -2284,7 +2285,7 @@ export const surveyStoreRequestLayout: Layout = {
 }
 
 export const surveyStoreResponseLayout: Layout = {
-  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 116, vtable: [42, 116, 84, 4, 88, 12, 20, 92, 96, 28, 36, 100, 112, 44, 52, 60, 104, 113, 68, 76, 108],
+  name: 'SurveyStoreResponse', isResponse: true, tableBytes: 124, vtable: [44, 124, 92, 4, 96, 12, 20, 100, 104, 28, 36, 108, 120, 44, 52, 60, 112, 121, 68, 76, 116, 84],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clusterId', slot: 6, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
@@ -2305,6 +2306,7 @@ export const surveyStoreResponseLayout: Layout = {
     { path: 'tsoBoundMs', slot: 36, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'rewoundMs', slot: 38, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'registry', slot: 40, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'recoveredMs', slot: 42, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -769,6 +769,7 @@ export interface StoreHeartbeatResponse {
   readonly rewoundMs?: number | undefined
   readonly registry?: Uint8Array | undefined
   readonly resourceControl?: ResourceControl | undefined
+  readonly recoveredMs?: number | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -1121,6 +1122,7 @@ export interface SurveyStoreResponse {
   readonly tsoBoundMs?: number | undefined
   readonly rewoundMs?: number | undefined
   readonly registry?: Uint8Array | undefined
+  readonly recoveredMs?: number | undefined
 }
 export interface KvGetRequest {
   readonly context: RequestContext
