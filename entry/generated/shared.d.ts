@@ -38,7 +38,7 @@ declare class PackedKeys {
     };
 }
 
-type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_SCHEMA_CHANGES_VALUE';
+type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_GETTER_NOT_STORED' | 'KARST_SCHEMA_CHANGES_VALUE';
 type WarningSink = (code: WarningCode, text: string) => void;
 /** The fields that an options object may have. */
 interface OptionNames {
@@ -47,6 +47,8 @@ interface OptionNames {
     readonly names: ReadonlySet<string>;
     /** The call must not fail, and has nothing to protect. */
     readonly ignoresFence?: boolean;
+    /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
+    readonly isCommit?: boolean;
 }
 declare class Warnings {
     #private;
@@ -318,7 +320,7 @@ declare class ValueFamily {
     /** Attaches the codec to `key`, which must not be shared with a caller that expects plain bytes. */
     attach<K extends Uint8Array>(key: K): K;
     /** @throws InvalidValueError */
-    encode(key: Uint8Array, value: unknown): string | Uint8Array;
+    encode(key: Uint8Array, value: unknown, warnings?: Warnings): string | Uint8Array;
     /** @returns the value, or a promise of it if the codec is asynchronous. @throws InvalidValueError */
     decode(key: Uint8Array, bytes: Uint8Array | undefined, during?: 'read' | 'write', warnings?: Warnings): unknown;
 }
@@ -2423,6 +2425,7 @@ interface StoreHeartbeatResponse {
     readonly rewoundMs?: number | undefined;
     readonly registry?: Uint8Array | undefined;
     readonly resourceControl?: ResourceControl$1 | undefined;
+    readonly recoveredMs?: number | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -2775,6 +2778,7 @@ interface SurveyStoreResponse {
     readonly tsoBoundMs?: number | undefined;
     readonly rewoundMs?: number | undefined;
     readonly registry?: Uint8Array | undefined;
+    readonly recoveredMs?: number | undefined;
 }
 interface KvGetRequest {
     readonly context: RequestContext;
@@ -4183,9 +4187,10 @@ interface StoreSurvey {
     readonly features: bigint;
     /** Ingests before this time may be missing from the regions' histories. Absent if PD has not responded since this store started. */
     readonly historySinceMs?: number | undefined;
-    /** These three are from PD's last response to a heartbeat, also across restarts. */
+    /** These are from PD's last response to a heartbeat, also across restarts. */
     readonly tsoGapsMs?: readonly number[] | undefined;
     readonly rewoundMs?: number | undefined;
+    readonly recoveredMs?: number | undefined;
     readonly hadLogTask?: boolean | undefined;
     readonly tsoBoundMs?: number | undefined;
     /** Its copy of the registry, in the first page. */
@@ -4447,6 +4452,8 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
         readonly tsoGapsMs?: readonly number[] | undefined;
         /** The cluster was started from a copy of its folders: feeds and watches from before this time must fail. */
         readonly rewoundMs?: number | undefined;
+        /** The time of the last unsafe recovery, which the store keeps for a rebuild of PD. */
+        readonly recoveredMs?: number | undefined;
         /** Absent: resource groups are not enforced. */
         readonly resourceControl?: ResourceControl | undefined;
         /** Ingests before this time may be missing from the regions' histories. 0 or absent: none is. */
@@ -6341,7 +6348,8 @@ declare class Transaction {
      * It first waits for the transaction's calls that are still running, and for those that they lead to. If one of them fails, or an
      * earlier one has failed without being awaited, it rejects with that error.
      *
-     * The transaction ends in every case, unless `options` is invalid. One that only locked keys commits if none of them has changed.
+     * The transaction ends in every case, unless `timeoutMs` or `signal` is invalid. One that only locked keys commits if none of them
+     * has changed.
      *
      * @returns the commit timestamp. Without writes: the start timestamp, or 0 if nothing was read either
      */
