@@ -101,6 +101,8 @@ async function baseDamage(task: LogTask, open: OpenLocation): Promise<string | u
   const { baseTs = tsZero } = task
   const definition = definitionOf(task)
   if (baseTs === tsZero || definition === undefined) return undefined
+  // 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins.
+  if (String(baseTs) === task.bases?.[0]) return undefined
   const storage = open(definition.location)
   const name = nameOf(baseTs)
   try {
