@@ -120,8 +120,11 @@ export class Warnings {
   /** Refuses an unknown field that is meant as a fence. */
   #checkFence(known: OptionNames, field: string, options: Fields): void {
     const takesFence = known.names.has('fence')
-    if (takesFence && options['fence'] !== undefined) return
     const value = options[field]
+    if (takesFence && options['fence'] !== undefined) {
+      const fences = [options['fence']].flat()
+      if (!looksLikeFences(value) || [value].flat().every(one => fences.includes(one))) return
+    }
     if (field === 'fence' || looksLikeFences(value)) this.#requireEnforced(known, value)
     if (field !== 'token') return
     // A Lock is a valid `{ signal }`, and released programs may pass it as that.

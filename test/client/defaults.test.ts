@@ -177,6 +177,10 @@ test('a fence in any other form is refused, unless the call is fenced', async t 
     await t.resolves(client.begin({ fence: lock }).commit(form as never))
   }
   await t.rejects(client.begin().commit(lock), refusedFence)
+  const released = await client.withLock('forms/released', other => other)
+  for (const second of [{ fences: [released] }, { lock: released }])
+    await t.rejects(client.transact(write, { fence: lock, ...second } as never), refusedFence)
+  await t.resolves(client.transact(write, { fence: [lock], lock } as never))
   await t.resolves(client.transact(write, { fence: lock, token } as never))
   await t.resolves(client.transact(write, { user: { name, token: '123456' } } as never))
   await t.resolves(client.snapshot().get('forms', lock), 'a lock still passes its signal')
