@@ -156,7 +156,8 @@ export class RegistryRestore {
     throw new BackupError(
       'TargetMismatch',
       `the source had withdrawn or narrowed these grants of the target: ${withdrawn.join(', ')}. Nothing was written. Remove them ` +
-        'with `karst ctl grant remove` and from the topology, or pass --withdrawn-grants to keep them',
+        'with `karst ctl grant remove` and from the topology, or pass --withdrawn-grants to keep them. That flag also restores ' +
+        'every other grant that was withdrawn after the restored point',
     )
   }
 

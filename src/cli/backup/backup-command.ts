@@ -88,7 +88,9 @@ const pointOption = (text: string): TypedPoint =>
 function addRestoreOptions(command: Command): void {
   command
     .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
-    .addOption(new Option('--withdrawn-grants', 'also restore the grants that were withdrawn after the restored point'))
+    .addOption(
+      new Option('--withdrawn-grants', "restore the grants withdrawn after the restored point, and keep the target's"),
+    )
     .addOption(
       new Option(
         '--keyspace <name>',
