@@ -77,8 +77,9 @@ function otherCauses(
   return [...new Set(problems.map(one => one.kind))].map(kind => {
     const row = problemRowOf(kind)
     const ofKind = problems.filter(one => one.kind === kind)
-    const stale = health.problems.filter(one => one.kind === kind && isStale(one))
-    const count = row.total === undefined ? ofKind.length : health[row.total] - stale.length
+    // PD lists only the first problems, so the stale ones cannot be subtracted from its total.
+    const hasStale = health.problems.some(one => one.kind === kind && isStale(one))
+    const count = row.total === undefined || hasStale ? ofKind.length : health[row.total]
     const first = ofKind[0]!.text
     if (count <= 1) return [kind, 1, first]
     if (row.plural === undefined) return [kind, count, `${first} (and ${count - 1} more like it)`]
