@@ -3,8 +3,6 @@ import assert from 'node:assert/strict'
 import { configPathOf } from '../../src/deploy/layout.js'
 import type { Service } from '../../src/deploy/layout.js'
 import { status, stop } from '../../src/deploy/operations.js'
-import { rounds } from '../long.js'
-import { seed } from '../seed.js'
 import type { Model } from './model.js'
 
 /** Every service runs the given version on its current settings, and no work is left. */
@@ -21,24 +19,20 @@ export async function assertSettled(model: Model, version: string): Promise<void
   assert.deepEqual([...problems, ...notes], [])
 }
 
-/** `npm run test:long` interrupts after every effect, and other runs after every fifth, from one that the seed chooses. */
-const stride = rounds(5, 1)
-
-/** Kills the command after its effects in turn, and runs it again. @returns one more than the number of effects */
+/** Kills the command after each of its effects in turn, and runs it again. @returns the number of effects */
 export async function interruptEverywhere(
   prepare: () => Promise<Model>,
   command: (model: Model) => Promise<boolean>,
   check: (model: Model) => Promise<void>,
 ): Promise<number> {
-  for (let effects = 1 + (seed % stride); ; effects += stride) {
+  for (let effects = 1; ; effects++) {
     const model = await prepare()
     model.effectsLeft = effects
     const isDone = await command(model).catch((error: unknown) => assert.match(String(error), /killed/))
-    const unused = model.effectsLeft
     model.effectsLeft = Infinity
     if (isDone !== true) await command(model)
     await check(model)
-    if (isDone === true) return effects - unused + 1
+    if (isDone === true) return effects
   }
 }
 
