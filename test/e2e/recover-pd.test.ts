@@ -86,7 +86,17 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   t.match(JSON.parse(done.out), {
     done: true,
     regions: 2,
-    lost: ['placement rules', 'labels', 'schedulers', 'barriers', 'grants'],
+    lost: [
+      'placement rules',
+      'labels',
+      'schedulers',
+      'settings',
+      'maintenance',
+      'barriers',
+      'grants',
+      'resource groups',
+      'etcd keys',
+    ],
     doubts: { length: 0 },
     clusterId: `${before.clusterId}`,
   })

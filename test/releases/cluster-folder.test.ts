@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
+import { parseTopology } from '../../src/deploy/topology.js'
 import { ClusterFolder } from '../../src/deploy/folder.js'
 import { configPathOf, hostPaths } from '../../src/deploy/layout.js'
 import { deploy, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
@@ -45,6 +46,14 @@ function deployed(t: Test, release: ReleaseName, afterMs: number) {
       host.joined.add(service)
       host.running.set(service, { version: host.version, config: files[configPathOf(address, service)]! })
     }
+  }
+  // The recording has no data of PD, which holds the grants that were deployed.
+  for (const { name, keyspace: keyspaceName, access } of parseTopology(
+    'recorded',
+    readFileSync(join(path, 'topology.toml'), 'utf8'),
+  ).grants) {
+    const keyspace = model.keyspaces.push(String(keyspaceName)) - 1
+    model.grants.set(`${name} ${keyspace}`, { name, keyspace, keyspaceName: String(keyspaceName), access })
   }
   // The model's own folder keeps its state in memory.
   const session = () => ({ ...model.session, folder: new ClusterFolder(path) })

@@ -97,15 +97,15 @@ t.test('every port refuses a client without a valid certificate, and names the c
 })
 
 t.test('a refused connection has a code, and the sentence that old clients parse', async t => {
-  const cases: readonly [As, string][] = [
+  const cases: readonly [As, code: string, parsed?: string][] = [
     [undefined, 'Tls'],
-    [foreign, 'Tls'],
+    [foreign, 'CertificateRefused', 'Tls'],
     [{ ...admin, caPath: otherCa.filesOf('admin').caPath }, 'Tls'],
     [unlisted, 'NameRefused'],
   ]
-  for (const [as, code] of cases) {
+  for (const [as, code, parsed = code] of cases) {
     const { refusal, reason } = await dial(store.address, as)
-    t.strictSame([refusal, dialRefusalOf(undefined, reason)], [code, code])
+    t.strictSame([refusal, dialRefusalOf(undefined, reason)], [code, parsed])
   }
 })
 
