@@ -122,7 +122,7 @@ export class Warnings {
     const takesFence = known.names.has('fence')
     const value = options[field]
     if (takesFence && options['fence'] !== undefined) {
-      const fences = [options['fence']].flat()
+      const fences: unknown[] = [options['fence']].flat()
       if (!looksLikeFences(value) || [value].flat().every(one => fences.includes(one))) return
     }
     if (field === 'fence' || looksLikeFences(value)) this.#requireEnforced(known, value)
