@@ -122,8 +122,8 @@ export class Warnings {
     const takesFence = known.names.has('fence')
     const value = options[field]
     if (takesFence && options['fence'] !== undefined) {
-      const fences: unknown[] = [options['fence']].flat()
-      if (!looksLikeFences(value) || [value].flat().every(one => fences.includes(one))) return
+      const fences = fenceIdsOf(options['fence'])
+      if (!looksLikeFences(value) || fenceIdsOf(value).every(id => fences.includes(id))) return
     }
     if (field === 'fence' || looksLikeFences(value)) this.#requireEnforced(known, value)
     if (field !== 'token') return
@@ -149,3 +149,7 @@ export class Warnings {
     return true
   }
 }
+
+/** A lock and its JSON form have the same id. */
+const fenceIdsOf = (fences: unknown): string[] =>
+  ([fences].flat() as (Fields | null | undefined)[]).map(one => `${String(one?.['token'])} ${String(one?.['name'])}`)
