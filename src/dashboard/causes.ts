@@ -81,6 +81,8 @@ function otherCauses(
     const hasStale = health.problems.some(one => one.kind === kind && isStale(one))
     const count = row.total === undefined || hasStale ? ofKind.length : health[row.total]
     const first = ofKind[0]!.text
+    if (hasStale && row.total !== undefined && health.problemCount > health.problems.length)
+      return [kind, count, `${first} (and possibly more like it)`]
     if (count <= 1) return [kind, 1, first]
     if (row.plural === undefined) return [kind, count, `${first} (and ${count - 1} more like it)`]
     const noun = ofKind.some(one => one.member !== undefined) ? 'processes' : 'stores'

@@ -73,6 +73,17 @@ t.test('a lagging replica is a cause, unless its store does not respond', async 
   t.strictSame(kindsWithout(2), ['stores-silent', 'region-pending-replicas'])
 })
 
+t.test("a list that PD has cut gives no total for lagging replicas, which would include a dead store's", async t => {
+  const problems = [2, 3].map(id => ({ kind: 'region-pending-replicas', subject: id, storeIds: [id], text: 'lags' }))
+  const causes = causesOf({
+    health: { problems, problemCount: 900, holes: 0, withPendingReplicas: 900 } as unknown as ClusterHealth,
+    availability: { unavailable: 0, underReplicated: 0, examples: [] },
+    stores: [{ storeId: 3, condition: 'down' }] as never,
+    members: [],
+  })
+  t.has(causes.at(-1), { count: 1, text: 'lags (and possibly more like it)' })
+})
+
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {
   const board = await boardOf(3, 150)
   const {
