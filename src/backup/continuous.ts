@@ -41,7 +41,7 @@ export interface TaskStatus {
   readonly hasEnded: boolean
   /** As in `LogTask`. */
   readonly endCause?: string
-  /** The timestamp of the newest complete base, in decimal; null without one. Absent for `br log`, and if PD is older than 0.7.0. */
+  /** The timestamp of the newest complete base, in decimal; null without one. Absent for `br log`, and if PD does not know it. */
   readonly baseTs?: string | null
 }
 
@@ -89,9 +89,14 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
     problems: problemsOf(response),
     hasEnded,
     ...(endCause !== undefined && { endCause }),
-    ...(name === continuousTaskName && baseTs !== undefined && { baseTs: baseTs === tsZero ? null : String(baseTs) }),
+    ...(name === continuousTaskName &&
+      baseTs !== undefined &&
+      !isBaseUnknown(task) && { baseTs: baseTs === tsZero ? null : String(baseTs) }),
   }
 }
+
+/** 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins. */
+const isBaseUnknown = ({ baseTs, bases }: LogTask): boolean => baseTs !== tsZero && String(baseTs) === bases?.[0]
 
 /** @returns undefined if this process cannot read that location */
 type OpenLocation = (location: StorageLocation) => BackupStorage | undefined
@@ -100,9 +105,7 @@ type OpenLocation = (location: StorageLocation) => BackupStorage | undefined
 async function baseDamage(task: LogTask, open: OpenLocation): Promise<string | undefined> {
   const { baseTs = tsZero } = task
   const definition = definitionOf(task)
-  if (baseTs === tsZero || definition === undefined) return undefined
-  // 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins.
-  if (String(baseTs) === task.bases?.[0]) return undefined
+  if (baseTs === tsZero || isBaseUnknown(task) || definition === undefined) return undefined
   const storage = open(definition.location)
   const name = nameOf(baseTs)
   try {

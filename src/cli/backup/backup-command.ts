@@ -89,7 +89,10 @@ function addRestoreOptions(command: Command): void {
   command
     .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
     .addOption(
-      new Option('--withdrawn-grants', "restore the grants withdrawn after the restored point, and keep the target's"),
+      new Option(
+        '--withdrawn-grants',
+        'restore the grants withdrawn after the restored point, and allow such grants in the target',
+      ),
     )
     .addOption(
       new Option(
