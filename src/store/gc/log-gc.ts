@@ -14,9 +14,11 @@ export const logGcKnobs = {
   /** Log GC visits regions in slices: the regions and the engine reads of one slice. */
   sliceRegions: knob('store.log-gc.slice-regions', { usual: 4_096, least: 1 }),
   sliceChecks: knob('store.log-gc.slice-checks', { usual: 128, least: 1 }),
-  /** How many of the regions that pin the oldest segments are truncated per run. */
-  oldestMax: knob('store.log-gc.oldest', { usual: 64, least: 1 }),
+  /** How many of the regions that pin the oldest segments a small store truncates per run. */
+  oldestMin: knob('store.log-gc.oldest', { usual: 64, least: 1 }),
 }
+/** A large store truncates 1/n of its regions per run. Spread writes make all of them pin a segment, and it is freed only after the last. */
+const oldestShare = 8
 
 type Shared = Pick<
   StoreShared,
@@ -43,8 +45,8 @@ interface Check {
  * Truncates the Raft logs of all regions, and flushes the engine when that is what prevents it. An entry is removed only if the
  * engine has flushed it and, up to a limit, no follower needs it.
  *
- * A run visits the regions with long logs in slices, so that ten thousand busy regions neither block a turn nor wait long. A
- * region with nothing to truncate is skipped until something relevant changes, and one with a short log until it grows.
+ * A run visits the regions that pin an oversized log, and then those with long logs. It works in slices, so that ten thousand busy
+ * regions neither block a turn nor wait long. A region with nothing to truncate is skipped until something relevant changes, and one with a short log until it grows.
  */
 export class LogGc {
   readonly #limits: KnobValues<typeof logGcKnobs>
@@ -52,6 +54,9 @@ export class LogGc {
   readonly #lastChecks = new WeakMap<Peer, Check>()
   /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
+  /** The regions that pin the oldest segments and have not been visited yet. The oldest is last. */
+  #oldest: RegionId[] = []
+  #pins: Pins = 'no'
   #flushes = 0
   #entriesAtFlush = 0
   #appendedAtFlush = 0
@@ -66,15 +71,12 @@ export class LogGc {
   }
 
   run(): void {
-    const { log } = this.#shared
+    const { log, peers } = this.#shared
     const { space } = log
-    const pins = this.#pinsOf(space)
-    if (pins !== 'no') {
-      const batch = log.batch()
-      for (const regionId of log.oldestRegions(this.#limits.oldestMax)) this.#cut(regionId, batch, pins)
-      this.#append(batch)
-    }
-    this.#flush(space, pins !== 'no')
+    this.#pins = this.#pinsOf(space)
+    const count = Math.max(this.#limits.oldestMin, Math.ceil(peers.size / oldestShare))
+    this.#oldest = this.#pins === 'no' ? [] : log.oldestRegions(count).toReversed()
+    this.#flush(space, this.#pins !== 'no')
     if (this.#round !== undefined) return
     this.#round = this.#shared.grown.values()
     this.#slice()
@@ -98,6 +100,11 @@ export class LogGc {
     const batch = log.batch()
     let checked = 0
     for (let seen = 0; seen < this.#limits.sliceRegions && checked < this.#limits.sliceChecks; seen++) {
+      const oldest = this.#oldest.pop()
+      if (oldest !== undefined) {
+        if (this.#cut(oldest, batch, this.#pins)) checked++
+        continue
+      }
       const next = this.#round!.next()
       if (next.done === true) {
         this.#round = undefined

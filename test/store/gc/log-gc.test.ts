@@ -4,6 +4,7 @@ import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import type { RegionId } from '../../../src/common/ids.js'
 import { MemRaftLog } from '../../../src/engine/mem-raft-log.js'
 import { EntryType } from '../../../src/raft/types.js'
+import type { StoreConfig } from '../../../src/store/api.js'
 import { defaultStoreConfig, storeLimits } from '../../../src/store/config.js'
 import { LogGc, logGcKnobs } from '../../../src/store/gc/log-gc.js'
 import type { Peer } from '../../../src/store/peer/peer.js'
@@ -82,7 +83,10 @@ t.test('a log that stays large is not flushed for again before a good part of it
 })
 
 /** Log GC alone with very many regions, of which the engine has everything but the last few entries. */
-function manyRegions(count: number): {
+function manyRegions(
+  count: number,
+  config: Partial<StoreConfig> = { logGcCountLimit: 10 },
+): {
   /** What it has heard of, in all regions. */
   readonly raft: { applied: number }
   readonly run: () => number
@@ -115,7 +119,7 @@ function manyRegions(count: number): {
     log,
     peers,
     grown,
-    config: { ...defaultStoreConfig, logGcCountLimit: 10 },
+    config: { ...defaultStoreConfig, ...config },
     isStopped: false,
     env: { clock: { monotonicMs: () => clock.now }, failpoint: () => {} },
     applier: { entriesApplied: 0, flush: () => {} },
@@ -189,6 +193,16 @@ t.test('ten thousand busy regions are cut in one round of small slices', t => {
   t.equal(store.cut(), 10_000)
   t.equal(store.run(), 0, 'what has nothing to cut costs no look')
   t.equal(store.rest(), 0)
+  t.end()
+})
+
+t.test('an oversized log of ten thousand short logs is cut in eight runs of small slices', t => {
+  const store = manyRegions(10_000, { logGcBytesLimit: 1 })
+  store.append(10_000, 21)
+  store.flush()
+  const slices = Array.from({ length: 8 }, () => [store.run(), store.rest()]).flat()
+  t.equal(Math.max(...slices), logGcKnobs.sliceChecks.usual)
+  t.equal(store.cut(), 10_000)
   t.end()
 })
 
