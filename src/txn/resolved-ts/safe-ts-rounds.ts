@@ -15,9 +15,14 @@ import type { Timestamps } from '../timestamps.js'
 
 /** The interval between rounds. A round's result is sent with the next one, so followers lag by less than two intervals. */
 export const advanceMsDefault = 900
-const responseMsMax = 500
+/** The time for a response. It grows with the regions led here, because a timeout costs both stores a full update. */
+const responseMsMax = { base: 500, perRegion: 0.5 }
+/** No stream has sequence 0, so a store rejects this message. It shows that a silent store is back, before a full update is built for it. */
+const probe: Requests['TellSafeTs'] = { sequence: 0, isAll: false, closedTs: tsZero, changes: [] }
 /** The most changes in one message. A round with more sends several, each after the response to the one before. */
 const messageChanges = knob('txn.safe-ts.changes', { usual: 8_192, least: 1 })
+
+type Channel = NonNullable<ReturnType<ChannelTo>>
 
 export interface SafeTsPorts {
   readonly env: Env
@@ -219,25 +224,34 @@ export class SafeTsRounds implements RegionObserver {
       }
       // Do not wait for a store that did not respond last time.
       if (stream.hasResponded) waiting.add(storeId)
-      stream.hasResponded = false
       stream.isSending = true
-      const unsent = this.#takeMessages(storeId, stream)
-      const sendNext = (): void => {
-        channel.send('TellSafeTs', unsent.shift()!, attemptOf(responseMsMax), result => {
-          if (!result.answered || !result.result.ok) stream.isNew = true
-          else {
-            for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
-            if (unsent.length > 0) return sendNext()
-            stream.hasResponded = true
-            responded.add(storeId)
-          }
-          stream.isSending = false
-          end(storeId)
-        })
-      }
-      sendNext()
+      this.#update(storeId, stream, channel, hasResponded => {
+        stream.isSending = false
+        stream.hasResponded = hasResponded
+        if (hasResponded) responded.add(storeId)
+        else stream.isNew = true
+        end(storeId)
+      })
     }
     end(own)
+  }
+
+  /** Sends one store its messages of a round. @param done  gets whether it accepted all of them */
+  #update(storeId: StoreId, stream: Stream, channel: Channel, done: (hasResponded: boolean) => void): void {
+    const attempt = attemptOf(responseMsMax.base + Math.floor(responseMsMax.perRegion * this.#announced.size))
+    const send = (unsent: Requests['TellSafeTs'][]): void => {
+      channel.send('TellSafeTs', unsent.shift()!, attempt, result => {
+        if (!result.answered || !result.result.ok) return done(false)
+        for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
+        if (unsent.length > 0) send(unsent)
+        else done(true)
+      })
+    }
+    if (stream.hasResponded) return send(this.#takeMessages(storeId, stream))
+    channel.send('TellSafeTs', probe, attempt, ({ answered }) => {
+      if (answered) send(this.#takeMessages(storeId, stream))
+      else done(false)
+    })
   }
 
   /** Takes all queued changes. Only the last message has the store-wide timestamp, because any change may exempt a region from it. */

@@ -83,6 +83,25 @@ t.test('a store that is cut off between two messages of a round catches up', t =
   t.end()
 })
 
+t.test('no full update is built for a store until it responds again', t => {
+  const { stores, cluster, leader, behind } = start()
+  const silent = cluster.machines.find(machine => machine !== leader)!
+  cluster.isolate(silent.id)
+  cluster.world.runFor(4_000)
+  stores.safeTsUpdates.length = stores.safeTsTargets.length = 0
+  cluster.world.runFor(4_000)
+  t.ok(stores.safeTsTargets.includes(silent.id))
+  t.strictSame(
+    stores.safeTsUpdates.flatMap(({ changes }) => changes),
+    [],
+  )
+  cluster.cut.clear()
+  const ts = stores.now()
+  cluster.world.runFor(3_000)
+  t.strictSame(behind(ts), [])
+  t.end()
+})
+
 // A store reports each doubt once. If that response is lost, the response to an overlapping message would confirm a deposed leader.
 t.test('a store gets no message while an earlier one may still be answered', t => {
   // With one region, every round has a single message.
