@@ -40,12 +40,12 @@ export class LoadSplits {
   count(peer: Peer, range: RequestRange, writtenBytes = 0): void {
     let { load } = peer
     if (load === undefined) {
-      load = new RegionLoad()
+      load = new RegionLoad(this.#shared.config.splitRequestsMin)
       peer.load = load
       this.#shared.activeLeaders.add(peer)
     }
     const wasStreaming = load.isStreaming(this.#regionWritesMin)
-    const isFirstWrite = peer.promises !== undefined && !load.isStreaming(1)
+    const isFirstWrite = writtenBytes > 0 && peer.promises !== undefined && !load.isStreaming(1)
     load.count(range.start, this.#shared.env.random, writtenBytes)
     if (this.#dividers.size > 0) this.#dividers.get(peer)?.divider.count(range)
     // Reads are metered where their bytes are known (RegionView.countRead).
@@ -87,8 +87,9 @@ export class LoadSplits {
     const detectSeconds = splitDetectSeconds * ((this.#shared.busy.percent ?? 0) >= busyPercentMin ? busyPatience : 1)
     for (const peer of this.#shared.activeLeaders) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
+      const wasWritten = peer.load?.isWritten === true
       const key = peer.load?.endSecond(splitRequestsMin, detectSeconds, seconds)
-      this.#paceCommits(peer)
+      if (wasWritten) this.#paceCommits(peer)
       if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLiveLeader) {
         peer.load = undefined

@@ -1,6 +1,5 @@
 import { compareBytes, copyBytes } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
-import { extend } from '../../common/extend.js'
 import type { Flow } from '../../wire/schedule-messages.js'
 
 /** Keys sampled per second. */
@@ -9,6 +8,13 @@ const samplesMax = 20
 const imbalanceMax = 0.25
 /** The flow is averaged over this many seconds. */
 const flowSeconds = 5
+/** Keys are sampled from 1/n of the rate at which a region is hot. Requests that are spread over thousands of regions copy none. */
+const sampledShare = 30
+
+const noFlow: Flow = { reads: 0, writes: 0, writtenBytes: 0 }
+
+/** The running totals at the end of a second. */
+type Mark = Flow & { readonly atMs: number }
 
 /**
  * The request rate and key distribution of one region that this store leads. A region that stays hot is split where about half
@@ -27,23 +33,34 @@ export class RegionLoad {
   /** The number of consecutive seconds above the split threshold. */
   #hotSeconds = 0
   #replicaReadSeconds = 0
-  #sampled: Uint8Array[] = []
+  /** The requests of each second that are not sampled. */
+  #unsampled: number
+  readonly #sampled: Uint8Array[] = []
   readonly #keys: Uint8Array[] = []
-  /** Running totals, and their values at the end of each of the last seconds. */
-  readonly #total = { reads: 0, writes: 0, writtenBytes: 0 }
-  #marks: (Flow & { readonly atMs: number; readonly version: number })[] = []
-  flow: Flow = { reads: 0, writes: 0, writtenBytes: 0 }
+  #totalReads = 0
+  #totalWrites = 0
+  #totalWrittenBytes = 0
+  /** The totals of the last seconds in the region's epoch version, oldest first. */
+  readonly #marks: Mark[] = []
+  #version = 0
+  #flowBefore: Flow = noFlow
+
+  /** @param hotMin  the requests per second at which a region is hot */
+  constructor(hotMin = 0) {
+    this.#unsampled = Math.floor(hotMin / sampledShare)
+  }
 
   // Hot path: measure changes with bench get, bench put.
   /** @param key  the request's key, or the start of its range; borrowed */
   count(key: Uint8Array, random: Random, writtenBytes = 0): void {
-    if (writtenBytes === 0) this.#total.reads++
+    if (writtenBytes === 0) this.#totalReads++
     else {
-      this.#total.writes++
+      this.#totalWrites++
       this.#writes++
     }
-    this.#total.writtenBytes += writtenBytes
-    const requests = ++this.#requests
+    this.#totalWrittenBytes += writtenBytes
+    const requests = ++this.#requests - this.#unsampled
+    if (requests <= 0) return
     // Reservoir sampling (Vitter's algorithm R): each request of this second is equally likely to be kept.
     const place = requests <= samplesMax ? requests - 1 : random.below(requests)
     if (place < samplesMax) this.#sampled[place] = copyBytes(key)
@@ -61,13 +78,13 @@ export class RegionLoad {
     this.#writesBefore = this.#writes
     this.#requests = this.#writes = 0
     if (this.#replicaReadSeconds > 0) this.#replicaReadSeconds--
-    const sampled = this.#sampled
-    this.#sampled = []
+    this.#unsampled = Math.floor(hotMin / sampledShare)
     if (this.perSecond < hotMin) {
-      this.#hotSeconds = 0
-      this.#keys.length = 0
+      if (this.#hotSeconds > 0) this.#keys.length = this.#hotSeconds = 0
+      if (this.#sampled.length > 0) this.#sampled.length = 0
       return undefined
     }
+    const sampled = this.#sampled.splice(0)
     this.#keys.push(...sampled)
     if (++this.#hotSeconds < secondsMin) return undefined
     this.#hotSeconds = 0
@@ -78,16 +95,31 @@ export class RegionLoad {
     return below > 0 && below < sampled.length ? border : undefined
   }
 
-  /** Updates `flow`, once a second. @param version  the epoch version. Totals from before a split are dropped: they cover other keys. */
+  /** Call it once a second, for `flow`. @param version  the epoch version. Totals from before a split are dropped: they cover other keys. */
   average(atMs: number, version: number): void {
-    const last = extend(this.#total, { atMs, version })
-    this.#marks = [...this.#marks.filter(mark => mark.version === version).slice(-flowSeconds), last]
+    const marks = this.#marks
+    if (version !== this.#version && marks.length > 0) {
+      this.#flowBefore = this.flow
+      marks.length = 0
+    }
+    this.#version = version
+    if (marks.length > flowSeconds) marks.shift()
+    marks.push({ reads: this.#totalReads, writes: this.#totalWrites, writtenBytes: this.#totalWrittenBytes, atMs })
+  }
+
+  /** The rates of the last seconds. Right after a split the old rates stand for all parts, so that the store's total stays right. */
+  get flow(): Flow {
+    if (this.#marks.length < 2) return this.#flowBefore
     const first = this.#marks[0]!
-    // Right after a split the old rates stand for all parts, so that the store's total stays right.
-    if (first === last) return
+    const last = this.#marks.at(-1)!
     const rate = (of: keyof Flow): number =>
-      Math.round(((last[of] - first[of]) * 1_000) / Math.max(1, atMs - first.atMs))
-    this.flow = { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
+      Math.round(((last[of] - first[of]) * 1_000) / Math.max(1, last.atMs - first.atMs))
+    return { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
+  }
+
+  /** Whether the region was written in the current second or in the last full one. */
+  get isWritten(): boolean {
+    return this.#writes + this.#writesBefore > 0
   }
 
   /** Records that a follower requested a read index. */
