@@ -2,6 +2,8 @@ import { votes } from '../../common/cluster/region.js'
 import type { Peer } from './peer.js'
 
 const placesMax = 256
+/** The places that are given at once. The others are given by rank at the next tick, so that stores begin with different regions. */
+const promptPlaces = 64
 /** After this many ticks, a replica that still has no leader goes to the back of the queue, because its quorum may be lost. */
 const placeTicksMax = 10
 /**
@@ -32,7 +34,7 @@ export class Elections {
   mayTick(peer: Peer, tick: number): boolean {
     if (!mayCampaign(peer) || this.#running.has(peer)) return true
     if (this.#isHeldBack(peer)) return false
-    if (this.#waiting.size === 0 && this.#running.size < placesMax) {
+    if (this.#waiting.size === 0 && this.#running.size < promptPlaces) {
       this.#running.set(peer, tick)
       return true
     }
