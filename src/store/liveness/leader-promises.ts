@@ -6,6 +6,7 @@ import type { RawNode } from '../../raft/raw-node.js'
 import type { Notice } from '../../wire/lease-heartbeat.js'
 import type { ReplicaState } from '../apply/applier.js'
 import type { FollowerPromise, SupportReceived } from './support-received.js'
+import type { TickRation } from './tick-ration.js'
 
 /** The parts of a Peer that this file needs. */
 interface Leader {
@@ -30,6 +31,8 @@ export class LeaderPromises {
   #isQuiet = false
   /** The last log index when the leader was last found to have no work. */
   #quietIndex = 0
+  /** The ticks since the leader's last turn, while it is awake. */
+  #waitedTicks = 0
 
   constructor(leader: Leader) {
     this.regionId = leader.regionId
@@ -67,21 +70,34 @@ export class LeaderPromises {
     return -Infinity
   }
 
-  /** Call it before each tick. It requests the missing promises. @returns whether the leader is quiet, and skips the tick */
-  review(members: readonly PeerRef[], supportOf: (id: StoreId) => SupportReceived): boolean {
+  /** Call it before each tick. It requests the missing promises. @returns whether the leader skips the tick */
+  review(members: readonly PeerRef[], supportOf: (id: StoreId) => SupportReceived, ration: TickRation): boolean {
     const { node } = this.#leader
     if (members !== this.#members) this.#follow(members, supportOf)
-    for (const promise of this.#promises)
-      if (promise.status === 'none' && node.matchOf(promise.follower) > 0) promise.support.notify(promise)
+    for (const promise of this.#promises) if (promise.status === 'none') promise.support.notify(promise)
     if (!this.#isSettled()) {
       this.wake({ isUrgent: false })
-      return false
+      return this.#awaitsTurn(ration)
     }
     // Even without new entries: a follower may have caught up, and its last notice had a lower commit index.
     if (!this.#isQuiet || node.lastIndex !== this.#quietIndex)
       for (const promise of this.#promises) promise.support.notify(promise)
     this.#quietIndex = node.lastIndex
     this.#isQuiet = true
+    this.#reportActivity()
+    return true
+  }
+
+  /** Whether a leader that is awake must skip this tick. Its quorum check then relies on the stores' heartbeats. */
+  #awaitsTurn(ration: TickRation): boolean {
+    const mayWait =
+      this.#leader.node.leadTransferee === 0 &&
+      this.#promises.every(({ status, support }) => status === 'granted' || !support.isInContact) &&
+      this.hasQuorum
+    if (!mayWait || ration.grants(++this.#waitedTicks)) {
+      this.#waitedTicks = 0
+      return false
+    }
     this.#reportActivity()
     return true
   }

@@ -9,6 +9,7 @@ import { LeaderPromises } from './leader-promises.js'
 import type { PairTiming } from './lease-timing.js'
 import { SupportGiven } from './support-given.js'
 import { SupportReceived } from './support-received.js'
+import { TickRation } from './tick-ration.js'
 import { WakeQueue } from './wake-queue.js'
 
 type Shared = Pick<
@@ -30,6 +31,7 @@ export class StoreLeases {
   readonly #received = new Map<StoreId, SupportReceived>()
   readonly #given = new Map<StoreId, SupportGiven>()
   readonly #wakes: WakeQueue
+  readonly #ration = new TickRation()
   /** The stores that ran a release without this protocol when they last connected. Their regions hibernate by agreement. */
   readonly #older = new Set<StoreId>()
   #isOn: boolean
@@ -43,18 +45,19 @@ export class StoreLeases {
 
   // --- ticks --------------------------------------------------------------------------------------------------------
 
-  /** Call it before a replica's tick. @returns whether the replica is a quiet leader, which skips the tick */
+  /** Call it before a replica's tick. @returns whether the replica skips the tick, as a quiet leader does */
   review(peer: Peer): boolean {
     if (peer.needsHeartbeats) this.#given.get(peer.promisedStore!)?.requestHeartbeats(peer.regionId)
     const members = this.#isOn && peer.isLeader ? peer.region?.peers : undefined
     if (members !== undefined && !members.some(({ storeId }) => this.#older.has(storeId)))
-      return promisesOf(peer).review(members, this.#supportOf)
+      return promisesOf(peer).review(members, this.#supportOf, this.#ration)
     peer.releasePromises()
     return false
   }
 
   /** Call it after the replicas' ticks. @returns whether it needs another tick */
   tick(): boolean {
+    this.#ration.next()
     if (this.#received.size === 0 && this.#given.size === 0 && this.#wakes.isEmpty) return false
     for (const [storeId, support] of this.#given) if (support.hasExpired) this.#withdraw(storeId, 'no heartbeats')
     for (const [storeId, support] of this.#received) {

@@ -53,8 +53,8 @@ export class PeerTicks {
     } = this.#ports
     counters.regionTicks++
     peer.deferral.end()
-    const isQuiet = leases.review(peer)
-    if (!isQuiet && elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
+    const skipsTick = leases.review(peer)
+    if (!skipsTick && elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
     if (peer.isLeader && peer.promises === undefined) hibernation.afterTick(peer, now)
     if (peer.isStuck) quarantine.evictLeader(peer)
     // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.

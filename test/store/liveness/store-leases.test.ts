@@ -1,5 +1,6 @@
 // The message counts of docs/design/store-leases.md, and the cases of its safety and liveness arguments.
 import t from 'tap'
+import { isJoint } from '../../../src/common/cluster/region.js'
 import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { wholeRegion } from '../../../src/common/keys/request-range.js'
@@ -91,6 +92,28 @@ t.test('a store that returns catches up in 256 regions at a time', async t => {
   stores.keeps = undefined
   stores.world.runFor(1_500)
   stores.mustAgree(t, 0)
+})
+
+t.test('leaders whose appends are delayed after an election send few heartbeats, and keep their regions', async t => {
+  const stores = new LeasedStores(names('k', 999))
+  stores.hold(one => one.message.type === MessageType.Append)
+  stores.kill(stores.on(1))
+  stores.world.runFor(4_000)
+  const elections = stores.figure('raft_elections_total')
+  const heartbeats = new Map<number, number>()
+  stores.onSend = one => {
+    if (one.message.type === MessageType.Heartbeat && !isLeaseEnvelope(one) && one.to.storeId !== 1)
+      heartbeats.set(one.regionId, (heartbeats.get(one.regionId) ?? 0) + 1)
+  }
+  stores.world.runFor(2_000)
+  const counts = [...heartbeats.values()]
+  t.strictSame([counts.length, Math.min(...counts) >= 4, Math.max(...counts) <= 7], [1_000, true, true])
+  stores.keeps = undefined
+  stores.world.runFor(1_500)
+  t.strictSame(
+    [stores.figure('raft_elections_total'), stores.figure('store_leaders'), stores.messagesIn(1_000)],
+    [elections, 1_000, 0],
+  )
 })
 
 t.test('a follower read does not wait for the notice of a commit', async t => {
@@ -215,6 +238,23 @@ t.test("only the current voters' promises make a lease", async t => {
   t.strictSame([holdersWithout(2, 3), holdersWithout(4, 5)], [[], [1]])
   stores.runOperator(stores.change(1, [4, 5], [2, 3]), () => stores.region().peers[1]!.role === 'learner')
   t.strictSame([holdersWithout(2, 3), holdersWithout(4, 5)], [[1], []])
+})
+
+t.test('in a joint configuration, the lease needs the promises of both majorities', async t => {
+  const stores = new LeasedStores([], 5)
+  const isInJoint = (): boolean => isJoint(stores.infoOn(1, 1)!.region.peers)
+  const leavesJoint = (one: RaftEnvelope): boolean => one.message.entries.length > 0 && isInJoint()
+  const holdersWithout = (...silent: number[]): number[] => {
+    stores.watch(1_000)
+    stores.hold(one => leavesJoint(one) || (isLeaseEnvelope(one) && silent.includes(one.from.storeId)))
+    stores.watch(600)
+    stores.hold(leavesJoint)
+    return stores.holders()
+  }
+  for (const store of [4, 5]) stores.addLearner(1, store)
+  stores.hold(leavesJoint)
+  stores.runOperator(stores.change(1, [4, 5], [2, 3]), isInJoint)
+  t.strictSame([holdersWithout(2, 3), holdersWithout(4, 5), holdersWithout(2, 4), isInJoint()], [[], [], [1], true])
 })
 
 t.test('a replica that misses its removal is released, and its successor promises anew', async t => {
