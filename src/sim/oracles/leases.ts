@@ -82,7 +82,7 @@ export class LeaseWatch {
 
   /**
    * Checks a leader that would serve a read from its lease now.
-   * @param supportedAtMs  when the store of a follower last responded to a lease heartbeat of the leader's store
+   * @param supportedAtMs  when the stores of a quorum last responded to lease heartbeats of the leader's store
    */
   checkExpiry(node: string, regionId: number, leader: number, nowMs: number, supportedAtMs = -Infinity): void {
     const ageMs = nowMs - Math.max(supportedAtMs, this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)

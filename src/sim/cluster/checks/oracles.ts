@@ -1,5 +1,5 @@
 import type { RegionId, StoreId, Ts } from '../../../common/ids.js'
-import { regionContains } from '../../../common/cluster/region.js'
+import { haveMajority, regionContains } from '../../../common/cluster/region.js'
 import type { PeerRef, PeerRole } from '../../../common/cluster/region.js'
 import type { LogOp } from '../../../engine/log-records.js'
 import { Cf, LogStateKind } from '../../../engine/api.js'
@@ -273,9 +273,12 @@ export class ClusterOracles {
     )
   }
 
-  #lastSupportMs({ region, peerId }: PeerInfo): number {
+  /** The latest time at or after which the stores of a quorum have supported this leader's store. */
+  #lastSupportMs({ region: { peers }, peerId }: PeerInfo): number {
     const own = this.#storeOf.get(peerId)
-    return Math.max(...region.peers.map(({ storeId }) => this.#supportedAtMs.get(`${storeId}>${own}`) ?? -Infinity))
+    const timeOf = ({ storeId }: PeerRef): number =>
+      storeId === own ? Infinity : (this.#supportedAtMs.get(`${storeId}>${own}`) ?? -Infinity)
+    return Math.max(...peers.map(timeOf).filter(atMs => haveMajority(peers, peer => timeOf(peer) >= atMs)))
   }
 
   #onInfo(host: StoreMachine, info: PeerInfo): void {
