@@ -30,6 +30,7 @@ export interface IdleCost {
   readonly cpuPercent: number
 }
 
+/** On average. Gets on few regions read as many keys as those on all, so that the engine's caches favour neither. */
 const readKeysPerRegion = 8
 /** So many that transactions on few regions do not conflict either. */
 const writtenKeysPerRegion = 1_000_000
@@ -79,10 +80,16 @@ export class SpreadCluster {
     await cluster.leadersSpread()
     await cluster.dealLeaders(this.#regions.few.map(keyOf), mode)
     if (mode === 'txn') return
-    await inParallel(this.options.regions, setUpLanes, async region => {
-      const rows = Array.from({ length: readKeysPerRegion }, (_, at) => [keyIn(region, at), this.#makeValue()] as const)
-      await cluster.connection.client.raw.batchPut(rows, { timeoutMs: setUpMsMax, retryUndetermined: true })
-    })
+    for (const regions of Object.values(this.#regions))
+      await inParallel(regions.length, setUpLanes, async index => {
+        const rowAt = (_: unknown, at: number) => [keyIn(regions[index]!, at), this.#makeValue()] as const
+        const rows = Array.from({ length: this.#readKeysIn(regions) }, rowAt)
+        await cluster.connection.client.raw.batchPut(rows, { timeoutMs: setUpMsMax, retryUndetermined: true })
+      })
+  }
+
+  #readKeysIn(regions: readonly number[]): number {
+    return Math.ceil((readKeysPerRegion * this.options.regions) / regions.length)
   }
 
   /** Uses every region once. Afterwards each has a leader, and the client has its route. */
@@ -133,13 +140,13 @@ export class SpreadCluster {
 
   #operation(work: Work, regions: readonly number[]): Operation {
     const region = regions[this.#rng.below(regions.length)]!
-    if (work === 'get') return { kind: 'get', key: keyIn(region, this.#rng.below(readKeysPerRegion)) }
+    if (work === 'get') return { kind: 'get', key: keyIn(region, this.#rng.below(this.#readKeysIn(regions))) }
     const at = this.#rng.below(writtenKeysPerRegion)
     if (work === 'put') return { kind: 'put', key: keyIn(region, at) }
     return { kind: 'txn', does: 'write', keys: [keyIn(region, at), keyIn(region, at + 1)] }
   }
 
-  /** Lets the regions that the last load woke hibernate, so that the next measurement does not count their heartbeats. */
+  /** Lets the regions that the last load woke become quiet, so that the next measurement does not count their heartbeats. */
   async #settle(): Promise<void> {
     const untilMs = performance.now() + settleMsMax
     while (performance.now() < untilMs) {
