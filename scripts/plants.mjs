@@ -4,7 +4,7 @@
 //   what = "a leader commits an entry of an older term by counting replicas"
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
-//   store-leases = true                             it shows only with `karst sim --store-leases`
+//   store-leases = true                             it needs leases between stores; the other bugs run without them
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
 //   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it,
 //                                                   and "reads": the differential test of the read path

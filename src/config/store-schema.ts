@@ -404,13 +404,13 @@ const heartbeatFields: readonly Field[] = [
     default: initial.hibernateAfterMs,
     min: 100,
     max: 24 * 60 * minute,
-    doc: 'Time without reads or writes after which a region hibernates.',
+    doc: 'Time without reads or writes after which a region hibernates, if it does not use `store-leases`.',
   },
   {
     key: 'raftstore.store-leases',
     kind: 'boolean',
     default: initial.storeLeases,
-    doc: 'Experimental. Keep leases with one heartbeat per pair of stores, not per region. Needs `hibernate-regions`.',
+    doc: 'Keep leases with one heartbeat per pair of stores, not per region. Needs `hibernate-regions`.',
   },
   {
     key: 'raftstore.consistency-check-interval',

@@ -21,7 +21,7 @@ interface Flags {
   readonly json?: boolean
   readonly disks?: boolean
   readonly oneZone?: boolean
-  readonly storeLeases?: boolean
+  readonly storeLeases: boolean
   readonly usualKnobs?: boolean
 }
 
@@ -44,7 +44,7 @@ export function register(program: Command): void {
     .option('--twice', 'run each seed twice and compare the hashes of all events')
     .option('--disks', 'cluster level: also corrupt and fill disks')
     .option('--one-zone', 'cluster level: no distant zones, shared hosts, mixed timings, degraded machines or kvproto')
-    .option('--store-leases', 'cluster level: use leases between stores; some seeds switch them off and on')
+    .option('--no-store-leases', 'cluster level: regions hibernate, instead of using leases between stores')
     .option('--usual-knobs', 'cluster level: keep internal sizes and counts at their production values')
     .option('--json', 'print one JSON object per run')
     .addHelpText(
@@ -89,7 +89,7 @@ async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, 
       : undefined
   const disksFail = flags.disks === true || simulator.needsDiskFaults
   const drawsKnobs = flags.usualKnobs !== true && !simulator.hasBugs
-  const hasStoreLeases = flags.storeLeases === true || simulator.needsStoreLeases
+  const hasStoreLeases = simulator.hasBugs ? simulator.needsStoreLeases : flags.storeLeases
   const isOneZone = flags.oneZone === true
   const options = { seed, untilMs: flags.until, print, disksFail, isOneZone, drawsKnobs, hasStoreLeases }
   const { outcome, otherHash } =

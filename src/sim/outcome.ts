@@ -22,7 +22,7 @@ export interface Outcome {
   /** Absent if no disk faults were enabled. */
   readonly disksFail?: boolean
   readonly isOneZone?: boolean
-  /** At cluster level, stores start with `raftstore.store-leases` on. */
+  /** false if `raftstore.store-leases` was off throughout. */
   readonly hasStoreLeases?: boolean
   /** The knobs that did not have their usual values. Absent if the run was not allowed to draw them. */
   readonly knobs?: readonly string[]
@@ -43,7 +43,7 @@ export function report(outcome: Outcome, commit: string): string {
   const flags = [
     outcome.disksFail === true ? ' --disks' : '',
     outcome.isOneZone === true ? ' --one-zone' : '',
-    outcome.hasStoreLeases === true ? ' --store-leases' : '',
+    outcome.hasStoreLeases === false ? ' --no-store-leases' : '',
     outcome.level !== 'raft' && outcome.knobs === undefined ? ' --usual-knobs' : '',
   ].join('')
   return [

@@ -13,7 +13,7 @@ export interface SeedOptions {
   /** At cluster level, also corrupt and fill disks. A seed runs differently with and without it. */
   readonly disksFail?: boolean
   readonly isOneZone?: boolean
-  /** At cluster level, stores start with `raftstore.store-leases` on. */
+  /** false: at cluster level, `raftstore.store-leases` is off throughout. */
   readonly hasStoreLeases?: boolean
   /** At cluster level, most seeds draw the values of knobs. Without it all are usual, as for the recorded seeds of injected bugs. */
   readonly drawsKnobs?: boolean
@@ -46,7 +46,7 @@ const lastDrills = new Map([
 /** Runs one seed at one level in this thread. Only the outcome's `wallMs` is nondeterministic. */
 export async function runSeed(level: Level, options: SeedOptions): Promise<Outcome> {
   const outcome = await runWithDrills(level, options)
-  return options.hasStoreLeases === true ? { ...outcome, hasStoreLeases: true } : outcome
+  return options.hasStoreLeases === false ? { ...outcome, hasStoreLeases: false } : outcome
 }
 
 async function runWithDrills(level: Level, options: SeedOptions): Promise<Outcome> {

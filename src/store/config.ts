@@ -34,7 +34,7 @@ export const defaultStoreConfig: StoreConfig = {
   storeHeartbeatMs: 5_000,
   peerStaleMs: 300_000,
   hibernateAfterMs: 5_000,
-  storeLeases: false,
+  storeLeases: true,
   stopQuietMs: 150,
   reserveDiskBytes: 256 * mebibyte,
   regionSplitBytes: 256 * mebibyte,

@@ -39,7 +39,7 @@ export async function runDrill(
   const random = new SimRandom(seed, script.stream)
   const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3, pd: 1 }, undefined))
   const trace = new Trace(print)
-  const store = { ...defaultStoreConfig, ...(hasStoreLeases === true && { storeLeases: true }) }
+  const store = { ...defaultStoreConfig, storeLeases: hasStoreLeases !== false }
   const world = new ClusterWorld({ ...calm, store }, random, trace)
   const { scheduler } = world
   const state = { isOver: false, failure: undefined as OracleFailure | undefined }

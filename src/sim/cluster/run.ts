@@ -22,7 +22,13 @@ import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
 import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdown.js'
-import { createQuietRegions, describeStoreLeases, switchStoreLeases, withStoreLeases } from './store-leases.js'
+import {
+  createQuietRegions,
+  describeStoreLeases,
+  switchStoreLeases,
+  withoutStoreLeases,
+  withStoreLeases,
+} from './store-leases.js'
 import { describeTimings, longestElectionMs, withTimings } from './timings.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
@@ -61,7 +67,8 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
   const drawn = drawPlan(random, options)
-  const plan = options.hasStoreLeases === true ? withStoreLeases(drawn, random.fork('lease-plan')) : drawn
+  const plan =
+    options.hasStoreLeases === false ? withoutStoreLeases(drawn) : withStoreLeases(drawn, random.fork('lease-plan'))
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan))
   if (plan.feed !== undefined) world.feeds = new (await import('../feed/feeds.js')).SimFeeds(world, plan.feed)

@@ -1,4 +1,4 @@
-/** Runs with leases between stores (`karst sim --store-leases`): stores that switch the setting, and many regions without requests. */
+/** Leases between stores in a cluster seed: stores that switch the setting, and many regions without requests. */
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { OracleFailure } from '../failure.js'
 import { rawKeyOf } from '../gateway/stored-keys.js'
@@ -10,12 +10,19 @@ const file = 'sim/cluster/store-leases.ts'
 /** A seed with this many regions costs as much as several others, so few seeds have them. */
 const many = { regions: 200, share: 0.06, safetyMs: 12_000 }
 const splitMsMax = 60_000
+/** The share of seeds that start with the setting off. Regions still hibernate during a rolling upgrade. */
+const hibernatingShare = 0.1
+
+export const withoutStoreLeases = (plan: ClusterPlan): ClusterPlan => ({
+  ...plan,
+  store: { ...plan.store, storeLeases: false },
+})
 
 export function withStoreLeases(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   const switchMs = random.pick([0, 0, 400, 3_000])!
   const quietRegions = random.chance(many.share) ? many.regions : random.pick([0, 0, 8])!
-  const leased = { ...plan, store: { ...plan.store, storeLeases: true }, storeLeases: { switchMs, quietRegions } }
-  if (quietRegions < many.regions) return leased
+  const leased = { ...plan, storeLeases: { switchMs, quietRegions } }
+  if (quietRegions < many.regions) return random.chance(hibernatingShare) ? withoutStoreLeases(leased) : leased
   // PD could not merge, move or replace so many regions within the deadlines of a run.
   const limits = { mergeScheduleLimit: 0, leaderScheduleLimit: 0, regionScheduleLimit: 0, maxStoreDownMs: 3_600_000 }
   return {
@@ -29,10 +36,10 @@ export function withStoreLeases(plan: ClusterPlan, random: SimRandom): ClusterPl
   }
 }
 
-export const describeStoreLeases = ({ storeLeases }: ClusterPlan): string =>
+export const describeStoreLeases = ({ store, storeLeases }: ClusterPlan): string =>
   storeLeases === undefined
     ? ''
-    : `; store leases switch=${storeLeases.switchMs}ms quiet-regions=${storeLeases.quietRegions}`
+    : `; store leases ${store.storeLeases ? 'on' : 'off'} switch=${storeLeases.switchMs}ms quiet-regions=${storeLeases.quietRegions}`
 
 /** Splits off the plan's regions without requests. @param pass  lets some time pass */
 export async function createQuietRegions(world: ClusterWorld, pass: () => Promise<void>): Promise<void> {

@@ -271,7 +271,7 @@ export async function runDisasterDrill(options: RunOptions): Promise<Outcome> {
   const drawn = drawsKnobs === true ? withKnobs(plan.cluster, random.fork('knob-plan')) : plan.cluster
   const cluster = hasTenants(seed) ? tenantsPlan(drawn) : drawn
   const trace = new Trace(print)
-  const store = { ...cluster.store, ...(hasStoreLeases === true && { storeLeases: true }) }
+  const store = { ...cluster.store, storeLeases: hasStoreLeases !== false }
   const world = new DisasterWorld({ ...cluster, store }, random, trace, untilMs)
   const openWorld = (): DisasterWorld => new DisasterWorld(world.plan, random.fork('second-site'), trace, untilMs)
   const drill = hasTenants(seed) ? new TenantDrill(world, openWorld) : new Drill(world, plan)

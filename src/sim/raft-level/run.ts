@@ -20,7 +20,7 @@ export interface RunOptions {
   readonly disksFail?: boolean
   /** Cluster level: draw no zones, and leave the rest of the plan as it is. */
   readonly isOneZone?: boolean
-  /** At cluster level, stores start with `raftstore.store-leases` on. */
+  /** false: at cluster level, `raftstore.store-leases` is off throughout. */
   readonly hasStoreLeases?: boolean
   /** Cluster level: most seeds draw the values of knobs. */
   readonly drawsKnobs?: boolean

@@ -25,8 +25,11 @@ class Streaming extends Stores {
   }
 }
 
-function streaming(): Streaming {
-  const stores = new Streaming(3)
+/** A leader sends Raft heartbeats only if it has no promises. */
+const withHeartbeats = { storeLeases: false }
+
+function streaming(config = {}): Streaming {
+  const stores = new Streaming(3, config)
   stores.puts(300)
   return stores
 }
@@ -43,7 +46,7 @@ t.test(
 )
 
 t.test('a leader sends heartbeats every five ticks while a stream commits, and every two when it does not', async t => {
-  const stores = streaming()
+  const stores = streaming(withHeartbeats)
   let heartbeats = 0
   const count = ({ message }: { message: { type: number; context: Uint8Array } }): void => {
     if (message.type === MessageType.Heartbeat && message.context.length === 0) heartbeats++
@@ -61,7 +64,7 @@ t.test('a leader sends heartbeats every five ticks while a stream commits, and e
 })
 
 t.test('on a busy store, the lease renewals of a region that is only read replace its heartbeats', async t => {
-  const stores = new Streaming(3)
+  const stores = new Streaming(3, withHeartbeats)
   stores.mustPut('k', 'v')
   const leader = stores.leader()!
   const [term, region] = [stores.term(leader), stores.region()]

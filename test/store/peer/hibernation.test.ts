@@ -1,4 +1,5 @@
-// Regions that nobody uses sleep, and cost nothing; whatever needs them wakes them, and nobody leads who should not.
+// Without leases between stores, as in a rolling upgrade, regions that nobody uses sleep,
+// and cost nothing; whatever needs them wakes them, and nobody leads who should not.
 import t from 'tap'
 import type { Test } from 'tap'
 import { peerId, regionId } from '../../../src/common/ids.js'
@@ -20,7 +21,7 @@ function fallAsleep(cluster: StoreCluster, replicas: number, msMax: number): boo
 }
 
 function sleeping(t: Test, regions = keys): StoreCluster {
-  const cluster = new StoreCluster(3)
+  const cluster = new StoreCluster(3, 1, { storeLeases: false })
   cluster.bootstrap(3)
   for (const key of regions) cluster.mustSplit(key)
   cluster.link()
@@ -144,7 +145,7 @@ t.test('a campaign in a hibernated region reaches all peers, and the leader firs
 })
 
 t.test('a follower that wakes its leader does not report a full disk as healthy', t => {
-  const cluster = new StoreCluster(3, 1, { reserveDiskBytes: 1e8 })
+  const cluster = new StoreCluster(3, 1, { reserveDiskBytes: 1e8, storeLeases: false })
   cluster.bootstrap(3)
   cluster.link()
   const [candidate, follower] = cluster.machines.filter(machine => machine !== cluster.elect()) as [Machine, Machine]

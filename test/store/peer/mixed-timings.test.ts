@@ -33,8 +33,8 @@ function leadAgain(stores: Stores, store: number): void {
 }
 
 /** Three stores with these timings. Store 1 leads. */
-function mixed(each: readonly Timing[], count = 3): Stores {
-  const stores = new Stores(count)
+function mixed(each: readonly Timing[], count = 3, config: Partial<StoreConfig> = {}): Stores {
+  const stores = new Stores(count, config)
   each.forEach((timing, at) => {
     restartWith(stores, at + 1, timing)
   })
@@ -84,13 +84,25 @@ t.test('the configured lease applies if all voters keep a long guard, and a lear
   t.ok(leaseAfterCut(stores) > 4_900)
 })
 
-t.test('a promoted learner caps the lease', async t => {
-  const stores = mixed([slow, slow, slow, usual], 4)
+function withPromotedLearner(storeLeases: boolean): Stores {
+  const stores = mixed([slow, slow, slow, usual], 4, { storeLeases })
   stores.addLearner(1, 4)
   stores.world.runFor(2_000)
   const isVoter = (): boolean => stores.region().peers.some(one => one.storeId === 4 && one.role === 'voter')
   stores.runOperator(stores.change(1, [4], [3]), isVoter)
   stores.mustPut('k', 'old')
+  return stores
+}
+
+t.test('a promoted learner caps the lease that Raft renews', async t => {
+  t.ok(leaseAfterCut(withPromotedLearner(false)) < 600)
+})
+
+t.test("a promoted learner's promise counts only for its own guard", async t => {
+  const stores = withPromotedLearner(true)
+  stores.sever(1, 2, false)
+  stores.world.runFor(5_500)
+  t.ok(hasLease(stores, 1))
   t.ok(leaseAfterCut(stores) < 600)
 })
 

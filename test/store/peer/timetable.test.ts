@@ -52,8 +52,8 @@ t.test('a peer that is rescheduled by an event is visited sooner; a postponed on
   t.end()
 })
 
-t.test('idle regions cost a fraction of their ticks, and serve the next request', t => {
-  const cluster = new StoreCluster(3, 1, { electionTicksMin: 15 })
+t.test('without store leases, idle regions cost a fraction of their ticks, and serve the next request', t => {
+  const cluster = new StoreCluster(3, 1, { electionTicksMin: 15, storeLeases: false })
   cluster.bootstrap(3)
   const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`)
   for (const key of keys) cluster.mustSplit(key)
