@@ -45,17 +45,29 @@ function encode({ hadLogTask, tsoGapsMs, rewoundMs, recoveredMs }: PdFacts): Uin
   return writer.finish()
 }
 
-/** Writes only what has changed. */
+function write(log: RaftLog, bytes: Uint8Array, onDurable: () => void): void {
+  const batch = log.batch()
+  batch.state(storeRecord, LogStateKind.PdFacts, bytes)
+  log.append(batch, true, onDurable)
+}
+
+const laterOf = (one: number | undefined, other: number | undefined): number | undefined =>
+  one === undefined || (other !== undefined && other > one) ? other : one
+
+/** Writes only what has changed. A break is never taken back, because the response may be that of a deposed leader. */
 export function savePdFacts(log: RaftLog, response: Responses['StoreHeartbeat']): void {
   const { hasLogTask, hasEndedLogTask, tsoGapsMs = [], rewoundMs, recoveredMs } = response
+  const saved = loadPdFacts(log)
   const bytes = encode({
     hadLogTask: hasLogTask === true || hasEndedLogTask === true,
     tsoGapsMs,
-    rewoundMs,
-    recoveredMs,
+    rewoundMs: laterOf(saved.rewoundMs, rewoundMs),
+    recoveredMs: laterOf(saved.recoveredMs, recoveredMs),
   })
-  if (equalBytes(bytes, log.state(storeRecord, LogStateKind.PdFacts) ?? encode(noFacts))) return
-  const batch = log.batch()
-  batch.state(storeRecord, LogStateKind.PdFacts, bytes)
-  log.append(batch, true, () => {})
+  if (!equalBytes(bytes, encode(saved))) write(log, bytes, () => {})
+}
+
+/** Calls back once the facts that `loadPdFacts` returns now are durable. */
+export function syncPdFacts(log: RaftLog, onDurable: () => void): void {
+  write(log, encode(loadPdFacts(log)), onDurable)
 }

@@ -5,18 +5,16 @@
 import { physicalOf } from '../common/ids.js'
 import type { StoreId, Ts } from '../common/ids.js'
 import type { PdClient } from '../pd/api.js'
-import { RecoveryRefusedError } from './unsafe-recovery.js'
+import { oldVersion, RecoveryRefusedError } from './unsafe-recovery.js'
 
 export interface DeclaredRewind {
   /** A timestamp of the new history. */
   readonly ts: Ts
-  /** The stores that may not have learnt of it in time, because they were not connected to PD. */
+  /** The stores that may not have learnt of it in time, because PD has had no heartbeat from them. */
   readonly silent: readonly StoreId[]
 }
 
 const pollMs = 500
-/** Stores of these releases ignore the declaration. */
-const oldVersion = /^0\.[0-5]\./
 
 /**
  * Makes every feed and watch from before now fail, and waits until new ones can start.
@@ -24,6 +22,7 @@ const oldVersion = /^0\.[0-5]\./
  */
 export async function declareRewind(pd: PdClient, sleep: (ms: number) => Promise<void>): Promise<DeclaredRewind> {
   const stores = (await pd.getStores()).filter(({ state }) => state !== 'tombstone')
+  // Such a store would ignore the declaration.
   const old = stores.find(({ version }) => oldVersion.test(version))
   if (old !== undefined)
     throw new RecoveryRefusedError(
@@ -32,11 +31,13 @@ export async function declareRewind(pd: PdClient, sleep: (ms: number) => Promise
   const { rewoundMs } = await pd.controlLogBackup({ action: 'rewind' })
   if (rewoundMs === undefined) throw new RecoveryRefusedError('PD cannot record a rewind until every node is upgraded')
   let ts = await pd.tso(1)
+  let waitedMs = 0
   while (physicalOf(ts) <= rewoundMs) {
     await sleep(pollMs)
+    waitedMs += pollMs
     ts = await pd.tso(1)
   }
-  // The wait is as long as PD counts a silent store as up, so each of these has had a heartbeat since the declaration.
-  const up = new Set((await pd.getHealth()).stores.filter(({ liveness }) => liveness === 'up').map(one => one.storeId))
-  return { ts, silent: stores.map(({ storeId }) => storeId).filter(id => !up.has(id)) }
+  // These have had a heartbeat since the declaration. Being up does not prove that, because a jump of PD's clock shortens the wait.
+  const informed = (await pd.getHealth()).stores.filter(one => one.liveness === 'up' && one.silentMs < waitedMs)
+  return { ts, silent: stores.map(({ storeId }) => storeId).filter(id => !informed.some(one => one.storeId === id)) }
 }

@@ -11,6 +11,7 @@ import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../pd/core/reco
 import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../wire/messages.js'
+import { fetchRecoveredMs } from './break-record.js'
 
 export interface RecoveryOptions {
   readonly env: Env
@@ -42,6 +43,9 @@ export class RecoveryRefusedError extends Error {
   override readonly name = 'RecoveryRefusedError'
 }
 
+/** The releases before 0.6.0. */
+export const oldVersion = /^0\.[0-5]\./
+
 const callMsMax = 30_000
 const knockMsMax = 2_000
 const roundPauseMs = 250
@@ -72,6 +76,9 @@ export class UnsafeRecovery {
   readonly #requested = new Map<string, { readonly loss: Loss; readonly version: number }>()
   readonly #recovered: RecoveredLoss[] = []
   #obstacles: string[] = []
+  #isAnnounced = false
+  /** Every living store has confirmed the time of the recovery. */
+  #isBreakKept = false
 
   constructor(options: RecoveryOptions) {
     this.#options = options
@@ -111,7 +118,7 @@ export class UnsafeRecovery {
       const steps = plan.steps.filter(step => before.has(nameOf(step)))
       if (steps.length < before.size) movedAtMs = env.clock.monotonicMs()
       const isStuck = env.clock.monotonicMs() - movedAtMs > stuckMs
-      if (next !== undefined) await this.#carryOut(steps, next.version)
+      if (next !== undefined && (await this.#mayCarryOut(steps))) await this.#carryOut(steps, next.version)
       if (isStuck) return this.#report('stuck', plan)
     }
   }
@@ -122,6 +129,23 @@ export class UnsafeRecovery {
       const reason = `PD cannot end the log backup (${cause.message}): run \`karst backup stop\` first`
       throw new RecoveryRefusedError(reason, { cause })
     })
+    this.#isAnnounced = true
+  }
+
+  /** No region is created until every living store has the time of the recovery (break-record.ts). */
+  async #mayCarryOut(steps: readonly RecoveryStep[]): Promise<boolean> {
+    if (this.#isBreakKept || steps.every(({ losses }) => losses.length === 0)) return true
+    try {
+      if (!this.#isAnnounced) await this.#endLogBackup()
+      const recoveredMs = await fetchRecoveredMs(this.#options.pd)
+      // Stores before 0.6.0 do not know the request.
+      const stores = recoveredMs === 0 ? [] : this.#living.filter(({ version }) => !oldVersion.test(version))
+      await Promise.all(stores.map(store => this.#call(store, 'SyncRegistry', { revision: 0, recoveredMs })))
+      this.#isBreakKept = true
+    } catch (error) {
+      this.#noteObstacle(error)
+    }
+    return this.#isBreakKept
   }
 
   async #failedStores(): Promise<readonly StoreMeta[]> {
@@ -221,7 +245,7 @@ export class UnsafeRecovery {
     this.#options.onRecovered?.({ ...loss, regionId: id })
   }
 
-  async #call<N extends 'SurveyReplicas' | 'Salvage'>(
+  async #call<N extends 'SurveyReplicas' | 'Salvage' | 'SyncRegistry'>(
     store: StoreMeta,
     name: N,
     request: Requests[N],

@@ -8,6 +8,7 @@ import { emptyBytes, fromUtf8, toHex, utf8 } from '../../src/common/encoding/byt
 import { isRecovery, noIngests, recoveredHistory, withNote } from '../../src/meta/files/ingest-history.js'
 import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
+import { loadPdFacts } from '../../src/datadir/pd-facts.js'
 import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
@@ -18,6 +19,7 @@ import { coldStartMs, TsoOracle } from '../../src/pd/core/tso.js'
 import { declareRewind } from '../../src/recovery/declare-rewind.js'
 import { UnsafeRecovery } from '../../src/recovery/unsafe-recovery.js'
 import type { RecoveryOptions } from '../../src/recovery/unsafe-recovery.js'
+import type { RpcChannel } from '../../src/transport/api.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
 import type { RequestContext } from '../../src/wire/messages.js'
 import { engineKey, play } from '../pd/cluster-kit.js'
@@ -346,6 +348,69 @@ t.test('a declared rewind fails every feed and watch from before it, and the log
 
     c.kill('store-3')
     t.same((await declareRewind(c.pd, c.sleep)).silent, [c.storeIds.get('store-3')])
+  }),
+)
+
+/** Heartbeats are so rare that a store learns nothing from them by chance. */
+const rareHeartbeats: Shape = {
+  members: 1,
+  stores: 3,
+  pd: { storeDisconnectMs: 20_000 },
+  store: { storeHeartbeatMs: 15_000, regionHeartbeatMs: 500 },
+}
+
+/** Loses two of the first three stores, once a fourth has joined that has no replica. @returns the names of the others */
+async function loseMajority(c: Cluster): Promise<string[]> {
+  await c.whole()
+  await c.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+  await c.startStore('store-4')
+  for (const name of ['store-2', 'store-3']) c.kill(name)
+  await c.sleep(21_000)
+  return ['store-1', 'store-4']
+}
+
+/** Cuts the power of the stores. @returns whether `recover-pd` would learn of the break from each */
+const keptBreaks = (c: Cluster, names: readonly string[]): boolean[] =>
+  names.map(name => {
+    c.kill(name)
+    return loadPdFacts(c.machine(name).disk.log).recoveredMs !== undefined
+  })
+
+t.test('an unsafe recovery creates no region until every remaining store has its time', t =>
+  play(t, rareHeartbeats, async c => {
+    const living = await loseMajority(c)
+    c.cut('store-4', ['pd-1'])
+    const untilMs = c.now + 15_000
+    t.equal(await recover(c, ['store-2', 'store-3'], { isAborted: () => c.now > untilMs }), 'aborted')
+    t.equal((await c.routes())[0]!.region.peers.length, 3, 'the region is still the old one')
+    c.links.heal()
+    t.equal(await recover(c, ['store-2', 'store-3']), 'finished')
+    t.same(keptBreaks(c, living), [true, true])
+  }),
+)
+
+t.test('a store has the time before it creates a region, also for the command of 0.6.0', t =>
+  play(t, rareHeartbeats, async c => {
+    await loseMajority(c)
+    // That command sends no SyncRegistry.
+    const channel = (address: string): RpcChannel => {
+      const real = c.channel(address)
+      const call: RpcChannel['call'] = (name, request, options) =>
+        real.call(name, name === 'SyncRegistry' ? ({ revision: 0 } as typeof request) : request, options)
+      return { call } as RpcChannel
+    }
+    t.equal(await recover(c, ['store-2', 'store-3'], { channel }), 'finished')
+    t.same(keptBreaks(c, ['store-1']), [true])
+  }),
+)
+
+t.test("a declared rewind names a store that has missed it, although a jump of PD's clock shortens the wait", t =>
+  play(t, { members: 1, stores: 3, pd: { storeDisconnectMs: 20_000 } }, async c => {
+    await c.whole()
+    c.cut('store-3', ['pd-1'])
+    c.machine('pd-1').node.clock.jumpWall(3_600_000)
+    t.same((await declareRewind(c.pd, c.sleep)).silent, [c.storeIds.get('store-3')])
+    t.same(keptBreaks(c, ['store-1', 'store-2', 'store-3']), [true, true, false])
   }),
 )
 

@@ -372,7 +372,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   GetHistory: [{ keyspace: 7 }],
   SetGrants: [{ changes: [{ name: 'shop', keyspace: 7, access: 'read-only' }], despiteRoles: true }],
   CheckGrants: [{ names: ['shop', 'blog'], despiteRoles: true }],
-  SyncRegistry: [{ revision: 2 ** 40 }],
+  SyncRegistry: [{ revision: 2 ** 40 }, { revision: 0, recoveredMs: 1_800_000_000_000 }],
   SyncHeat: [{ untilMs: 1_800_000_000_000 }],
   SyncRegions: [
     { term: 0, sequence: 0, copyFrom: undefined },

@@ -11,7 +11,7 @@ Run this once after you have started the cluster from an older copy of all its d
 The cluster cannot tell that from a restart, and TiCDC's checkpoints go back with PD. So a changefeed would continue, although its target
 has rows that the cluster has lost. This command fails every change feed and watch that began before it returns, after about 20 s.
 It cannot be undone. It changes no data, and does not end a log backup.
-Exit codes: 0 planned or declared, 1 rejected, or a store was not connected.`
+Exit codes: 0 planned or declared, 1 rejected, or a store has not reported to PD.`
 
 export function addDeclareRewind(ctl: Command): void {
   ctl
@@ -32,8 +32,8 @@ export function addDeclareRewind(ctl: Command): void {
           throw new CommandError('Refused', `${error.message}. Nothing was changed`)
         })
         if (silent.length > 0) {
-          const reason = `store ${silent.join(', ')} is not connected to PD, and may have let a consumer continue`
-          throw new CommandError('Unavailable', `${reason}. Start or remove it, and run this command again`)
+          const reason = `store ${silent.join(', ')} has not reported to PD in time, and may have let a consumer continue`
+          throw new CommandError('Unavailable', `${reason}. If it is down, start or remove it. Run this command again`)
         }
         if (json) return printJson({ outcome: 'declared', ts: String(ts) })
         printLine(`Earlier change feeds and watches fail. Copy their data again, at the timestamp ${ts} or later.`)

@@ -128,7 +128,13 @@ export class StorePdAdapter implements StorePd {
     this.#request(
       'ControlLogBackup',
       announceRecovery(this.#pd).then(() => this.#pd.tso(1)),
-      done,
+      now => {
+        if (now === undefined) return done(undefined)
+        // The heartbeat's response has the time of the recovery, which so precedes the new regions in the Raft log.
+        this.refresh(isFresh => {
+          done(isFresh ? now : undefined)
+        })
+      },
     )
   }
 

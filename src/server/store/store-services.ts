@@ -23,6 +23,7 @@ import type { Hello } from '../../wire/messages.js'
 import type { ServedBy } from '../../wire/requests.js'
 import { automaticChecks } from '../../recovery/automatic-checks.js'
 import { BadRecords } from '../../recovery/bad-records.js'
+import { keepingBreak } from '../../recovery/break-record.js'
 import { containedEnv } from '../requests/contained-requests.js'
 import { replayPdOf } from '../../backup/export/gc-pause.js'
 import { historyStartOf } from '../../meta/histories.js'
@@ -56,6 +57,9 @@ export function openServices(registered: RegisteredStore, replication: Replicati
   const txns = openTransactions(registered, replication, serviceEnv)
   const checks = openChecks(registered, replication)
   const { logBackup, KvDeleteRange } = openLogBackup(registered, replication, serviceEnv, txns, txnPages)
+  const refresh = (done: () => void): void => {
+    adapter.refresh(done)
+  }
   const handlers = {
     ...storeHandlers(store, serviceEnv, txns, clock),
     ...v1.watching(txns.handlers),
@@ -69,9 +73,7 @@ export function openServices(registered: RegisteredStore, replication: Replicati
     ),
     StoreVitals: latencies.handler,
     ListSubscriptions: subscriptionList(() => txns.changes),
-    SyncRegistry: registry.syncHandler(done => {
-      adapter.refresh(done)
-    }),
+    SyncRegistry: keepingBreak(place.raftLog, refresh, registry.syncHandler(refresh)),
     SurveyKeyspaces: surveyKeyspaces({
       env: serviceEnv,
       engine: place.engine,

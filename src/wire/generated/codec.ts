@@ -3792,6 +3792,8 @@ export function readGetHistoryResponse(r: BodyReader, t: number): Responses['Get
 export function writeSyncRegistryRequest(w: FrameWriter, v: Requests['SyncRegistry']): number {
   const t = w.table(layouts.syncRegistryRequestLayout)
   w.setU64(t + 4, v.revision)
+  if (v.recoveredMs === undefined) w.absent(t, 6)
+  else w.setU64(t + 12, v.recoveredMs)
   return t
 }
 
@@ -3799,6 +3801,7 @@ export function readSyncRegistryRequest(r: BodyReader, t: number): Requests['Syn
   const vt = r.vtable(t)
   return {
     revision: r.fieldU64(t, vt, 4) as never,
+    recoveredMs: r.fieldU64OrNone(t, vt, 6) as never,
   }
 }
 

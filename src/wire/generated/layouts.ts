@@ -2047,9 +2047,10 @@ export const getHistoryResponseLayout: Layout = {
 }
 
 export const syncRegistryRequestLayout: Layout = {
-  name: 'SyncRegistryRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  name: 'SyncRegistryRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
   fields: [
     { path: 'revision', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'recoveredMs', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

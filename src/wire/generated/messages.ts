@@ -1024,6 +1024,7 @@ export interface GetHistoryResponse {
 }
 export interface SyncRegistryRequest {
   readonly revision: number
+  readonly recoveredMs?: number | undefined
 }
 export interface SchedulingResponse {
   readonly isPaused: boolean
