@@ -1,6 +1,6 @@
 /**
  * The registry's table `histories`: where a restore has begun a new history (docs/design/recovery.md#the-identity-of-a-history). A key is
- * a keyspace's number, or `all`. The registry reaches every store before the restore returns, and survives a rebuild of PD.
+ * a keyspace's number, or `all`. The registry reaches every connected store before the restore ends, and survives a rebuild of PD.
  */
 import type { Ts } from '../common/ids.js'
 import { tsZero } from '../common/keys/ts-codec.js'

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { grantChange, grantsOf } from '../../src/meta/grants.js'
 import { guardedSince } from '../../src/meta/guards.js'
+import { firstHistory, historyChange } from '../../src/meta/histories.js'
 import { Registry, registryLengthMax } from '../../src/meta/registry.js'
 import type { RegistryChange } from '../../src/meta/registry.js'
 import { ok } from '../../src/common/result.js'
@@ -92,6 +93,63 @@ t.test('a restore leaves no read-write grant that does not work', t =>
       [...c.members.keys()].filter(name => name !== c.leader),
     )
     t.match(await restore(3), { error: { kind: 'NotLeader' } }, 'the caller tries the next leader')
+  }),
+)
+
+async function beginHistory(c: Cluster, service: RestoreService, keyspace: number): Promise<string> {
+  const registry = Registry.of(1, [historyChange(keyspace, firstHistory)]).encode()
+  const result = await new Promise<RpcResult<'RestoreRegistry'>>(resolve => {
+    service.handlers.RestoreRegistry({ registry, isCheck: false }, resolve, {} as RpcHandlerContext)
+  })
+  if (!result.ok) return result.error.kind
+  return c.members.get(c.leader)!.state.registry.table('histories').has(String(keyspace)) ? 'ok' : 'not recorded'
+}
+
+t.test('a new PD leader waits for the stores to report before it leaves a restore without its history', t =>
+  play(t, { members: 1, stores: 3, pd: { storeDisconnectMs: 20_000 } }, async c => {
+    await c.sleep(6_000)
+    for (const name of ['pd-1', 'store-3']) c.kill(name)
+    await c.startMember('pd-1')
+    await c.pd.tso(1)
+    const assembly = c.pdAssemblies.get(c.leader)!
+    const begin = (): Promise<string> => beginHistory(c, new RestoreService(assembly.node!, assembly.registry!), 1)
+    t.equal(await begin(), 'ServerIsBusy')
+    await c.sleep(21_000)
+    t.equal(await begin(), 'not recorded', 'a restore does not need every store, and warns')
+    await c.startStore('store-3')
+    await c.sleep(1_000)
+    t.equal(await begin(), 'ok')
+  }),
+)
+
+t.test("a restore's history counts only once the connected stores have it, for a rebuilt PD", t =>
+  play(t, { members: 1, stores: 3, pd: { storeDisconnectMs: 20_000 } }, async c => {
+    await change(c, entry('a', '1'))
+    const assembly = c.pdAssemblies.get(c.leader)!
+    const service = new RestoreService(assembly.node!, assembly.registry!)
+    const begin = (keyspace: number): Promise<string> => beginHistory(c, service, keyspace)
+    const keptBy = (keyspace: number): string[] =>
+      [...c.stores.keys()].filter(store => copyOf(c, store).table('histories').has(String(keyspace)))
+
+    c.cut(c.leader, c.stores.keys())
+    t.equal(await begin(1), 'ServerIsBusy')
+    await c.sleep(21_000)
+    t.equal(await begin(1), 'ServerIsBusy', 'one store at least must have it')
+    c.links.heal()
+    await c.until('the confirmation', async () => (await begin(1)) === 'ok')
+    t.not(keptBy(1).length, 0)
+
+    await c.sleep(21_000)
+    c.kill('store-3')
+    t.equal(await begin(2), 'ServerIsBusy')
+    await c.sleep(21_000)
+    t.same([await begin(2), keptBy(2)], ['ok', ['store-1', 'store-2']], 'a store that is down does not stop it')
+
+    // Heartbeats deliver it to the stores that PD cannot call.
+    assembly.registry!.callStores = () => Promise.resolve(new Map())
+    t.equal(await begin(3), 'ServerIsBusy')
+    await c.sleep(21_000)
+    t.same([await begin(3), keptBy(3)], ['ok', ['store-1', 'store-2']])
   }),
 )
 
