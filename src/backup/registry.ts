@@ -66,6 +66,14 @@ export async function beginHistory(
   ]
 }
 
+/** A grant that the operator wants although the source has withdrawn it. */
+export interface AllowedGrant {
+  /** The certificate's name. */
+  readonly name: string
+  /** The keyspace's name or number at the restored point. */
+  readonly keyspace: string
+}
+
 export interface RestoredRegistry extends Pick<RegistryAt, 'registry' | 'removed' | 'latest' | 'isComplete'> {
   /** The numbers of the keyspaces in which the backup has rows. */
   readonly used: readonly number[]
@@ -77,6 +85,7 @@ export interface RestoredRegistry extends Pick<RegistryAt, 'registry' | 'removed
   readonly warnings?: readonly string[]
   /** Reads all grants that the source ever had. Absent if the target may have withdrawn ones. */
   readonly readPastGrants?: (() => Promise<Registry>) | undefined
+  readonly allowedGrants?: readonly AllowedGrant[] | undefined
 }
 
 /** A client learns within `memberRefreshMs` that it must look its keyspace up again. */
@@ -115,6 +124,32 @@ export class RegistryRestore {
     return id <= keyspaceIdMax && keyspacesOf(this.#source.registry).byId(id) === undefined
   }
 
+  /** The number that a keyspace, as the operator has named it, has at the restored point. */
+  #idOf({ keyspace }: AllowedGrant): number | undefined {
+    return /^\d+$/.test(keyspace) ? Number(keyspace) : keyspacesOf(this.#source.registry).byName(keyspace)?.id
+  }
+
+  #isAllowed(name: string, id: number): boolean {
+    return this.#source.allowedGrants?.some(one => one.name === name && this.#idOf(one) === id) === true
+  }
+
+  /** A mistyped grant would otherwise be left out, and be noticed only after the restore. */
+  #checkAllowed(target: Registry): void {
+    const { registry, only, allowedGrants = [] } = this.#source
+    for (const allowed of allowedGrants) {
+      const { name, keyspace } = allowed
+      const id = this.#idOf(allowed)
+      const has = (state: Registry, ownId: number): boolean =>
+        grantsOf(state).tenant(name)?.keyspaces.has(ownId) === true
+      const isRestored = id !== undefined && id === (only ?? id)
+      if (isRestored && (has(registry, id) || has(target, keyspacesOf(target).byName(keyspace)?.id ?? id))) continue
+      const lack = isRestored
+        ? 'neither the restored point nor the target has that grant'
+        : `the restore has no keyspace ${keyspace}`
+      throw new BackupError('TargetMismatch', `--allow-grant ${name}:${keyspace}: ${lack}. Nothing was written`)
+    }
+  }
+
   /** Grants follow names. One that was made for a number would end up on another application's rows. */
   #checkGrantsByNumber(target: Registry): void {
     const { registry } = this.#source
@@ -136,6 +171,7 @@ export class RegistryRestore {
   async #checkWithdrawn(target: Registry): Promise<void> {
     const { registry, latest, only, readPastGrants } = this.#source
     const withdrawn: string[] = []
+    const flags: string[] = []
     let past: Registry | undefined
     for (const { name, keyspace, access } of grantsOf(target).all) {
       const keyspaceName = keyspacesOf(target).byId(keyspace)?.name
@@ -148,16 +184,17 @@ export class RegistryRestore {
       const restoredId = idIn(registry)
       if (restoredId === undefined || restoredId !== (only ?? restoredId) || allows(latest, idIn(latest) ?? restoredId))
         continue
+      if (this.#isAllowed(name, restoredId)) continue
       past ??= await readPastGrants?.()
-      if (past !== undefined && allows(past, restoredId))
-        withdrawn.push(`${name} (${access}, keyspace ${keyspaceName ?? keyspace})`)
+      if (past === undefined || !allows(past, restoredId)) continue
+      withdrawn.push(`${name} (${access}, keyspace ${keyspaceName ?? keyspace})`)
+      flags.push(`--allow-grant ${shellWord(`${name}:${keyspaceName ?? keyspace}`)}`)
     }
     if (withdrawn.length === 0) return
     throw new BackupError(
       'TargetMismatch',
       `the source had withdrawn or narrowed these grants of the target: ${withdrawn.join(', ')}. Nothing was written. Remove them ` +
-        'with `karst ctl grant remove` and from the topology, or pass --withdrawn-grants to keep them. That flag also restores ' +
-        'every other grant that was withdrawn after the restored point',
+        `with \`karst ctl grant remove\` and from the topology, or keep them with ${flags.join(' ')}`,
     )
   }
 
@@ -169,6 +206,7 @@ export class RegistryRestore {
       const left = grantsOf(latest).tenant(name)?.keyspaces.get(keyspace)
       if (isOwn || left === access || left === 'read-write' || !(names.has(keyspace) || this.#used.has(keyspace)))
         return []
+      if (this.#isAllowed(name, keyspace)) return []
       return (
         `the target gives ${name} ${access} access to keyspace ${names.get(keyspace) ?? keyspace}, which the source had withdrawn or ` +
         'never given. Unless that is intended, remove the grant, also from the topology'
@@ -187,6 +225,7 @@ export class RegistryRestore {
   async check(readLog?: () => Promise<Iterable<number>>): Promise<void> {
     const { registry, only, isOwn } = this.#source
     const present = await fetchRegistry(this.#link)
+    this.#checkAllowed(present)
     if (!isOwn) {
       this.#checkGrantsByNumber(present)
       await this.#checkWithdrawn(present)
@@ -259,7 +298,8 @@ export class RegistryRestore {
     )) {
       const left = latest.tenant(name)?.keyspaces.get(keyspace)
       const isKept = left === access || left === 'read-write'
-      const restored = isKept || withWithdrawn ? access : left
+      const isWanted = withWithdrawn || this.#isAllowed(name, keyspace)
+      const restored = isKept || isWanted ? access : left
       if (restored !== undefined) changes.push(grantChange(name, keyspace, restored))
       if (isKept || grantsOf(target).tenant(name)?.keyspaces.get(keyspace) === access) continue
       const shown = keyspacesOf(registry).byId(keyspace)?.name ?? String(keyspace)
@@ -267,9 +307,7 @@ export class RegistryRestore {
       const verb = damage.length > 0 ? 'may have been' : 'was'
       const fate = `the ${access} grant of ${name} for keyspace ${shown} ${verb} ${change} after this point`
       const command = `karst ctl grant add ${shellWord(name)} ${shown}${access === 'read-only' ? ' --read-only' : ''}`
-      warnings.push(
-        withWithdrawn ? `${fate}, and was restored` : `${fate}, and was not restored: \`${command}\` adds it`,
-      )
+      warnings.push(isWanted ? `${fate}, and was restored` : `${fate}, and was not restored: \`${command}\` adds it`)
     }
     return [...warnings, ...(await send(this.#link, changes)).warnings]
   }

@@ -42,6 +42,8 @@ export interface RestoreOptions extends WorkOptions {
   readonly withMetadata: boolean
   /** Also restore the grants that were withdrawn after the restored point. */
   readonly withWithdrawnGrants?: boolean
+  /** The same for single grants. */
+  readonly allowedGrants?: RestoredRegistry['allowedGrants']
   /** Restore only the rows, the name and the grants of this keyspace. */
   readonly keyspace?: string | undefined
   /** Whether stores may read the files. If not, all rows pass through the command, and stores get no location or credentials. */
@@ -189,7 +191,8 @@ export class Restore {
     const used = contents.spaces.flatMap(({ prefix }) => keyspaceIdOf(prefix) ?? [])
     const isOwn = await isOwnHistory(link.pd, backup.manifest)
     const readPastGrants = options.withWithdrawnGrants === true ? undefined : () => pastGrants(backup)
-    return new Restore(link, backup, contents, { ...found, used, only, isOwn, readPastGrants }, options)
+    const source = { ...found, used, only, isOwn, readPastGrants, allowedGrants: options.allowedGrants }
+    return new Restore(link, backup, contents, source, options)
   }
 
   get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {

@@ -83,6 +83,13 @@ await t.test('create --continuous, status and stop', async t => {
   renameSync(join(location, base!.name), join(root, 'moved'))
   t.match(await karst(command('status')), { code: 1, out: /the newest base cannot be restored/ })
   renameSync(join(root, 'moved'), join(location, base!.name))
+  const allowing = (grant: string) =>
+    karst(command('restore', location, '--allow-grant', grant, '--allow-grant', 'b:c'))
+  t.match(await allowing('shop-app'), { code: 2, err: /such as shop-app:shop/ })
+  t.match(await allowing('urn:app:shop'), {
+    code: 1,
+    err: /--allow-grant urn:app:shop: the restore has no keyspace shop/,
+  })
   const metrics = await (await fetch(`http://${cluster.stores[0]!.statusAddress}/metrics`)).text()
   t.match(metrics, /^tikv_log_backup_handle_kv_batch_sum 1$/m)
   t.match(await karst(command('create', join(allowed, 'second'), '--continuous')), {

@@ -11,6 +11,7 @@ import { BackupError } from '../../backup/errors.js'
 import { readLogs, summarizeLog } from '../../backup/log/intervals.js'
 import type { LogSummary } from '../../backup/log/intervals.js'
 import { prune as pruneLocation } from '../../backup/prune.js'
+import type { AllowedGrant } from '../../backup/registry.js'
 import { restoreBackup } from '../../backup/restore.js'
 import type { Restored, RestoreOptions } from '../../backup/restore.js'
 import { restorePoint } from '../../backup/restore-point.js'
@@ -48,6 +49,7 @@ interface Options extends LinkOptions {
   readonly metadata: boolean
   readonly direct: boolean
   readonly withdrawnGrants?: true
+  readonly allowGrant?: readonly AllowedGrant[]
   readonly keyspace?: string
   readonly keepData?: true
   readonly force?: true
@@ -85,15 +87,23 @@ function rateOption(text: string): number {
 const pointOption = (text: string): TypedPoint =>
   parsePoint(text, Date.now(), Intl.DateTimeFormat().resolvedOptions().timeZone)
 
+/** A certificate's name may have a colon, and a keyspace's may not. */
+function grantOption(text: string, before: readonly AllowedGrant[] = []): readonly AllowedGrant[] {
+  const [, name, keyspace] = /^(.+):([\w-]+)$/.exec(text) ?? []
+  if (name === undefined || keyspace === undefined)
+    throw new InvalidArgumentError("Expected a certificate's name and a keyspace, such as shop-app:shop.")
+  return [...before, { name, keyspace }]
+}
+
 function addRestoreOptions(command: Command): void {
   command
     .option('--no-metadata', 'leave out placement rules, grants and etcd keys')
-    .addOption(
-      new Option(
-        '--withdrawn-grants',
-        'restore the grants withdrawn after the restored point, and allow such grants in the target',
-      ),
+    .option(
+      '--allow-grant <name:keyspace>',
+      'restore this grant, and accept it in the target, although it was withdrawn; may be repeated',
+      grantOption,
     )
+    .option('--withdrawn-grants', 'do the same for all withdrawn grants')
     .addOption(
       new Option(
         '--keyspace <name>',
@@ -338,6 +348,7 @@ const restore: Action = async (storage, options, name) => {
             name,
             withMetadata: options.metadata,
             withWithdrawnGrants: options.withdrawnGrants === true,
+            allowedGrants: options.allowGrant,
             keyspace: options.keyspace,
             isDirect: options.direct,
             onCompareProgress,
