@@ -10,13 +10,15 @@ import type { PdClient } from '../pd/api.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { LogTask } from '../wire/log-backup-messages.js'
 import type { Responses } from '../wire/messages.js'
-import { chainOf, manifestPath, nameOf } from './catalog.js'
+import { nameOf } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { checkNotRestoring, createBackup } from './create.js'
 import type { Created, CreateOptions } from './create.js'
-import { BackupError, isDamage } from './errors.js'
+import { BackupError } from './errors.js'
 import { BackupFolder } from './format.js'
 import { checkOwner, writeIdentity } from './location.js'
+import { checkBase, isBaseUnknown } from './log/base-check.js'
+import type { BaseCheck, OpenLocation } from './log/base-check.js'
 import { logCheckFolder } from './log/intervals.js'
 import { definitionOf, isAt, runningLog } from './log/running-log.js'
 import type { BackupStorage, SharedLocation } from './storage/api.js'
@@ -27,7 +29,7 @@ export interface ContinuousOptions extends CreateOptions {
   readonly usesNodeCredentials: boolean
 }
 
-export interface TaskStatus {
+export interface TaskStatus extends BaseCheck {
   readonly name: string
   readonly kind: 'karst' | 'br'
   /** Without credentials. */
@@ -95,38 +97,6 @@ function statusOf(response: Control, task: LogTask, now: Ts): TaskStatus {
   }
 }
 
-/** 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins. */
-const isBaseUnknown = ({ baseTs, bases }: LogTask): boolean => baseTs !== tsZero && String(baseTs) === bases?.[0]
-
-/** @returns undefined if this process cannot read that location */
-type OpenLocation = (location: StorageLocation) => BackupStorage | undefined
-
-/** What the location lacks of the newest base. PD only remembers that the base was written. */
-async function baseDamage(task: LogTask, open: OpenLocation): Promise<string | undefined> {
-  const { baseTs = tsZero } = task
-  const definition = definitionOf(task)
-  if (baseTs === tsZero || isBaseUnknown(task) || definition === undefined) return undefined
-  const storage = open(definition.location)
-  const name = nameOf(baseTs)
-  try {
-    const folders = (await storage?.folders()) ?? []
-    // Without the log's folder, this is not the directory that the stores see.
-    if (storage === undefined || !folders.includes(definition.folder)) return undefined
-    if (!folders.includes(name) || !(await storage.sizes(name)).has(manifestPath))
-      return `${storage.describe(`${name}/${manifestPath}`)} is missing`
-    if (definition.logKey !== undefined) return undefined
-    for (const { folder, manifest } of await chainOf(storage, name)) {
-      const [problem] = await folder.checkSizes(manifest.files)
-      if (problem !== undefined) return problem.message
-    }
-  } catch (error) {
-    if (isDamage(error)) return error.message
-    // This user may lack the right to read the location.
-    if (!(error instanceof BackupError)) throw error
-  }
-  return undefined
-}
-
 /**
  * The cluster's task, if it has one, and why new changes are not backed up. A task that was lost with PD's data is such a problem.
  * @param open  if given, the files of the newest base are checked too
@@ -140,12 +110,10 @@ export async function taskStatus(
   const { task } = response
   if (task === undefined) return { task, problems }
   const status = statusOf(response, task, await pd.tso(1))
-  const damage = open && (await baseDamage(task, open))
-  if (damage !== undefined)
-    problems.push(
-      `the newest base cannot be restored: ${damage}. \`karst backup create LOCATION --continuous\` takes a new one`,
-    )
-  return { task: { ...status, problems, ...(damage !== undefined && { baseTs: null }) }, problems }
+  const check = open === undefined ? {} : await checkBase(task, open)
+  if (check.baseDamage === undefined) return { task: { ...status, ...check, problems }, problems }
+  problems.push(`${check.baseDamage}. \`karst backup create LOCATION --continuous\` takes a new one`)
+  return { task: { ...status, ...check, problems, baseTs: null }, problems }
 }
 
 /** Polls until the condition holds, the task stops running, or the time is over. @param wantedTs  the stores flush at once up to it */

@@ -9,11 +9,15 @@ import type { Manifest } from '../../src/backup/format.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { openTable } from '../../src/client/table/table.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
+import { keyBytes, progressKey } from '../../src/logbackup/etcd-keys.js'
 import { LogCoordinator } from '../../src/logbackup/pd/coordinator.js'
 import { grantChange } from '../../src/meta/grants.js'
 import { Registry } from '../../src/meta/registry.js'
-import { declareCopy } from '../../src/sim/disaster/procedures.js'
+import { putOp, readKeys } from '../../src/pd/api.js'
+import { declareCopy, recoverUnsafely } from '../../src/sim/disaster/procedures.js'
 import type { Site } from '../../src/sim/disaster/site.js'
+import type { SimEnv } from '../../src/sim/sim-env.js'
 import { addTenant, lastingClient, openSite, ownerOf } from './site-kit.js'
 
 const disable = (site: Site, name: string) =>
@@ -268,6 +272,100 @@ await t.test('a token that an unsafe recovery has ended stays so after a rebuild
   t.equal(await app(client => client.transact(txn => txn.put('key', ''), { fence: held })), undefined)
 })
 
+await t.test('a superseded token stays refused if PD is lost right after an unsafe recovery', async t => {
+  const site = await openSite(
+    undefined,
+    { storeDisconnectMs: 12_000, maxStoreDownMs: 600_000 },
+    { storeHeartbeatMs: 10_000 },
+  )
+  const { world } = site
+  const keyspace = await site.create('shop')
+  const lock = (): Promise<bigint> =>
+    site.use('shop', async client => (await client.lock('job', { ttlMs: 1_000 })).token)
+  const token = await lock()
+  await world.pass(1_000)
+  const [survivor, ...lost] = world.storeHosts
+  const failed = lost.map(({ identity }) => identity!.storeId)
+  world.stop([survivor!.node])
+  t.ok((await lock()) > token, 'only the stores that will be lost know the successor')
+  world.stop(lost.map(({ node }) => node))
+  world.start([survivor!.node])
+  t.not(await recoverUnsafely(world, failed, Infinity), 0)
+  await site.losePd()
+  const app = lastingClient(site, 'shop', keyspace)
+  t.match(await app(client => client.transact(txn => txn.put('key', ''), { fence: { name: 'job', token } })), {
+    code: 'LockLost',
+    message: /unsafe recovery/,
+  })
+})
+
+await t.test('a keyspace is restored from before its removal, and no other withdrawn grant comes back', async t => {
+  const site = await openSite()
+  for (const name of ['fired', 'shop']) await addTenant(site, name, name)
+  const registry = Registry.of(1, [grantChange('intern', 2, 'read-only')]).encode()
+  await site.operate('grant', link => link.callPd('RestoreRegistry', { registry, isCheck: false }))
+  await site.startLog()
+  const name = await site.takeBase()
+  const ts = await site.world.now()
+  await site.grant('fired', 'none')
+  await remove(site, 'shop')
+  await site.catchUp()
+  const to = { fromTs: ts, toTs: ts }
+  const allowedGrants = [{ name: 'shop-app', keyspace: 'shop' }]
+
+  const deployed = await openSite(site)
+  await addTenant(deployed, 'shop')
+  t.match(await deployed.restore(site, { to }), { message: /keep them with --allow-grant shop-app:shop$/ })
+  for (const [allowed, message] of [
+    [{ name: 'shop-ap', keyspace: 'shop' }, /shop-ap:shop: neither the restored point nor the target has that grant/],
+    [{ name: 'shop-app', keyspace: 'shops' }, /the restore has no keyspace shops/],
+    [{ name: 'fired-app', keyspace: '1' }, /keep them with --allow-grant shop-app:shop$/],
+  ] as const)
+    t.match(await deployed.restore(site, { to, allowedGrants: [allowed] }), { message })
+  for (const [target, options] of [
+    [deployed, { to }],
+    [await openSite(site), { name }],
+    [site, { name, keyspace: 'shop' }],
+  ] as const) {
+    const warnings = await restore(target, site, { ...options, allowedGrants })
+    t.match(warnings, /intern .* was not restored/)
+    t.notMatch(warnings, /the target gives/)
+    t.same(await target.keyspaces(), ['fired enabled', granted('shop')])
+    t.equal(await target.use('shop', ownerOf), 'shop')
+  }
+})
+
+await t.test('a log of 0.5.0 has no time for its base, and is healthy only if the location has one', async t => {
+  const site = await openSite()
+  const status = () => site.operate('status', ({ pd }) => taskStatus(pd, () => Promise.resolve(site.storage)))
+  await addTenant(site, 'shop', 'shop')
+  await site.startLog()
+  const name = await site.takeBase()
+  await site.world.pass(2_000)
+  // That release wrote the task's progress without the bases.
+  const { node, pd } = site.world.pdHosts[0]!
+  const forget = async (): Promise<void> => {
+    const key = keyBytes(progressKey)
+    const [stored] = (await readKeys(pd!.etcd, { key })).kvs
+    const progress = { ...(JSON.parse(fromUtf8(stored!.value)) as object), bases: undefined, baseTs: undefined }
+    await pd!.etcd.txn({ compare: [], success: [putOp({ key, value: utf8(JSON.stringify(progress)) })], failure: [] })
+  }
+  node.enter(pd!.env as SimEnv, () => void forget())
+  await site.world.pass(2_000)
+  const { task, problems } = await status()
+  t.same([task!.state, 'baseTs' in task!, problems], ['running', false, []])
+  const { files } = site.bucket
+  for (const [part, problem] of [
+    ['.gz', /is damaged/],
+    ['', /no complete backup lies in the interval/],
+  ] as const) {
+    for (const path of files.keys()) if (path.startsWith(name) && path.endsWith(part)) files.delete(path)
+    t.match(await status(), { task: { baseTs: null }, problems: [problem] })
+  }
+  await site.takeBase()
+  t.match(await status(), { task: { baseTs: /^\d+$/ }, problems: { length: 0 } })
+})
+
 await t.test('grants are left out if damage may hide their withdrawal', async t => {
   const site = await openSite()
   await addTenant(site, 'shop', 'shop')
@@ -287,7 +385,7 @@ await t.test('grants are left out if damage may hide their withdrawal', async t 
 
 await t.test('a log needs a new base after an overflow of the journal, and after the loss of its base', async t => {
   const site = await openSite()
-  const status = () => site.operate('status', ({ pd }) => taskStatus(pd, () => site.storage))
+  const status = () => site.operate('status', ({ pd }) => taskStatus(pd, () => Promise.resolve(site.storage)))
   await site.startLog()
   await site.takeBase()
   site.bucket.downUntilMs = Infinity

@@ -16,6 +16,7 @@ import { hasSibling } from '../../src/gateway/import/backup-files.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { documentedPermissions } from './s3-permissions.js'
@@ -146,4 +147,31 @@ await t.test('the stores write a log with the documented permissions, which hide
     logs: [{ name: log, files: 2 }],
     failures: { length: 0 },
   })
+})
+
+await t.test("status checks the newest base on S3 with the log's credentials, and says when it cannot", async t => {
+  const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
+  const source = await startCluster({ stores: 1, dataDir: join(root, 'checked'), storeConfig })
+  t.teardown(() => source.close())
+  Object.assign(s3, { permissions: undefined, fault: undefined })
+  await source.client().transact(txn => txn.put('k', 'v'))
+  const storage = await openStorage(`s3://${bucket}/checked`, { environment: s3.environment, retryMs: patienceMs })
+  const work = { concurrency: 2, bytesPerSecond: 0 }
+  const options = { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', usesNodeCredentials: false }
+  const { name } = await onCluster(source, link => createContinuous(link, storage, options))
+  const status = (...flags: string[]) => karst(['backup', 'status', '--pd', source.pdAddresses.join(), ...flags])
+  t.match(await status(), { code: 0, out: /its newest base is from \S+\n$/ })
+
+  s3.fault = ({ action }, usual) => (action === 'list' ? errorReply(403, 'AccessDenied') : usual)
+  t.match(await status(), { code: 0, out: /the base's files were not checked: .*AccessDenied/ })
+  s3.fault = undefined
+  for (const part of ['.sst', '']) {
+    for (const key of s3.objects.keys())
+      if (key.startsWith(`checked/${name}/`) && key.endsWith(part)) s3.objects.delete(key)
+    const { code, out } = await status('--json')
+    t.equal(code, 1)
+    t.match(JSON.parse(out), {
+      task: { baseTs: null, baseDamage: new RegExp(`${name}/.*${part || 'manifest'}.* is missing`) },
+    })
+  }
 })

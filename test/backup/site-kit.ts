@@ -11,12 +11,16 @@ import { SimRandom } from '../../src/sim/random.js'
 import { Trace } from '../../src/sim/trace.js'
 
 /** @param earlier  the new site starts after this one's present */
-export async function openSite(earlier?: Site, pd: ClusterPlan['pd'] = {}): Promise<Site> {
+export async function openSite(
+  earlier?: Site,
+  pd: ClusterPlan['pd'] = {},
+  store: Partial<ClusterPlan['store']> = {},
+): Promise<Site> {
   const random = new SimRandom(earlier ? 2 : 1, 'site')
   const plan = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores: 3 }, undefined))
   const site = new Site(
     new DisasterWorld(
-      { ...plan, pds: 1, keys: 1, pd: { ...plan.pd, gcLifeTimeMs: 0, ...pd } },
+      { ...plan, pds: 1, keys: 1, pd: { ...plan.pd, gcLifeTimeMs: 0, ...pd }, store: { ...plan.store, ...store } },
       random,
       new Trace(undefined),
     ),

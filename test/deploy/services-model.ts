@@ -20,6 +20,7 @@ export class ServicesModel extends Model {
   readonly events: string[] = []
   rootHash = ''
   hasLog = false
+  baseDamage: string | undefined
   /** The command dies after this many more scripts of these services. */
   scriptsLeft = Infinity
 
@@ -87,9 +88,13 @@ export class ServicesModel extends Model {
         data: { activeTargets: instances.map(instance => ({ labels: { instance }, health: 'up' })) },
       })
     }
-    if (script.endsWith('/etc/karst-backup status')) return this.hasLog ? '{"kind":"karst"}' : 'null'
+    if (script.endsWith('/etc/karst-backup status')) {
+      const { baseDamage } = this
+      return JSON.stringify(this.hasLog ? { kind: 'karst', ...(baseDamage && { baseDamage, baseTs: null }) } : null)
+    }
     if (script.includes('touch /var/lib/karst-backup/start')) {
       this.hasLog = true
+      this.baseDamage = undefined
       this.events.push('base')
       return ''
     }

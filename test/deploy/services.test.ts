@@ -90,6 +90,9 @@ t.test('edits, restarts and repairs touch only what they must', async t => {
   model.hasLog = false
   t.match((await status(model.session.folder, model.session.world)).problems, [/the continuous backup does not run/])
   t.same(await eventsOf(() => redeploy(model)), ['base'])
+  model.baseDamage = 'the newest base cannot be restored'
+  t.match((await status(model.session.folder, model.session.world)).problems, [/the newest base cannot be restored/])
+  t.same(await eventsOf(() => redeploy(model)), ['base'])
   const before = model.rootHash
   await resetSqlPassword(model.session)
   t.not(model.rootHash, before)

@@ -5,9 +5,11 @@ import type { ClusterLink } from '../../backup/cluster-link.js'
 import { stopTask, taskStatus } from '../../backup/continuous.js'
 import type { TaskStatus } from '../../backup/continuous.js'
 import { BackupError } from '../../backup/errors.js'
+import type { BackupStorage } from '../../backup/storage/api.js'
 import { DirectoryStorage } from '../../backup/storage/directory.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
+import type { StorageLocation } from '../../meta/files/external-storage.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { durationOption } from '../arguments.js'
 import { printJson, printLine } from '../output.js'
@@ -17,6 +19,9 @@ import type { LinkOptions } from './link.js'
 interface Options extends LinkOptions {
   readonly json?: true
 }
+
+/** `status` is needed most while S3 is down, so it does not wait long for it. */
+const s3RetryMsMax = 5_000
 
 export const timeOf = (ts: string): string => new Date(physicalOf(BigInt(ts) as Ts)).toISOString()
 
@@ -46,20 +51,42 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
 const describe = ({ kind, name, location }: TaskStatus): string =>
   `${kind === 'karst' ? 'the continuous backup' : `the task ${name} of br log`} to ${location}`
 
+/** Opens the location as the stores do. If the task has no S3 credentials, this machine's own are used. */
+async function openLocation(location: StorageLocation, timeoutMs: number): Promise<BackupStorage | undefined> {
+  if (location.kind !== 's3') return location.kind === 'directory' ? new DirectoryStorage(location.path) : undefined
+  const { bucket, prefix, endpoint, region, isPathStyle, accessKey, secretAccessKey, sessionToken } = location
+  // The S3 client is large, so only a command that needs it loads it.
+  const { S3Storage } = await import('../../backup/storage/s3.js')
+  return new S3Storage({
+    bucket,
+    prefix,
+    isPathStyle,
+    endpoint: endpoint || undefined,
+    region: region || undefined,
+    retryMs: Math.min(timeoutMs, s3RetryMsMax),
+    isOnBehalf: true,
+    credentials:
+      accessKey === '' ? undefined : { accessKeyId: accessKey, secretAccessKey, ...(sessionToken && { sessionToken }) },
+    advice: {
+      unavailable: 'Run the command again later',
+      credentials: 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+    },
+  })
+}
+
 async function status(link: ClusterLink, options: Options): Promise<void> {
-  const { task, problems } = await taskStatus(link.pd, location =>
-    location.kind === 'directory' ? new DirectoryStorage(location.path) : undefined,
-  )
+  const { task, problems } = await taskStatus(link.pd, location => openLocation(location, options.timeout))
   if (problems.length > 0 || task?.state === 'failed' || task?.state === 'paused') process.exitCode = exitCodes.failed
   if (options.json)
     return printJson({ task: task ?? null, ...(task === undefined && problems.length > 0 && { problems }) })
   if (task === undefined)
     return printLine(problems.length === 0 ? 'the cluster has no log backup task' : `! ${problems.join('; ')}`)
-  const { kind, state, checkpointTs, lagMs = 0, hasEnded, endCause, baseTs } = task
+  const { kind, state, checkpointTs, lagMs = 0, hasEnded, endCause, baseTs, baseUnchecked } = task
   printLine(`${describe(task)} ${state === 'failed' ? 'has' : 'is'} ${state}`)
   if (checkpointTs !== undefined)
     printLine(`its log reaches ${timeOf(checkpointTs)}, ${(lagMs / 1_000).toFixed(1)} s ago`)
   if (typeof baseTs === 'string') printLine(`its newest base is from ${timeOf(baseTs)}`)
+  if (baseUnchecked !== undefined) printLine(`the base's files were not checked: ${baseUnchecked}`)
   for (const problem of problems) printLine(`! ${problem}`)
   if (hasEnded) {
     const commands =

@@ -244,10 +244,13 @@ function plan(input: ExtensionInput): ExtensionPlan | Promise<ExtensionPlan> {
 async function status({ folder: { topology }, world, hosts, found }: StatusInput): Promise<ServiceStatus[]> {
   const { backup } = topology
   if (backup === undefined) return []
-  if (hasNoLog(await logTask(world, hosts)))
+  const log = await logTask(world, hosts)
+  if (hasNoLog(log))
     found.problems.push(
       'the continuous backup does not run: see `karst backup status`, and start it with `karst cluster deploy`',
     )
+  else if (log?.baseDamage !== undefined)
+    found.problems.push(`${log.baseDamage}. \`karst cluster deploy\` takes a new one`)
   return addressesOf(topology, 'pd').map(address => {
     const one = hosts.find(({ host }) => host.address === address)
     if (one === undefined) return { address, service: 'backup', state: 'unknown' }

@@ -1,0 +1,74 @@
+/** Checks that the location still has the newest base of the cluster's log. PD only remembers that the base was written. */
+import type { Ts } from '../../common/ids.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
+import { continuousTaskName } from '../../logbackup/etcd-keys.js'
+import type { TaskDefinition } from '../../logbackup/task-info.js'
+import type { StorageLocation } from '../../meta/files/external-storage.js'
+import type { LogTask } from '../../wire/log-backup-messages.js'
+import { chainOf, listBackups, manifestPath, nameOf } from '../catalog.js'
+import { BackupError, isDamage } from '../errors.js'
+import type { BackupStorage } from '../storage/api.js'
+import { damageText, isRestorable, readLogs } from './intervals.js'
+import { definitionOf } from './running-log.js'
+
+/** Both are absent if the base has its files, or if there is no base to check. */
+export interface BaseCheck {
+  /** What the location lacks of the newest base. */
+  readonly baseDamage?: string
+  /** Why this process could not check the base, such as a missing right to read the location. */
+  readonly baseUnchecked?: string
+}
+
+/** @returns undefined for a location without files @throws BackupError */
+export type OpenLocation = (location: StorageLocation) => Promise<BackupStorage | undefined>
+
+/** 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins. */
+export const isBaseUnknown = ({ baseTs, bases }: LogTask): boolean => baseTs !== tsZero && String(baseTs) === bases?.[0]
+
+const damaged = (reason: string): BaseCheck => ({ baseDamage: `the newest base cannot be restored: ${reason}` })
+
+export async function checkBase(task: LogTask, open: OpenLocation): Promise<BaseCheck> {
+  const { baseTs = tsZero } = task
+  const definition = definitionOf(task)
+  if (task.name !== continuousTaskName || baseTs === tsZero || definition === undefined) return {}
+  try {
+    const storage = await open(definition.location)
+    if (storage === undefined) return {}
+    const folders = await storage.folders()
+    if (!folders.includes(definition.folder)) {
+      const reason = `${storage.describe(definition.folder)} is missing`
+      // The same path may be another directory on this machine than on the stores'.
+      return definition.location.kind === 'directory' ? { baseUnchecked: `${reason} on this machine` } : damaged(reason)
+    }
+    if (isBaseUnknown(task)) return await checkAnyBase(storage, definition)
+    const name = nameOf(baseTs)
+    if (!folders.includes(name) || !(await storage.sizes(name)).has(manifestPath))
+      return damaged(`${storage.describe(`${name}/${manifestPath}`)} is missing`)
+    // The manifest of an encrypted base cannot be read without the location's key.
+    return definition.logKey === undefined ? await checkFiles(storage, baseTs) : {}
+  } catch (error) {
+    if (isDamage(error)) return damaged(error.message)
+    if (!(error instanceof BackupError)) throw error
+    return { baseUnchecked: error.message }
+  }
+}
+
+async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck> {
+  const chain = await chainOf(storage, nameOf(baseTs))
+  // A PD of 0.6.0 also listed the backups that the log did not reach in time.
+  if (chain.at(-1)!.manifest.isAheadOfLog === true) return damaged(`the log had not reached backup ${nameOf(baseTs)}`)
+  for (const { folder, manifest } of chain) {
+    const [problem] = await folder.checkSizes(manifest.files)
+    if (problem !== undefined) return damaged(problem.message)
+  }
+  return {}
+}
+
+/** For a log whose bases PD does not know. It finds them as a restore does. */
+async function checkAnyBase(storage: BackupStorage, { folder, logKey }: TaskDefinition): Promise<BaseCheck> {
+  if (logKey !== undefined) return { baseUnchecked: 'PD does not know its name, and the location is encrypted' }
+  const log = (await readLogs(storage, await listBackups(storage))).find(one => one.folder.name === folder)
+  const last = log?.damaged.at(-1)
+  if (log !== undefined && isRestorable(log)) return {}
+  return damaged(last === undefined ? `no complete backup lies in the interval of ${folder}` : damageText(last))
+}
