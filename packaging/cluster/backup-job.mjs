@@ -23,6 +23,8 @@ const [startPath, donePath, missedPath] = [join(stateFolder, 'start'), join(stat
 const dayMs = 86_400_000
 /** A backup that did not become a base, as beside a stalled log, is a full copy that nothing prunes. The next attempt waits this long. */
 const retryMs = 6 * 3_600_000
+/** Resuming a failed log takes a backup too. So a log that keeps failing is not resumed once that period has this many. */
+const recentBackupsMax = 3
 /**
  * A command that hangs, as on a dead mount, would keep the timer from ever starting the job again. So the job fails after this long. The
  * next run resumes an unfinished base.
@@ -61,6 +63,16 @@ function createBase(/** @type {boolean} */ startsLog) {
   console.log(`created the base ${name} in ${target.location}: ${rows} rows`)
 }
 
+const timeOf = (/** @type {string} */ ts) => Number(BigInt(ts) >> 18n)
+
+function checkMayResume() {
+  const recent = inLocation('list').backups.filter(
+    (/** @type {{ ts?: string }} */ { ts }) => ts !== undefined && Math.abs(Date.now() - timeOf(ts)) < retryMs,
+  )
+  if (recent.length >= recentBackupsMax)
+    throw new Error(`the log has failed after ${recent.length} backups in ${retryMs / 3_600_000} hours, so the job waits: see \`karst backup status\``)
+}
+
 /**
  * A mistyped location may have another cluster's bases, and must not be pruned. The command of 0.5.0 does not report `log`.
  * @param {string} ownId @param {number} sinceMs @returns {{ log?: string } | undefined}
@@ -72,7 +84,7 @@ const newestBase = (ownId, sinceMs) =>
       one.clusterId === ownId &&
       one.log !== null &&
       !one.isAheadOfLog &&
-      Number(BigInt(one.ts) >> 18n) >= sinceMs,
+      timeOf(one.ts) >= sinceMs,
   )
 
 async function start() {
@@ -110,8 +122,10 @@ function tick() {
   const hasJustMissed = Math.abs(Date.now() - (statSync(missedPath, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < retryMs
   if (mustResume || (base === undefined && !hasJustMissed)) {
     if (isAnotherRunning()) return console.log('another backup is running')
+    if (mustResume) checkMayResume()
     createBase(mustResume)
-    base = newestBase(clusterId, dueMs)
+    // The location may list an earlier backup of the day that the log cannot use, as after an overflow of the registry's journal.
+    base = !hasBase && logTask()?.baseTs === null ? undefined : newestBase(clusterId, dueMs)
     if (base === undefined) writeFileSync(missedPath, '')
   }
   if (base === undefined) throw new Error('the last backup is not a base of the log: see `karst backup status`')

@@ -125,10 +125,32 @@ t.test('the job prints warnings as text, gives a new log its base, and has a tim
   const warned = { ...(status('pd-db-1') as object), warnings: [{ kind: 'too-few-nodes', text: 'one node' }] }
   const withoutBase = {
     'backup-status': { task: { ...running, baseTs: null } },
+    'backup-status.next': usual['backup-status'],
     'backup-list': { backups: [base(11)] },
   }
   t.equal(run({ 'ctl-status': warned, ...withoutBase }), `0; create; ${prune}`)
   t.match(output, 'warning: one node')
   t.equal(run({ 'ctl-status.hangs': true }), '1')
   t.match(output, "stopped at the job's time limit")
+})
+
+t.test('a log that cannot use the backups does not get one every ten minutes', async t => {
+  // The journal has overflowed after the day's base, and the stalled log does not reach the new backup.
+  const overflowed = {
+    'backup-status': { task: { ...running, baseTs: null } },
+    'backup-list': { backups: [base(11)] },
+    'backup-list.next': { backups: [base(11), base(0, { isAheadOfLog: true })] },
+  }
+  t.equal(run(overflowed), '1; create')
+  t.ok(existsSync(join(root, String(runs - 1), 'missed')))
+  t.equal(run({ ...overflowed, missed: '' }), '1')
+
+  const failing = (...hoursAgo: number[]): string =>
+    run({
+      'backup-status': { task: { ...running, state: 'failed' } },
+      'backup-list': { backups: hoursAgo.map(hours => base(hours)) },
+    })
+  t.equal(failing(7, 2, 1), `0; create --continuous; ${prune}`)
+  t.equal(failing(5, 2, 1), '1')
+  t.match(output, 'the log has failed after 3 backups in 6 hours')
 })
