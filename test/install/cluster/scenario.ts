@@ -19,6 +19,7 @@ import {
   pemOf,
   second,
   serveBucket,
+  skipped,
 } from './site.js'
 import { SqlLoad } from './sql-load.js'
 import {
@@ -33,11 +34,11 @@ import {
   takeBackSettings,
   upgrade,
 } from './storage-steps.js'
-import { loseSite } from './tenant-steps.js'
+import { addTenants, loseSite } from './tenant-steps.js'
 
 type Step = () => Promise<void>
 
-const [firstStep, lastStep, without] = process.argv.slice(4) as [string, string, string]
+const [firstStep, lastStep] = process.argv.slice(4) as [string, string]
 const underBothLoads = [rollBack, upgrade, loseHost, addHost, removeHost, addDisk, restart, renew, reinstall]
 /** A full disk fails requests of the key-value client, and its certificate ends with the lost CA. */
 const underSqlLoad = [...underBothLoads, deployWrongSettings, takeBackSettings, recoverFolder]
@@ -50,6 +51,7 @@ const steps = [
   stopAndStart,
   checkPorts,
   restoreIntoOldCluster,
+  addTenants,
   loseSite,
 ]
 
@@ -91,7 +93,7 @@ async function take(step: Step, isLast: boolean): Promise<void> {
   const own = spans.filter(({ during }) => during.includes(step))
   for (const span of own) loads.add((span.load ??= await span.start()))
   topologyBefore = existsSync(topologyPath) ? readFileSync(topologyPath, 'utf8') : undefined
-  if (without.split(',').includes(step.name)) console.log('skipped')
+  if (skipped.includes(step.name)) console.log('skipped')
   else await step()
   for (const { load } of own.filter(({ during }) => isLast || step === during.at(-1))) {
     loads.delete(load!)

@@ -12,6 +12,8 @@ import { read } from '../../docs/markdown.js'
 import { createNetwork, Machine, run } from './machines.js'
 
 export const [folder, tidb] = process.argv.slice(2) as [string, string]
+/** The words of `--without`. */
+export const skipped = process.argv[6]!.split(',')
 export const clusterPath = '/root/karst-cluster'
 const page = read('docs/deploy/cluster.md') + read('docs/deploy/changes.md')
 const ownAddress = '10.0.0.200'
