@@ -22,7 +22,7 @@ export async function openQueue(client, name, now = Date.now, sleep = pause) {
   const claimNext = () => client.transact(async txn => {
     const job = await jobs.query(txn).where(row => row.dueAt.lte(after(0))).orderBy('dueAt').forUpdate({ skipLocked: true }).first()
     return job && await jobs.update(txn, job, { dueAt: after(leaseMs), claim: txn.startTs, firstClaim: job.firstClaim ?? txn.startTs })
-  }, { pessimistic: true, lockTtlMs: 3_000 })               // a dead worker's lock must expire before other calls time out
+  }, { pessimistic: true })
 
   const ifSame = (column, job, write) => client.transact(async txn => {
     if ((await jobs.getForUpdate(txn, job))?.[column] === job[column]) await write(txn)

@@ -97,6 +97,36 @@ test('adds outlast the locks of a process that was killed in an add, or in the r
   )
 })
 
+test('calls outlast the locks of a process that was killed in a pessimistic or large transaction', async t => {
+  const waiters: Record<string, (key: string) => Promise<unknown>> = {
+    add: key => client.add(key, 1),
+    put: key => client.transact(txn => txn.put(key, '1')),
+    getForUpdate: key => client.transact(txn => txn.getForUpdate(key), { pessimistic: true }),
+  }
+  const keysOf = (kind: string): string[] => Object.keys(waiters).map(name => `killed/${kind}/${name}`)
+  const victim = new ObservedClient(cluster)
+  await victim.client.begin({ pessimistic: true }).lock(keysOf('locked'))
+  const large = victim.client.beginLarge({ flushBytes: 1 })
+  for (const key of keysOf('flushed')) await large.put(key, '5')
+  const committing = victim.client.begin({ pessimistic: true, onePc: false, asyncCommit: false })
+  await committing.lock(keysOf('prewritten'))
+  for (const key of keysOf('prewritten')) committing.put(key, '5')
+  victim.deliver = name => (name === 'KvCommit' ? { delay: 1_000 } : 'normal')
+  void committing.commit()
+  await pause(100)
+  victim.crash()
+  const startMs = cluster.nowMs
+  const waitFor = async (key: string, call: (key: string) => Promise<unknown>): Promise<void> => {
+    await t.resolves(call(key), key)
+    t.ok(cluster.nowMs - startMs > 6_000 && cluster.nowMs - startMs < 9_000, `${cluster.nowMs - startMs} ms`)
+  }
+  await Promise.all(
+    ['locked', 'flushed', 'prewritten'].flatMap(kind =>
+      Object.entries(waiters).map(([name, call]) => waitFor(`killed/${kind}/${name}`, call)),
+    ),
+  )
+})
+
 test('a watch does not resume from the middle of an initial state', async t => {
   // The last commit comes directly before the watch, so it could have the watch's timestamp.
   for (const key of ['state/b', 'state/c', 'state/a']) await client.transact(txn => txn.put(key, 'v'))

@@ -4,10 +4,13 @@ import type { Keeper, LockAttempts, LockHolder, LockUser } from './keeper.js'
 import type { TxnOptions } from './txn-options.js'
 
 /**
- * Default TTLs: for the locks of a pessimistic transaction, for those that an optimistic one takes in `add` or after a conflict, and for
- * those of an optimistic commit. The last two expire well within the default timeout of a call that waits for them.
+ * Default TTLs: for the locks of a pessimistic or large transaction, for those that an optimistic one takes in `add` or after a conflict,
+ * and for those of an optimistic commit.
+ *
+ * A call that waits for a dead client's lock notices its expiry up to 1 s late, and must still finish within its default timeout of 10 s.
+ * A living client renews after a third of the TTL, so the rest of the longest one outlasts the election of a leader.
  */
-const ttlMsDefault = { pessimistic: 20_000, implicit: 5_000, optimistic: 3_000 } as const
+export const ttlMsDefault = { pessimistic: 7_000, implicit: 5_000, optimistic: 3_000 } as const
 
 /** The lock on a transaction's primary key, which the Keeper renews from when it may exist until the transaction ends. */
 export class PrimaryLock {
