@@ -30,7 +30,7 @@ import { withBytes } from './flow/store-window.js'
 import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './values/typed-values.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'
 import type { Erased, Input, Plain, SomeTyped, ValueKey, ValueRange, ValueRow, ValuesOf } from './values/value-keys.js'
-import { optionNames, Warnings } from './warnings.js'
+import { optionNames, Warnings, writeOptionNames } from './warnings.js'
 import type { FieldsOf, OptionNames } from './warnings.js'
 
 export interface ReadOptions {
@@ -87,23 +87,23 @@ export const readFields: FieldsOf<ReadOptions> = { timeoutMs: true, signal: true
 const writeFields: FieldsOf<WriteOptions> = { ...readFields, retryUndetermined: true }
 const names = {
   get: optionNames<ReadOptions & ExplainOption>('raw.get', { ...readFields, explain: true }),
-  put: optionNames<PutOptions & ExplainOption>('raw.put', { ...writeFields, ttlSeconds: true, explain: true }),
-  delete: optionNames<WriteOptions>('raw.delete', writeFields),
+  put: writeOptionNames<PutOptions & ExplainOption>('raw.put', { ...writeFields, ttlSeconds: true, explain: true }),
+  delete: writeOptionNames<WriteOptions>('raw.delete', writeFields),
   getTtl: optionNames<ReadOptions>('raw.getTtl', readFields),
-  compareAndSwap: optionNames<CasOptions>('raw.compareAndSwap', { ...readFields, ttlSeconds: true }),
-  putIfAbsent: optionNames<CasOptions>('raw.putIfAbsent', { ...readFields, ttlSeconds: true }),
-  compareAndDelete: optionNames<ReadOptions>('raw.compareAndDelete', readFields),
+  compareAndSwap: writeOptionNames<CasOptions>('raw.compareAndSwap', { ...readFields, ttlSeconds: true }),
+  putIfAbsent: writeOptionNames<CasOptions>('raw.putIfAbsent', { ...readFields, ttlSeconds: true }),
+  compareAndDelete: writeOptionNames<ReadOptions>('raw.compareAndDelete', readFields),
   batchGet: optionNames<ReadOptions>('raw.batchGet', readFields),
-  batchPut: optionNames<PutOptions>('raw.batchPut', { ...writeFields, ttlSeconds: true }),
+  batchPut: writeOptionNames<PutOptions>('raw.batchPut', { ...writeFields, ttlSeconds: true }),
   pair: optionNames<Exclude<PutPair, readonly unknown[]>>('a pair of raw.batchPut', {
     key: true,
     value: true,
     ttlSeconds: true,
   }),
   tuple: optionNames<object>('a [key, value] pair of raw.batchPut', {}),
-  batchDelete: optionNames<WriteOptions>('raw.batchDelete', writeFields),
+  batchDelete: writeOptionNames<WriteOptions>('raw.batchDelete', writeFields),
   scan: optionNames<ScanOptions>('a raw scan', { ...readFields, limit: true, keysOnly: true, pageRows: true }),
-  deleteRange: optionNames<WriteOptions>('raw.deleteRange', writeFields),
+  deleteRange: writeOptionNames<WriteOptions>('raw.deleteRange', writeFields),
 } as const
 
 const defaultPageRows = 1024

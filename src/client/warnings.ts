@@ -28,7 +28,7 @@ export interface OptionNames {
   /** The call must not fail, and has nothing to protect. */
   readonly ignoresFence?: boolean
   /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
-  readonly isCommit?: boolean
+  readonly writes?: boolean
 }
 
 /** Each field of `T`. The compiler rejects a value of this type that lacks a field, or has one too many. */
@@ -37,6 +37,12 @@ export type FieldsOf<T> = Readonly<Record<keyof T, true>>
 export const optionNames = <T>(owner: string, fields: FieldsOf<T>): OptionNames => ({
   owner,
   names: new Set(Object.keys(fields)),
+})
+
+/** The options of a call that changes data. */
+export const writeOptionNames = <T>(owner: string, fields: FieldsOf<T>): OptionNames => ({
+  ...optionNames(owner, fields),
+  writes: true,
 })
 
 /** The most warnings with one code. It bounds the memory and the output of a program that passes data as options. */
@@ -66,20 +72,42 @@ function looksLikeFence(value: unknown): boolean {
 const looksLikeFences = (value: unknown): boolean =>
   Array.isArray(value) ? value.some(looksLikeFence) : looksLikeFence(value)
 
+/** A lock equals its JSON form. A token without a name is enough, because no two grants have the same one. */
+function isSameFence(own: unknown, given: unknown): boolean {
+  const [left, right] = [own ?? {}, given ?? {}] as [Fields, Fields]
+  return looksLikeFence(own) && String(left['token']) === String(right['token']) && left['name'] === (right['name'] ?? left['name'])
+}
+
+/** Whether `enforced` has all the `given` fences. Each argument is one fence or a list. */
+function hasFences(enforced: unknown, given: unknown): boolean {
+  const wanted: unknown[] = [given].flat()
+  return wanted.length > 0 && wanted.every(one => [enforced].flat().some(own => isSameFence(own, one)))
+}
+
+function requireEnforced({ owner, names, ignoresFence }: OptionNames, enforced: unknown, given: unknown): void {
+  if (ignoresFence === true || hasFences(enforced, given)) return
+  if (names.has('fence'))
+    throw new InvalidArgumentError(`${owner} got a lock outside its option fence: pass { fence: lock }`)
+  throw new InvalidArgumentError(
+    `${owner} cannot enforce a fence: use a transaction, and pass the fence to transact, begin or beginLarge`,
+  )
+}
+
 export class Warnings {
   readonly #sink: WarningSink
   #reported = new Map<WarningCode, Set<string>>()
-  #isEnforced: ((fence: unknown) => boolean) | undefined
+  /** Those of the transaction whose calls these warnings check. */
+  #fences: unknown
 
   constructor(sink: WarningSink = () => undefined) {
     this.#sink = sink
   }
 
   /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
-  fenced(isEnforced: (fence: unknown) => boolean): Warnings {
+  fenced(fences: unknown): Warnings {
     const warnings: Warnings = Object.assign(new Warnings(this.#sink), { warn: this.warn })
     warnings.#reported = this.#reported
-    warnings.#isEnforced = isEnforced
+    warnings.#fences = fences
     return warnings
   }
 
@@ -97,7 +125,7 @@ export class Warnings {
   checkOptions(known: OptionNames, options: unknown): void {
     if (typeof options !== 'object' || ArrayBuffer.isView(options)) return
     if (Array.isArray(options)) {
-      if (looksLikeFences(options)) this.#requireEnforced(known, options)
+      if (looksLikeFences(options)) requireEnforced(known, this.#fences, options)
       return
     }
     for (const field in options) {
@@ -120,26 +148,14 @@ export class Warnings {
   /** Refuses an unknown field that is meant as a fence. */
   #checkFence(known: OptionNames, field: string, options: Fields): void {
     const takesFence = known.names.has('fence')
+    const enforced = takesFence ? options['fence'] : this.#fences
     const value = options[field]
-    if (takesFence && options['fence'] !== undefined) {
-      const fences = fenceIdsOf(options['fence'])
-      if (!looksLikeFences(value) || fenceIdsOf(value).every(id => fences.includes(id))) return
-    }
-    if (field === 'fence' || looksLikeFences(value)) this.#requireEnforced(known, value)
+    if (field === 'fence' || looksLikeFences(value)) requireEnforced(known, enforced, value)
     if (field !== 'token') return
-    // A Lock is a valid `{ signal }`, and released programs may pass it as that.
-    const isSignal = !takesFence && known.isCommit !== true && known.names.has('signal') && 'signal' in options
+    // A Lock is a valid `{ signal }`, and released programs may pass it as that to a call that writes nothing.
+    const isSignal = !takesFence && known.writes !== true && known.names.has('signal') && 'signal' in options
     if ((looksLikeFence(options) && !isSignal) || (takesFence && typeof value === 'bigint'))
-      this.#requireEnforced(known, options)
-  }
-
-  #requireEnforced({ owner, names, ignoresFence }: OptionNames, fence: unknown): void {
-    if (ignoresFence === true || this.#isEnforced?.(fence) === true) return
-    if (names.has('fence'))
-      throw new InvalidArgumentError(`${owner} got a lock outside its option fence: pass { fence: lock }`)
-    throw new InvalidArgumentError(
-      `${owner} cannot enforce a fence: use a transaction, and pass the fence to transact, begin or beginLarge`,
-    )
+      requireEnforced(known, enforced, options)
   }
 
   #isNew(code: WarningCode, key: string): boolean {
@@ -149,7 +165,3 @@ export class Warnings {
     return true
   }
 }
-
-/** A lock and its JSON form have the same id. */
-const fenceIdsOf = (fences: unknown): string[] =>
-  ([fences].flat() as (Fields | null | undefined)[]).map(one => `${String(one?.['token'])} ${String(one?.['name'])}`)

@@ -1,8 +1,10 @@
 /** Locks, counters and watches with their default options: bursts of callers, short-lived processes, crashes and quiet times. */
 import { entryText, lockKeys, lockLimits } from '../../src/client/lock/records.js'
+import { dropTable } from '../../src/client/table/index.js'
 import type { Change, KarstClient, Transaction } from '../../src/index.js'
 import { rounds } from '../long.js'
 import { ObservedClient } from './observed-client.js'
+import { byCode, createParts, partOf } from './table/alter-kit.js'
 import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()
@@ -208,10 +210,42 @@ test('a fence in any other form is refused, unless the call is fenced', async t 
   }
   await t.rejects(client.begin().commit(lock), refusedFence)
   const released = await client.withLock('forms/released', other => other)
-  for (const second of [{ fences: [released] }, { lock: released }])
+  for (const second of [{ fences: [released] }, { lock: released }, released.toJSON(), { token: released.token }])
     await t.rejects(client.transact(write, { fence: lock, ...second } as never), refusedFence)
   await t.resolves(client.transact(write, { fence: [lock.toJSON()], lock } as never))
   await t.resolves(client.transact(write, { fence: lock, token } as never))
   await t.resolves(client.transact(write, { user: { name, token: '123456' } } as never))
   await t.resolves(client.snapshot().get('forms', lock), 'a lock still passes its signal')
+})
+
+test('no call that writes takes a lock as its options, unless its transaction has that fence', async t => {
+  const { raw } = client
+  const parts = await createParts(client, 'unfenced', 1)
+  await using lock = await client.lock('options')
+  const inTxn: ((txn: Transaction) => Promise<unknown>)[] = [
+    txn => txn.add('options', 1, lock),
+    txn => parts.insert(txn, partOf(1), lock),
+    txn => parts.upsert(txn, partOf(2), lock),
+    txn => parts.update(txn, { id: 0 }, { shelf: 7 }, lock),
+    txn => parts.delete(txn, { id: 0 }, lock),
+  ]
+  const writes: (() => Promise<unknown>)[] = [
+    () => raw.put('options', '1', lock),
+    () => raw.delete('options', lock),
+    () => raw.compareAndSwap('options', '1', '2', lock),
+    () => raw.putIfAbsent('options', '1', lock),
+    () => raw.compareAndDelete('options', '1', lock),
+    () => raw.batchPut([['options', '1']], lock),
+    () => raw.batchDelete(['options'], lock),
+    () => raw.deleteRange({ prefix: 'options' }, lock),
+    () => client.destroyKeys({ prefix: 'options' }, lock as never),
+    ...inTxn.map(body => () => client.transact(body)),
+    () => parts.addIndex('byCode', byCode, lock),
+    () => parts.dropIndex('byCode', lock),
+    () => dropTable(client, 'none', lock),
+  ]
+  for (const write of writes) await t.rejects(write(), refusedFence, String(write))
+  for (const body of inTxn) await t.resolves(client.transact(body, { fence: lock }))
+  await t.resolves(raw.put('options', '1', { signal: lock.signal }))
+  await t.resolves(raw.get('options', lock))
 })

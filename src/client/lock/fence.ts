@@ -30,10 +30,7 @@ export const withFences = <T extends FenceOption>(options: T): T =>
 
 /** The services for a transaction with these options, from `withFences`. Its calls may repeat its fences, and refuse any other. */
 export function servicesFor<T extends { readonly warnings: Warnings }>(services: T, { fence }: FenceOption): T {
-  if (fence === undefined) return services
-  const isOwn = ({ name, token }: CheckedFence): boolean =>
-    (fence as readonly CheckedFence[]).some(own => own.name === name && own.token === token)
-  return { ...services, warnings: services.warnings.fenced(given => toFences(given).every(isOwn)) }
+  return fence === undefined ? services : { ...services, warnings: services.warnings.fenced(fence) }
 }
 
 function toFences(option: unknown): readonly CheckedFence[] {

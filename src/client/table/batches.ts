@@ -60,7 +60,7 @@ export class Batches {
     checkOptions(options)
     const names = optionNames<BatchOptions>(call, { ...readFields, batchRows: true, onProgress: true })
     const access = Snapshot.accessOf(client.snapshot())
-    access.warnings.checkOptions(names, options)
+    access.warnings.checkOptions({ ...names, writes: call !== 'table.check' }, options)
     const { timeoutMs = Math.max(timeoutMsDefault, access.deadline({}).timeoutMs) } = options
     const { signal, batchRows = batchRowsDefault, onProgress } = options
     checkSignal(signal)

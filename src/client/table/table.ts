@@ -11,7 +11,7 @@ import type { LockOptions } from '../txn/transaction.js'
 import { lockFields, transactFields } from '../txn/txn-options.js'
 import type { TransactOptions } from '../txn/txn-options.js'
 import type { Watch } from '../txn/watch.js'
-import { optionNames } from '../warnings.js'
+import { optionNames, writeOptionNames } from '../warnings.js'
 import type { Warnings } from '../warnings.js'
 import { addIndex, dropIndex } from './alter.js'
 import { Batches } from './batches.js'
@@ -37,12 +37,12 @@ import { TableVersions } from './versions.js'
 
 const names = {
   open: optionNames<TransactOptions>('openTable', transactFields),
-  insert: optionNames<LockOptions>('table.insert', lockFields),
-  upsert: optionNames<LockOptions>('table.upsert', lockFields),
+  insert: writeOptionNames<LockOptions>('table.insert', lockFields),
+  upsert: writeOptionNames<LockOptions>('table.upsert', lockFields),
   get: optionNames<ReadOptions>('table.get', readFields),
   getForUpdate: optionNames<LockOptions>('table.getForUpdate', lockFields),
-  update: optionNames<LockOptions>('table.update', lockFields),
-  delete: optionNames<LockOptions>('table.delete', lockFields),
+  update: writeOptionNames<LockOptions>('table.update', lockFields),
+  delete: writeOptionNames<LockOptions>('table.delete', lockFields),
   indexes: optionNames<ReadOptions>('table.indexes', readFields),
   watch: optionNames<TableWatchOptions>('table.watch', {
     from: true,

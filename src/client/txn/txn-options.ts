@@ -7,7 +7,7 @@ import { withFences } from '../lock/fence.js'
 import type { FenceOption } from '../lock/fence.js'
 import { readFields } from '../raw-client.js'
 import type { ReadOptions } from '../raw-client.js'
-import { optionNames } from '../warnings.js'
+import { optionNames, writeOptionNames } from '../warnings.js'
 import type { FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
 import type { CommitTsOption } from './get-options.js'
@@ -86,7 +86,7 @@ export const txnNames = {
   begin: optionNames<TxnOptions>('begin', txnFields),
   transact: optionNames<TransactOptions & CommitTsOption>('transact', { ...transactFields, withCommitTs: true }),
   add: optionNames<AddOptions>('add', { ...readFields, fence: true }),
-  txnAdd: optionNames<LockOptions>('txn.add', lockFields),
+  txnAdd: writeOptionNames<LockOptions>('txn.add', lockFields),
   fateOf: optionNames<ReadOptions>('fateOf', readFields),
   get: optionNames<ReadOptions & ExplainOption & CommitTsOption>('get', {
     ...readFields,
@@ -100,7 +100,7 @@ export const txnNames = {
   delete: optionNames<object>('txn.delete', {}),
   getForUpdate: optionNames<LockOptions>('txn.getForUpdate', lockFields),
   lock: optionNames<LockOptions>('txn.lock', lockFields),
-  commit: { ...optionNames<ReadOptions>('txn.commit', readFields), isCommit: true },
+  commit: writeOptionNames<ReadOptions>('txn.commit', readFields),
   rollback: { ...optionNames<object>('txn.rollback', {}), ignoresFence: true },
 } as const
 
