@@ -48,7 +48,8 @@ function changeRecord(
 function withoutIndex(table: StoredTable, index: StoredIndex | undefined): StoredTable {
   if (index === undefined) return table
   const indexes = table.indexes.filter(one => one !== index)
-  const without = { ...table, indexes, droppedIndexIds: [...table.droppedIndexIds, index.id] }
+  const recordedDrops = (table.recordedDrops ?? 0) + 1
+  const without = { ...table, indexes, droppedIndexIds: [...table.droppedIndexIds, index.id], recordedDrops }
   if (!index.isReady) return without
   const others = (table.formerIndexes ?? []).filter(({ name }) => name !== index.name)
   return { ...without, formerIndexes: [...others, index].slice(-tableLimits.indexesMax) }

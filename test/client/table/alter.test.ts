@@ -1,6 +1,7 @@
 /** Tables that change while they are used. Random interleavings and crashes are in test/sim/scenario-indexes.test.ts. */
 import { dropTable, IndexBuildError, openTable } from '../../../src/client/table/index.js'
 import type { TableProgress } from '../../../src/client/table/index.js'
+import { readTable, writeTable } from '../../../src/client/table/stored-table.js'
 import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { bytesOf } from '../../../src/client/table/values.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
@@ -486,6 +487,28 @@ test('a table opens at each step of the repair of an index that its definition d
   await t.rejects((await open()).addIndex('byCode', byCode, interrupting()), aborted)
   t.match(warnings(), [{ args: ['KARST_MISSING_INDEX', /refuses no duplicates/] }])
   await t.rejects(openTable(client, { ...definition, indexes: { byCode: byShelf } }), invalid(/call addIndex/))
+  await (await open()).addIndex('byCode', byCode)
+  t.match(await (await open()).check(), { isConsistent: true, indexes: ['byCode'] })
+})
+
+test('a table opens with as many missing indexes as a client of 0.6.0 has dropped', async t => {
+  const definition = { ...partsDefinition, name: 'repaired by 0.6.0', indexes: { byCode } }
+  const open = (indexes: object = {}) => openTable(client, { ...definition, indexes: { byCode, ...indexes } })
+  const parts = await open()
+  await client.transact(txn => parts.insert(txn, [0, 1, 2].map(partOf)))
+  await t.rejects(parts.addIndex('abandoned', byShelf, interrupting()), aborted)
+  await parts.dropIndex('abandoned')
+  await t.rejects(open({ byShelf }), invalid(/complete index byShelf/), "this client's drops excuse no other index")
+  // The record as 0.6.0 changes it.
+  await client.transact(async txn => {
+    const table = (await readTable(txn, definition.name))!
+    writeTable(txn, definition.name, { ...table, indexes: [], droppedIndexIds: [1] })
+  })
+  const warnings = t.capture(Snapshot.accessOf(client.snapshot()).warnings, 'warn')
+  await t.rejects((await open()).addIndex('byCode', byCode, interrupting()), aborted)
+  t.match(warnings(), [{ args: ['KARST_MISSING_INDEX', /refuses no duplicates/] }])
+  await t.rejects(open({ byShelf }), invalid(/call addIndex/))
+  await t.rejects(open({ byCode: byShelf }), invalid(/call addIndex/))
   await (await open()).addIndex('byCode', byCode)
   t.match(await (await open()).check(), { isConsistent: true, indexes: ['byCode'] })
 })
