@@ -3,8 +3,11 @@
  *
  * It sends nothing until an attempt has failed. From then on it lists the locks of each candidate's region, once. A row that it does not
  * report is simply tried, which also removes the lock of a dead transaction.
+ *
+ * Only a transaction's primary lock is renewed, so its other locks look expired after one TTL. The primary locks of such holders are
+ * listed too, which takes one request for each region that has any, instead of a status check for each holder.
  */
-import { compareBytes, textKey } from '../../common/encoding/bytes.js'
+import { compareBytes, concatBytes, textKey } from '../../common/encoding/bytes.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
 import type { Ts } from '../../common/ids.js'
@@ -24,6 +27,15 @@ const listMsMax = 1_000
 /** After this time the lists are dropped, because their rows may have been released. */
 const ageMsMax = 2_000
 
+interface Holder {
+  readonly startTs: bigint
+  /** A wire key. */
+  readonly primary: Uint8Array
+}
+
+const contains = ({ start, end }: KeyRange, key: Uint8Array): boolean =>
+  compareBytes(start, key) <= 0 && isBeforeEnd(key, end)
+
 export class HeldRows {
   readonly #run: Run
   readonly #ownTs: bigint | undefined
@@ -31,8 +43,8 @@ export class HeldRows {
   /** The table's rows, and the parts whose locks are known, in engine keys. */
   readonly #rows: KeyRange
   readonly #listed: KeyRange[] = []
-  /** The start timestamp of the transaction that holds each wire key. */
-  readonly #holders = new Map<string, bigint>()
+  /** The holder of each locked row, by its wire key. */
+  readonly #holders = new Map<string, Holder>()
   /** Only a primary lock is renewed, so one sign of life counts for all locks of a transaction. */
   readonly living = new Set<bigint>()
   #pagesLeft = pagesMax
@@ -58,41 +70,72 @@ export class HeldRows {
 
   async has(rowKey: string): Promise<boolean> {
     const wire = wireKeyOf(this.#run.keyspace, rowKey)
-    const key = engineKeyOf(wire)
-    const covers = ({ start, end }: KeyRange): boolean => compareBytes(start, key) <= 0 && isBeforeEnd(key, end)
+    await this.#cover(engineKeyOf(wire), () => this.#rows)
+    const holder = this.#holders.get(textKey(wire))
+    if (holder === undefined) return false
+    if (!this.living.has(holder.startTs))
+      await this.#cover(engineKeyOf(holder.primary), region => this.#primariesIn(region, holder))
+    return this.living.has(holder.startTs)
+  }
+
+  #isListed(key: Uint8Array): boolean {
+    return this.#listed.some(range => contains(range, key))
+  }
+
+  /** The span of the region's primary keys that are still to be listed. That of `wanted` is one of them. */
+  #primariesIn(region: KeyRange, wanted: Holder): KeyRange {
+    let [first, last] = [wanted.primary, wanted.primary]
+    for (const { startTs, primary } of this.#holders.values()) {
+      if (this.living.has(startTs)) continue
+      const key = engineKeyOf(primary)
+      if (!contains(region, key) || this.#isListed(key)) continue
+      if (compareBytes(primary, first) < 0) first = primary
+      if (compareBytes(primary, last) > 0) last = primary
+    }
+    return { start: engineKeyOf(first), end: engineKeyOf(concatBytes(last, Uint8Array.of(0))) }
+  }
+
+  /** Lists locks until it is known whether `key` has one. @param rangeOf  gives the keys of interest, which include `key` */
+  async #cover(key: Uint8Array, rangeOf: (region: KeyRange) => KeyRange): Promise<void> {
     try {
-      for (; this.#pagesLeft > 0 && !this.#listed.some(covers); this.#pagesLeft--) await this.#list(key)
+      for (; this.#pagesLeft > 0 && !this.#isListed(key); this.#pagesLeft--) await this.#list(key, rangeOf)
     } catch (error) {
       if (!(error instanceof TimeoutError)) throw error
       this.#pagesLeft = 0
     }
-    const holder = this.#holders.get(textKey(wire))
-    return holder !== undefined && this.living.has(holder)
+  }
+
+  /** The part of `wanted` that lies in the region, from its first key that is not listed. */
+  #unlisted(wanted: KeyRange, region: KeyRange): KeyRange {
+    let start = compareBytes(wanted.start, region.start) < 0 ? region.start : wanted.start
+    while (this.#isListed(start)) start = this.#listed.find(range => contains(range, start))!.end
+    return { start, end: isBeforeEnd(wanted.end, region.end) ? wanted.end : region.end }
   }
 
   /** Lists the next page of locks in the region of `key`. */
-  async #list(key: Uint8Array): Promise<void> {
+  async #list(key: Uint8Array, rangeOf: (region: KeyRange) => KeyRange): Promise<void> {
     const { calls } = this.#run.reads
     const whole = this.#run.deadline()
     const deadline = calls.deadline(listMsMax, whole.signal, whole)
     const maxTs = (this.#maxTs ??= await calls.timestamp(deadline))
-    let { start } = this.#rows
+    let range = this.#rows
     const outcome = await calls.router.call(
       'KvScanLock',
       { key, isBefore: false },
       (context, { region }) => {
-        for (const bound of [region.startKey, ...this.#listed.map(({ end }) => end)])
-          if (compareBytes(start, bound) < 0 && compareBytes(bound, key) <= 0) start = bound
-        return { context, start, end: this.#rows.end, maxTs, locksMax: pageLocks }
+        const bounds = { start: region.startKey, end: region.endKey }
+        range = this.#unlisted(rangeOf(bounds), bounds)
+        return { context, ...range, maxTs, locksMax: pageLocks }
       },
       calls.settings('read', deadline),
     )
     if (outcome.kind !== 'done') throw outcomeError(outcome)
-    this.#listed.push({ start, end: outcome.value.resume ?? outcome.route.region.endKey })
+    this.#listed.push({ start: range.start, end: outcome.value.resume ?? range.end })
     for (const lock of outcome.value.locks) {
       // A prewritten lock may belong to a transaction that has committed.
       if (lock.lockType !== 'PessimisticLock' || lock.lockVersion === this.#ownTs) continue
-      this.#holders.set(textKey(lock.key), lock.lockVersion)
+      if (contains(this.#rows, engineKeyOf(lock.key)))
+        this.#holders.set(textKey(lock.key), { startTs: lock.lockVersion, primary: lock.primaryLock })
       if (!hasExpired(lock, maxTs)) this.living.add(lock.lockVersion)
     }
   }

@@ -1,4 +1,5 @@
 /** Upserts, locking queries and watches of rows, in virtual time. */
+import type { Test } from 'tap'
 import { openTable } from '../../../src/client/table/index.js'
 import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { bytesOf } from '../../../src/client/table/values.js'
@@ -165,12 +166,10 @@ test('a watch of a table that is not alterable decodes an integer key', async t 
   }
 })
 
-test('taking a row behind 100 locked ones costs at most 20 requests, with the commit', async t => {
-  const parts = await createParts(client, 'behind', 102)
-  const holders = range(0, 100).map(begin)
-  await Promise.all(holders.map((txn, id) => parts.getForUpdate(txn, { id })))
+/** Takes and deletes the first free row in a new client. */
+async function takeFirst(t: Test, name: string): Promise<{ id: number; requests: number }> {
   const worker = new ObservedClient(world.cluster)
-  const own = await openTable(worker.client, { ...partsDefinition, name: 'behind' })
+  const own = await openTable(worker.client, { ...partsDefinition, name })
   const timestamps = t.capture(TxnCalls.prototype, 'timestamp', Reflect.get(TxnCalls.prototype, 'timestamp'))
   worker.sent.length = 0
   const take = async (txn: Transaction): Promise<number> => {
@@ -178,10 +177,40 @@ test('taking a row behind 100 locked ones costs at most 20 requests, with the co
     await own.delete(txn, part)
     return part.id
   }
-  t.equal(await worker.client.transact(take, { pessimistic: true }), 100)
-  const requests = worker.sent.length + timestamps().length
-  t.ok(requests <= 20, `${requests} requests; to stores: ${worker.sent.join()}`)
+  const id = await worker.client.transact(take, { pessimistic: true })
+  return { id, requests: worker.sent.length + timestamps().length }
+}
+
+test('taking a row behind 100 locked ones costs at most 20 requests, with the commit', async t => {
+  const parts = await createParts(client, 'behind', 102)
+  const holders = range(0, 100).map(begin)
+  await Promise.all(holders.map((txn, id) => parts.getForUpdate(txn, { id })))
+  const { id, requests } = await takeFirst(t, 'behind')
+  t.equal(id, 100)
+  t.ok(requests <= 20, `${requests} requests`)
   await Promise.all(holders.map(txn => txn.rollback()))
+})
+
+test('so it does behind old holders, wherever their first locks are, and a dead one among them loses its row', async t => {
+  const parts = await createParts(client, 'old', 102)
+  await world.split(engineKeyOf(wireKeyOf(0, 'worker/5')))
+  const dying = new ObservedClient(world.cluster)
+  const hold = async (id: number): Promise<Transaction> => {
+    const txn = (id === 90 ? dying.client : client).begin({ pessimistic: true, lockTtlMs: 2_000 })
+    // The first lock is before the table, behind it in one of two regions, or the row itself.
+    if (id % 4 !== 3) await txn.lock([`${id % 4 === 0 ? 'account' : 'worker'}/${id}`])
+    await parts.getForUpdate(txn, { id })
+    return txn
+  }
+  const holders = await Promise.all(range(0, 100).map(hold))
+  await pause(2_100)
+  const { id, requests } = await takeFirst(t, 'old')
+  t.equal(id, 100)
+  t.ok(requests <= 20, `${requests} requests`)
+  dying.crash()
+  await pause(2_100)
+  t.equal((await takeFirst(t, 'old')).id, 90)
+  await Promise.all(holders.filter((_, at) => at !== 90).map(txn => txn.rollback()))
 })
 
 test("skipLocked takes a dead transaction's rows, and passes a living one's old locks in several regions", async t => {
