@@ -1,11 +1,14 @@
 /** What is written through a codec reads back the same, with the real Zod and Valibot. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { createRequire } from 'node:module'
 import { runInNewContext } from 'node:vm'
+import { transformSync } from 'esbuild'
 import t from 'tap'
+import type * as TypeScript from 'typescript'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { isPlainObject } from '../../src/client/values/json-text.js'
+import { isPlainObject } from '../../src/client/values/instances.js'
 import { decoderOf, encodeValue } from '../../src/client/values/typed-values.js'
 import { Warnings } from '../../src/client/warnings.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
@@ -69,6 +72,77 @@ t.test('JSON writes what loses no data, and warns once of a getter that it leave
   t.strictSame(await warnings(), [])
   for (let round = 0; round < 2; round++) t.equal(fromUtf8(write([new Account()])), '[{"id":1}]')
   t.match(await warnings(), { length: 1, 0: /getter "text"/ })
+})
+
+/** An instance of a class with this body, after each compiler that can move private fields into WeakMaps. */
+function compiled(body: string): unknown[] {
+  const source = `class Item { ${body} }; globalThis.item = new Item()`
+  const { transpileModule, ScriptTarget } = createRequire(import.meta.url)('typescript') as typeof TypeScript
+  const fromTsc = transpileModule(source, { compilerOptions: { target: ScriptTarget.ES2020 } }).outputText
+  const minified = transformSync(fromTsc, { minify: true, format: 'iife' }).code
+  return [source, fromTsc, minified, transformSync(source, { target: 'es2020' }).code].map((code): unknown =>
+    runInNewContext(`${code}; item`),
+  )
+}
+
+t.test('JSON refuses an instance with only private fields, also compiled ones, but not one without data', async t => {
+  const { write } = storeOf(codecs.json())
+  const byHand: unknown = runInNewContext(
+    'const own = new WeakMap(); new (class { constructor() { own.set(this, 1) } read() { return own.get(this) } })()',
+  )
+  for (const item of [...compiled('#text = "a"; read() { return this.#text }'), byHand])
+    t.throws(() => write({ item }), { message: /JSON cannot hold a class instance/ })
+  const withoutData = `static #count = 0; static next() { return this.#count + 1 }
+    #format() { return "" } get #label() { return "" } describe() { return this.#format() + this.#label }
+    set(name, value) { Reflect.set(this, name, value) }`
+  for (const item of compiled(withoutData)) t.doesNotThrow(() => assert.equal(fromUtf8(write(item)), '{}'))
+})
+
+t.test('an instance that the schema builds again must not have lost a private field', async t => {
+  class Price {
+    readonly #currency: string
+    constructor(
+      readonly cents: number,
+      currency = 'EUR',
+    ) {
+      this.#currency = currency
+    }
+    get currency(): string {
+      return this.#currency
+    }
+    get doubled(): Price {
+      return new Price(2 * this.cents, this.#currency)
+    }
+  }
+  const stored = z.object({ cents: z.number() }).transform(({ cents }) => new Price(cents))
+  const { write } = storeOf(codecs.json(z.union([z.instanceof(Price), stored]), output))
+  t.equal(fromUtf8(write(new Price(5))), '{"cents":5}')
+  t.throws(() => write(new Price(5, 'USD')), { message: /currency: it would read back as another value/ })
+})
+
+t.test('the output is refused if the clock would change it, or make it unreadable', async t => {
+  const real = Date
+  const write = (schema: StandardSchema, value: unknown): unknown => storeOf(codecs.json(schema, output)).write(value)
+  const stamps: (() => unknown)[] = [
+    () => Date.now(),
+    () => new Date().toISOString().slice(0, 10),
+    () => new Date().getUTCFullYear(),
+    () => Date(),
+  ]
+  for (const stamp of stamps) {
+    const stamping = () => ({ at: stamp() })
+    for (const schema of [z.object({}).transform(stamping), v.pipe(v.object({}), v.transform(stamping))])
+      t.throws(() => write(schema, {}), { code: 'InvalidValue', issues: [{ path: ['at'] }] })
+  }
+  const future = z.object({ at: z.number().refine(at => at > Date.now()) })
+  t.throws(() => write(future, { at: Date.now() + 86_400_000 }), { message: /at: the schema reads the clock/ })
+  const stable: StandardSchema[] = [
+    z.object({ at: z.coerce.date().default(() => new Date()) }),
+    z.object({ born: z.coerce.date().refine(born => born <= new Date()) }),
+    z.object({ born: z.coerce.date().refine(born => born.constructor === Date) }),
+  ]
+  for (const schema of stable) t.doesNotThrow(() => write(schema, { born: new Date(0) }))
+  t.equal(Date, real)
 })
 
 const cents = (price: number): number => price * 100

@@ -1,32 +1,11 @@
 /** JSON text for the codecs. It refuses data that `JSON.stringify` would silently leave out, or store as `null` or `{}`. */
+import { gettersOf, hasPrivateFields, isPlainObject } from './instances.js'
 
 /** The kind of a built-in object, also of another realm: `Map`, `Error`. It is `Object` for an instance of a program's class. */
 export const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1)
 
-export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  if (typeof value !== 'object' || value === null) return false
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === null || Object.getPrototypeOf(prototype) === null
-}
-
 /** These keep their contents outside their enumerable properties, whichever of those they have. */
 const opaqueTags: ReadonlySet<string> = new Set(['Error', 'Map', 'Set', 'Promise', 'RegExp', 'Blob', 'File'])
-
-/** The prototypes of an instance, without that of Object. */
-function prototypesOf(value: object): object[] {
-  if (isPlainObject(value)) return []
-  const prototype = Object.getPrototypeOf(value) as object
-  return [prototype, ...prototypesOf(prototype)]
-}
-
-/** No reflection shows private fields, but the source of their class does. */
-const usesPrivateFields = (value: object): boolean =>
-  prototypesOf(value).some(prototype => String(prototype.constructor).includes('this.#'))
-
-const getterOf = (value: object): string | undefined =>
-  prototypesOf(value)
-    .flatMap(prototype => Object.entries(Object.getOwnPropertyDescriptors(prototype)))
-    .find(([name, descriptor]) => 'get' in descriptor && !Object.hasOwn(value, name))?.[0]
 
 /** The properties of a regular expression's match only say where its items came from, so they are not data. */
 function refuseNamedProperties(list: readonly unknown[]): void {
@@ -42,7 +21,7 @@ function losesContents(value: object): boolean {
   if (tag === 'String' || tag === 'Boolean') return false
   if (opaqueTags.has(tag) || value instanceof Error || ArrayBuffer.isView(value)) return true
   if (Object.keys(value).length > 0) return false
-  return tag !== 'Object' || usesPrivateFields(value)
+  return tag !== 'Object' || hasPrivateFields(value)
 }
 
 /** @param value  the result of `toJSON`, if the property has that method */
@@ -68,7 +47,7 @@ export function jsonText(value: unknown, onGetter?: (name: string) => void): str
   return JSON.stringify(value, function (this: Readonly<Record<string, unknown>>, name: string, field: unknown) {
     refuseLossy.call(this, name, field)
     if (typeof field !== 'object' || field === null || Array.isArray(field) || isPlainObject(field)) return field
-    const getter = getterOf(field)
+    const [getter] = gettersOf(field)
     if (getter !== undefined) onGetter(getter)
     return field
   })
