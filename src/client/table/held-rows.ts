@@ -7,9 +7,9 @@
  * Only a transaction's primary lock is renewed, so its other locks look expired after one TTL. The primary locks of such holders are
  * listed too, which takes one request for each region that has any, instead of a status check for each holder.
  */
-import { compareBytes, concatBytes, textKey } from '../../common/encoding/bytes.js'
+import { compareBytes, textKey } from '../../common/encoding/bytes.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { afterKey, containsKey, earlierEnd } from '../../common/keys/key-range.js'
 import type { Ts } from '../../common/ids.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { TimeoutError } from '../errors.js'
@@ -32,9 +32,6 @@ interface Holder {
   /** A wire key. */
   readonly primary: Uint8Array
 }
-
-const contains = ({ start, end }: KeyRange, key: Uint8Array): boolean =>
-  compareBytes(start, key) <= 0 && isBeforeEnd(key, end)
 
 export class HeldRows {
   readonly #run: Run
@@ -79,7 +76,7 @@ export class HeldRows {
   }
 
   #isListed(key: Uint8Array): boolean {
-    return this.#listed.some(range => contains(range, key))
+    return this.#listed.some(range => containsKey(range, key))
   }
 
   /** The span of the region's primary keys that are still to be listed. That of `wanted` is one of them. */
@@ -88,11 +85,11 @@ export class HeldRows {
     for (const { startTs, primary } of this.#holders.values()) {
       if (this.living.has(startTs)) continue
       const key = engineKeyOf(primary)
-      if (!contains(region, key) || this.#isListed(key)) continue
+      if (!containsKey(region, key) || this.#isListed(key)) continue
       if (compareBytes(primary, first) < 0) first = primary
       if (compareBytes(primary, last) > 0) last = primary
     }
-    return { start: engineKeyOf(first), end: engineKeyOf(concatBytes(last, Uint8Array.of(0))) }
+    return { start: engineKeyOf(first), end: engineKeyOf(afterKey(last)) }
   }
 
   /** Lists locks until it is known whether `key` has one. @param rangeOf  gives the keys of interest, which include `key` */
@@ -108,8 +105,8 @@ export class HeldRows {
   /** The part of `wanted` that lies in the region, from its first key that is not listed. */
   #unlisted(wanted: KeyRange, region: KeyRange): KeyRange {
     let start = compareBytes(wanted.start, region.start) < 0 ? region.start : wanted.start
-    while (this.#isListed(start)) start = this.#listed.find(range => contains(range, start))!.end
-    return { start, end: isBeforeEnd(wanted.end, region.end) ? wanted.end : region.end }
+    while (this.#isListed(start)) start = this.#listed.find(range => containsKey(range, start))!.end
+    return { start, end: earlierEnd(wanted.end, region.end) }
   }
 
   /** Lists the next page of locks in the region of `key`. */
@@ -134,7 +131,7 @@ export class HeldRows {
     for (const lock of outcome.value.locks) {
       // A prewritten lock may belong to a transaction that has committed.
       if (lock.lockType !== 'PessimisticLock' || lock.lockVersion === this.#ownTs) continue
-      if (contains(this.#rows, engineKeyOf(lock.key)))
+      if (containsKey(this.#rows, engineKeyOf(lock.key)))
         this.#holders.set(textKey(lock.key), { startTs: lock.lockVersion, primary: lock.primaryLock })
       if (!hasExpired(lock, maxTs)) this.living.add(lock.lockVersion)
     }
