@@ -75,7 +75,11 @@ const looksLikeFences = (value: unknown): boolean =>
 /** A lock equals its JSON form. A token without a name is enough, because no two grants have the same one. */
 function isSameFence(own: unknown, given: unknown): boolean {
   const [left, right] = [own ?? {}, given ?? {}] as [Fields, Fields]
-  return looksLikeFence(own) && String(left['token']) === String(right['token']) && left['name'] === (right['name'] ?? left['name'])
+  return (
+    looksLikeFence(own) &&
+    String(left['token']) === String(right['token']) &&
+    left['name'] === (right['name'] ?? left['name'])
+  )
 }
 
 /** Whether `enforced` has all the `given` fences. Each argument is one fence or a list. */
