@@ -1,6 +1,9 @@
 // What the scenarios draw from their seed. Each size spans three orders of magnitude, because a default that suits one end can fail at the other.
 import { KarstError } from 'karst'
 
+/** The options of `simulate` for a test's command line: the number of seeds, and the first one. */
+export const seedsFromArguments = seeds => ({ seeds: Number(process.argv[2] ?? seeds), from: Number(process.argv[3] ?? 1) })
+
 /** A whole number from `least` to 1,000 times that. Each order of magnitude is equally likely, so most seeds are cheap. */
 export const drawSize = (random, least) => Math.floor(least * 1_000 ** random())
 

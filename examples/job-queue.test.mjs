@@ -1,8 +1,9 @@
-// node examples/job-queue.test.mjs [SEEDS]: runs the job queue on 20 simulated clusters, each with different faults, and passes.
+// node examples/job-queue.test.mjs [SEEDS [FIRST]]: runs the job queue on 20 simulated clusters, each with different faults, and passes.
 import test from 'node:test'
 import { simulate } from 'karst/sim'
 import { faults, jobQueueScenario, timeoutMs } from './job-queue-scenario.mjs'
+import { seedsFromArguments } from './draws.mjs'
 
 test('each job takes effect exactly once', async () => {
-  await simulate({ seeds: Number(process.argv[2] ?? 20), faults, timeoutMs }, jobQueueScenario)
+  await simulate({ ...seedsFromArguments(20), faults, timeoutMs }, jobQueueScenario)
 })
