@@ -31,6 +31,8 @@ export class Shield {
     init: (_id, type, _trigger, resource) => {
       this.#began(type, resource)
     },
+    // Promises stay in the thread, so the hook need not slow each of them down. Older versions of Node ignore this option.
+    ...{ trackPromises: false },
   })
   /** Node opens these streams on first access, which must happen here and not inside a slice. */
   readonly #printing = [process.stdout, process.stderr].map(
