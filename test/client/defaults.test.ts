@@ -129,6 +129,20 @@ test('calls outlast the locks of a process that was killed in a pessimistic or l
   )
 })
 
+test('a refused lock is released only if an earlier request for it had no response', async t => {
+  await using holder = client.begin({ pessimistic: true })
+  await holder.lock(['taken'])
+  for (const losses of [0, 1]) {
+    const rival = new ObservedClient(cluster)
+    let left = losses
+    rival.deliver = name => (name === 'KvPessimisticLock' && left-- > 0 ? 'lost' : 'normal')
+    await using txn = rival.client.begin({ pessimistic: true })
+    await t.rejects(txn.lock(['taken'], { waitMs: 0 }), { code: 'LockTimeout' })
+    await pause(100)
+    t.equal(rival.sent.filter(name => name === 'KvPessimisticRollback').length, losses)
+  }
+})
+
 test('a watch does not resume from the middle of an initial state', async t => {
   // The last commit comes directly before the watch, so it could have the watch's timestamp.
   for (const key of ['state/b', 'state/c', 'state/a']) await client.transact(txn => txn.put(key, 'v'))
@@ -238,13 +252,13 @@ test('no call that writes takes a lock as its options, unless its transaction ha
     () => raw.batchPut([['options', '1']], lock),
     () => raw.batchDelete(['options'], lock),
     () => raw.deleteRange({ prefix: 'options' }, lock),
-    () => client.destroyKeys({ prefix: 'options' }, lock as never),
     ...inTxn.map(body => () => client.transact(body)),
     () => parts.addIndex('byCode', byCode, lock),
     () => parts.dropIndex('byCode', lock),
     () => dropTable(client, 'none', lock),
   ]
   for (const write of writes) await t.rejects(write(), refusedFence, String(write))
+  await t.rejects(client.destroyKeys({ prefix: 'options' }, lock as never), { code: 'InvalidArgument' })
   for (const body of inTxn) await t.resolves(client.transact(body, { fence: lock }))
   await t.resolves(raw.put('options', '1', { signal: lock.signal }))
   await t.resolves(raw.get('options', lock))

@@ -81,6 +81,8 @@ export class PessimisticLocks {
   readonly #owner: LockOwner
   /** The timestamp of the last release. Later locks use a higher one, so a delayed copy of the release cannot remove them. */
   #givenBackAt: Promise<Ts> | undefined
+  /** Requests for a single key that were sent and have had no response. Any of them may have taken its lock. */
+  #unanswered = 0
 
   constructor({ calls, resolver, background }: LockParts, owner: LockOwner) {
     this.#background = background
@@ -102,6 +104,8 @@ export class PessimisticLocks {
       this.#owner.checkCapacity(taken)
       return taken
     } catch (error) {
+      // The store has refused the only key, so there is nothing to release.
+      if (error instanceof LockTimeoutError && keyLocks.length === 1 && this.#unanswered === 0) throw error
       // Release the locks that the call took, including those whose response was lost.
       void this.#background.run(() =>
         this.#giveBackNow(
@@ -266,6 +270,7 @@ export class PessimisticLocks {
           'KvPessimisticLock',
           only!.key,
           context => {
+            this.#unanswered++
             how.attempts?.onSent()
             return { context, ...request(keyLocks) }
           },
@@ -274,6 +279,7 @@ export class PessimisticLocks {
           how.attempts?.onUndetermined,
         ),
       )
+      this.#unanswered--
     } else {
       await this.#calls.batch(
         {
