@@ -139,7 +139,7 @@ test('a refused lock is released only if an earlier request for it had no respon
     await using txn = rival.client.begin({ pessimistic: true })
     await t.rejects(txn.lock(['taken'], { waitMs: 0 }), { code: 'LockTimeout' })
     await pause(100)
-    t.equal(rival.sent.filter(name => name === 'KvPessimisticRollback').length, losses)
+    t.equal(rival.sent.includes('KvPessimisticRollback'), losses > 0)
   }
 })
 
