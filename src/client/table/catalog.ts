@@ -168,7 +168,8 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
   for (const [name, , isUnique] of incomplete) {
     warnings?.warn(
       'KARST_MISSING_INDEX',
-      `index ${name} of table ${declared.name} is missing or incomplete, so queries do not use it${isUnique ? ' and it refuses no duplicates' : ''}: ` +
+      `index ${name} of table ${declared.name} is missing or incomplete, ` +
+        `so queries do not use it${isUnique ? ' and it refuses no duplicates' : ''}: ` +
         'call addIndex to rebuild it, or remove it from the definition',
     )
   }
