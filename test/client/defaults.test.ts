@@ -1,8 +1,10 @@
 /** Locks, counters and watches with their default options: bursts of callers, short-lived processes, crashes and quiet times. */
 import { entryText, lockKeys, lockLimits } from '../../src/client/lock/records.js'
+import { dropTable } from '../../src/client/table/index.js'
 import type { Change, KarstClient, Transaction } from '../../src/index.js'
 import { rounds } from '../long.js'
 import { ObservedClient } from './observed-client.js'
+import { byCode, createParts, partOf } from './table/alter-kit.js'
 import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()
@@ -97,6 +99,50 @@ test('adds outlast the locks of a process that was killed in an add, or in the r
   )
 })
 
+test('calls outlast the locks of a process that was killed in a pessimistic or large transaction', async t => {
+  const waiters: Record<string, (key: string) => Promise<unknown>> = {
+    add: key => client.add(key, 1),
+    put: key => client.transact(txn => txn.put(key, '1')),
+    getForUpdate: key => client.transact(txn => txn.getForUpdate(key), { pessimistic: true }),
+  }
+  const keysOf = (kind: string): string[] => Object.keys(waiters).map(name => `killed/${kind}/${name}`)
+  const victim = new ObservedClient(cluster)
+  await victim.client.begin({ pessimistic: true }).lock(keysOf('locked'))
+  const large = victim.client.beginLarge({ flushBytes: 1 })
+  for (const key of keysOf('flushed')) await large.put(key, '5')
+  const committing = victim.client.begin({ pessimistic: true, onePc: false, asyncCommit: false })
+  await committing.lock(keysOf('prewritten'))
+  for (const key of keysOf('prewritten')) committing.put(key, '5')
+  victim.deliver = name => (name === 'KvCommit' ? { delay: 1_000 } : 'normal')
+  void committing.commit()
+  await pause(100)
+  victim.crash()
+  const startMs = cluster.nowMs
+  const waitFor = async (key: string, call: (key: string) => Promise<unknown>): Promise<void> => {
+    await t.resolves(call(key), key)
+    t.ok(cluster.nowMs - startMs > 6_000 && cluster.nowMs - startMs < 9_000, `${cluster.nowMs - startMs} ms`)
+  }
+  await Promise.all(
+    ['locked', 'flushed', 'prewritten'].flatMap(kind =>
+      Object.entries(waiters).map(([name, call]) => waitFor(`killed/${kind}/${name}`, call)),
+    ),
+  )
+})
+
+test('a refused lock is released only if an earlier request for it had no response', async t => {
+  await using holder = client.begin({ pessimistic: true })
+  await holder.lock(['taken'])
+  for (const losses of [0, 1]) {
+    const rival = new ObservedClient(cluster)
+    let left = losses
+    rival.deliver = name => (name === 'KvPessimisticLock' && left-- > 0 ? 'lost' : 'normal')
+    await using txn = rival.client.begin({ pessimistic: true })
+    await t.rejects(txn.lock(['taken'], { waitMs: 0 }), { code: 'LockTimeout' })
+    await pause(100)
+    t.equal(rival.sent.includes('KvPessimisticRollback'), losses > 0)
+  }
+})
+
 test('a watch does not resume from the middle of an initial state', async t => {
   // The last commit comes directly before the watch, so it could have the watch's timestamp.
   for (const key of ['state/b', 'state/c', 'state/a']) await client.transact(txn => txn.put(key, 'v'))
@@ -178,10 +224,42 @@ test('a fence in any other form is refused, unless the call is fenced', async t 
   }
   await t.rejects(client.begin().commit(lock), refusedFence)
   const released = await client.withLock('forms/released', other => other)
-  for (const second of [{ fences: [released] }, { lock: released }])
+  for (const second of [{ fences: [released] }, { lock: released }, released.toJSON(), { token: released.token }])
     await t.rejects(client.transact(write, { fence: lock, ...second } as never), refusedFence)
   await t.resolves(client.transact(write, { fence: [lock.toJSON()], lock } as never))
   await t.resolves(client.transact(write, { fence: lock, token } as never))
   await t.resolves(client.transact(write, { user: { name, token: '123456' } } as never))
   await t.resolves(client.snapshot().get('forms', lock), 'a lock still passes its signal')
+})
+
+test('no call that writes takes a lock as its options, unless its transaction has that fence', async t => {
+  const { raw } = client
+  const parts = await createParts(client, 'unfenced', 1)
+  await using lock = await client.lock('options')
+  const inTxn: ((txn: Transaction) => Promise<unknown>)[] = [
+    txn => txn.add('options', 1, lock),
+    txn => parts.insert(txn, partOf(1), lock),
+    txn => parts.upsert(txn, partOf(2), lock),
+    txn => parts.update(txn, { id: 0 }, { shelf: 7 }, lock),
+    txn => parts.delete(txn, { id: 0 }, lock),
+  ]
+  const writes: (() => Promise<unknown>)[] = [
+    () => raw.put('options', '1', lock),
+    () => raw.delete('options', lock),
+    () => raw.compareAndSwap('options', '1', '2', lock),
+    () => raw.putIfAbsent('options', '1', lock),
+    () => raw.compareAndDelete('options', '1', lock),
+    () => raw.batchPut([['options', '1']], lock),
+    () => raw.batchDelete(['options'], lock),
+    () => raw.deleteRange({ prefix: 'options' }, lock),
+    ...inTxn.map(body => () => client.transact(body)),
+    () => parts.addIndex('byCode', byCode, lock),
+    () => parts.dropIndex('byCode', lock),
+    () => dropTable(client, 'none', lock),
+  ]
+  for (const write of writes) await t.rejects(write(), refusedFence, String(write))
+  await t.rejects(client.destroyKeys({ prefix: 'options' }, lock as never), { code: 'InvalidArgument' })
+  for (const body of inTxn) await t.resolves(client.transact(body, { fence: lock }))
+  await t.resolves(raw.put('options', '1', { signal: lock.signal }))
+  await t.resolves(raw.get('options', lock))
 })

@@ -39,7 +39,7 @@ export interface Batch {
 }
 
 const batchRowsDefault = 256
-/** Longer than the 20 s for which the locks of a crashed process remain by default. */
+/** Longer than the 20 s for which the locks of a crashed client of 0.6.0 remain. */
 const timeoutMsDefault = 30_000
 /** A batch that is retried takes pessimistic locks. If its process dies, they must expire before the table's writers time out. */
 const lockTtlMs = 3_000
@@ -60,7 +60,7 @@ export class Batches {
     checkOptions(options)
     const names = optionNames<BatchOptions>(call, { ...readFields, batchRows: true, onProgress: true })
     const access = Snapshot.accessOf(client.snapshot())
-    access.warnings.checkOptions(names, options)
+    access.warnings.checkOptions({ ...names, writes: call !== 'table.check' }, options)
     const { timeoutMs = Math.max(timeoutMsDefault, access.deadline({}).timeoutMs) } = options
     const { signal, batchRows = batchRowsDefault, onProgress } = options
     checkSignal(signal)
