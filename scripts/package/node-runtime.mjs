@@ -63,7 +63,8 @@ export function copyRuntime({ path }, folder) {
     .filter(library => library.startsWith(`${dirname(path)}/../lib/`))
   const copies = new Map([[join(folder, 'node'), path]])
   for (const library of libraries) copies.set(join(folder, 'lib', basename(library)), library)
-  for (const [target, source] of copies) cpSync(source, target, { dereference: true })
+  // With `dereference`, Node 24 takes a link to a file for a directory.
+  for (const [target, source] of copies) cpSync(realpathSync(source), target)
   for (const target of [...copies.keys()].filter(one => basename(one).startsWith('libcrypto.'))) {
     writeFileSync(target, relocateOpenssl(readFileSync(target), prefix))
   }
