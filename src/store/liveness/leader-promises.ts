@@ -8,6 +8,9 @@ import type { ReplicaState } from '../apply/applier.js'
 import type { FollowerPromise, SupportReceived } from './support-received.js'
 import type { TickRation } from './tick-ration.js'
 
+/** A follower that has acknowledged no entry may be waiting for a Raft snapshot. Its promise is requested only once in this many ticks. */
+const requestTicks = 10
+
 /** The parts of a Peer that this file needs. */
 interface Leader {
   readonly regionId: RegionId
@@ -33,6 +36,7 @@ export class LeaderPromises {
   #quietIndex = 0
   /** The ticks since the leader's last turn, while it is awake. */
   #waitedTicks = 0
+  #reviews = 0
 
   constructor(leader: Leader) {
     this.regionId = leader.regionId
@@ -74,7 +78,9 @@ export class LeaderPromises {
   review(members: readonly PeerRef[], supportOf: (id: StoreId) => SupportReceived, ration: TickRation): boolean {
     const { node } = this.#leader
     if (members !== this.#members) this.#follow(members, supportOf)
-    for (const promise of this.#promises) if (promise.status === 'none') promise.support.notify(promise)
+    const asksAll = this.#reviews++ % requestTicks === 0
+    for (const promise of this.#promises)
+      if (promise.status === 'none' && (asksAll || node.matchOf(promise.follower) > 0)) promise.support.notify(promise)
     if (!this.#isSettled()) {
       this.wake({ isUrgent: false })
       return this.#awaitsTurn(ration)
@@ -84,6 +90,7 @@ export class LeaderPromises {
       for (const promise of this.#promises) promise.support.notify(promise)
     this.#quietIndex = node.lastIndex
     this.#isQuiet = true
+    this.#waitedTicks = 0
     this.#reportActivity()
     return true
   }
@@ -94,10 +101,12 @@ export class LeaderPromises {
       this.#leader.node.leadTransferee === 0 &&
       this.#promises.every(({ status, support }) => status === 'granted' || !support.isInContact) &&
       this.hasQuorum
-    if (!mayWait || ration.grants(++this.#waitedTicks)) {
+    if (!mayWait || ration.grants(this.#waitedTicks + 1)) {
+      this.recordContacts()
       this.#waitedTicks = 0
       return false
     }
+    this.#waitedTicks++
     this.#reportActivity()
     return true
   }
@@ -143,9 +152,9 @@ export class LeaderPromises {
     else this.#leader.node.restartTimers()
   }
 
-  /** A quiet leader gets no Raft responses. A follower that has promised then counts as responding whenever its store does. */
+  /** A leader that skips ticks gets no Raft responses. A follower that has promised then counts as responding whenever its store does. */
   recordContacts(): void {
-    if (!this.#isQuiet) return
+    if (!this.#isQuiet && this.#waitedTicks === 0) return
     for (const { follower, status, support } of this.#promises)
       if (status === 'granted') this.#leader.noteAlive(follower, support.respondedAtMs)
   }

@@ -31,7 +31,8 @@ export class StoreLeases {
   readonly #received = new Map<StoreId, SupportReceived>()
   readonly #given = new Map<StoreId, SupportGiven>()
   readonly #wakes: WakeQueue
-  readonly #ration = new TickRation()
+  /** Leaders with requests do not wait behind those that only have a lagging follower. */
+  readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
   /** The stores that ran a release without this protocol when they last connected. Their regions hibernate by agreement. */
   readonly #older = new Set<StoreId>()
   #isOn: boolean
@@ -40,6 +41,7 @@ export class StoreLeases {
     this.#shared = shared
     this.#markDirty = markDirty
     this.#wakes = new WakeQueue(shared)
+    this.#rations = { working: new TickRation(shared.env), replicating: new TickRation(shared.env) }
     this.#isOn = shared.config.storeLeases
   }
 
@@ -50,14 +52,19 @@ export class StoreLeases {
     if (peer.needsHeartbeats) this.#given.get(peer.promisedStore!)?.requestHeartbeats(peer.regionId)
     const members = this.#isOn && peer.isLeader ? peer.region?.peers : undefined
     if (members !== undefined && !members.some(({ storeId }) => this.#older.has(storeId)))
-      return promisesOf(peer).review(members, this.#supportOf, this.#ration)
+      return promisesOf(peer).review(
+        members,
+        this.#supportOf,
+        this.#rations[peer.hasOwnWork ? 'working' : 'replicating'],
+      )
     peer.releasePromises()
     return false
   }
 
   /** Call it after the replicas' ticks. @returns whether it needs another tick */
   tick(): boolean {
-    this.#ration.next()
+    this.#rations.working.next()
+    this.#rations.replicating.next()
     if (this.#received.size === 0 && this.#given.size === 0 && this.#wakes.isEmpty) return false
     for (const [storeId, support] of this.#given) if (support.hasExpired) this.#withdraw(storeId, 'no heartbeats')
     for (const [storeId, support] of this.#received) {

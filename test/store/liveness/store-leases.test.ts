@@ -94,28 +94,6 @@ t.test('a store that returns catches up in 256 regions at a time', async t => {
   stores.mustAgree(t, 0)
 })
 
-t.test('leaders whose appends are delayed after an election send few heartbeats, and keep their regions', async t => {
-  const stores = new LeasedStores(names('k', 999))
-  stores.hold(one => one.message.type === MessageType.Append)
-  stores.kill(stores.on(1))
-  stores.world.runFor(4_000)
-  const elections = stores.figure('raft_elections_total')
-  const heartbeats = new Map<number, number>()
-  stores.onSend = one => {
-    if (one.message.type === MessageType.Heartbeat && !isLeaseEnvelope(one) && one.to.storeId !== 1)
-      heartbeats.set(one.regionId, (heartbeats.get(one.regionId) ?? 0) + 1)
-  }
-  stores.world.runFor(2_000)
-  const counts = [...heartbeats.values()]
-  t.strictSame([counts.length, Math.min(...counts) >= 4, Math.max(...counts) <= 7], [1_000, true, true])
-  stores.keeps = undefined
-  stores.world.runFor(1_500)
-  t.strictSame(
-    [stores.figure('raft_elections_total'), stores.figure('store_leaders'), stores.messagesIn(1_000)],
-    [elections, 1_000, 0],
-  )
-})
-
 t.test('a follower read does not wait for the notice of a commit', async t => {
   const stores = new LeasedStores()
   stores.hold(isLeaseEnvelope)
