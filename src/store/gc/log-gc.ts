@@ -56,7 +56,6 @@ export class LogGc {
   #round: Iterator<Peer> | undefined
   /** The regions that pin the oldest segments and have not been visited yet. The oldest is last. */
   #oldest: RegionId[] = []
-  #pins: Pins = 'no'
   #flushes = 0
   #entriesAtFlush = 0
   #appendedAtFlush = 0
@@ -73,10 +72,10 @@ export class LogGc {
   run(): void {
     const { log, peers } = this.#shared
     const { space } = log
-    this.#pins = this.#pinsOf(space)
+    const isPinned = this.#pinsOf(space) !== 'no'
     const count = Math.max(this.#limits.oldestMin, Math.ceil(peers.size / oldestShare))
-    this.#oldest = this.#pins === 'no' ? [] : log.oldestRegions(count).toReversed()
-    this.#flush(space, this.#pins !== 'no')
+    this.#oldest = isPinned ? log.oldestRegions(count).toReversed() : []
+    this.#flush(space, isPinned)
     if (this.#round !== undefined) return
     this.#round = this.#shared.grown.values()
     this.#slice()
@@ -98,11 +97,14 @@ export class LogGc {
   #slice(): void {
     const { log, grown } = this.#shared
     const batch = log.batch()
+    // Stop as soon as the log fits, because a follower that is down may need a snapshot of each truncated region.
+    const pins = this.#oldest.length === 0 ? 'no' : this.#pinsOf(log.space)
+    if (pins === 'no') this.#oldest.length = 0
     let checked = 0
     for (let seen = 0; seen < this.#limits.sliceRegions && checked < this.#limits.sliceChecks; seen++) {
       const oldest = this.#oldest.pop()
       if (oldest !== undefined) {
-        if (this.#cut(oldest, batch, this.#pins)) checked++
+        if (this.#cut(oldest, batch, pins)) checked++
         continue
       }
       const next = this.#round!.next()
