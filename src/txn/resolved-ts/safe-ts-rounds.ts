@@ -208,11 +208,23 @@ export class SafeTsRounds implements RegionObserver {
   }
 
   #broadcast(done: (responded: ReadonlySet<StoreId>) => void): void {
-    const { storeId: own, channelTo } = this.#ports
+    const { storeId: own, channelTo, env } = this.#ports
     const responded = new Set<StoreId>([own])
     const waiting = new Set<StoreId>([own])
+    let isLate = false
+    const endIfReady = (): void => {
+      // A few slow stores must not delay the round. If most are slow, ending it would only freeze every region.
+      if (waiting.size > 0 && !(isLate && responded.size > waiting.size)) return
+      waiting.clear()
+      timer.cancel()
+      done(responded)
+    }
+    const timer = env.setTimer(responseMsMax.base, () => {
+      isLate = true
+      endIfReady()
+    })
     const end = (storeId: StoreId): void => {
-      if (waiting.delete(storeId) && waiting.size === 0) done(responded)
+      if (waiting.delete(storeId)) endIfReady()
     }
     for (const [storeId, stream] of this.#streams) {
       // An earlier round did not wait for this store, and is still sending to it.
