@@ -48,7 +48,7 @@ if (isLong)
       await tools.buildPlanted(plant, bundle)
       const planted = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
       t.equal(
-        (await planted.runSeed('cluster', { ...options, seed: plant.seed })).failure?.rule,
+        (await planted.runSeed('cluster', { ...options, seed: plant.seed, hasStoreLeases: false })).failure?.rule,
         plant.oracle,
         plant.name,
       )

@@ -91,7 +91,7 @@ for (const [what, { event, msMax, strike }] of Object.entries(faults)) {
   }
 }
 
-t.test('hibernating leaders move without PD, and without a write to the full disk', t =>
+t.test('idle leaders move without PD, and without a write to the full disk', t =>
   play(t, shape, async c => {
     const { region, leader } = (await c.routes())[0]!
     const name = c.nameOf(leader!.storeId)
@@ -156,7 +156,7 @@ for (const what of ['completes no flush', 'stalls only the engine']) {
 }
 
 t.test('PD does not balance hibernating leaders back to a slow disk', t =>
-  play(t, { ...shape, pd: { tolerantRegions: 1 } }, async c => {
+  play(t, { ...shape, store: { storeLeases: false }, pd: { tolerantRegions: 1 } }, async c => {
     await c.split(...'bcdefghijkl')
     await c.sleep(20_000)
     const name = await leaderOf(c)

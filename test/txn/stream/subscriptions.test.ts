@@ -1,5 +1,6 @@
 /** What a subscription receives from its store, in virtual time. */
 import t from 'tap'
+import { isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
 import type { Test } from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
@@ -182,7 +183,7 @@ scenario('idle regions advance together, and stay in hibernation', (t, world) =>
   const asleep = (): number => leader.store!.metrics()['store_regions_asleep']!
   t.equal(asleep(), 4)
   let messages = 0
-  cluster.onSend = () => messages++
+  cluster.onSend = envelope => void (isLeaseEnvelope(envelope) || messages++)
   const consumer = world.consumer()
   const all = regions.map(region => consumer.subscribe(region, world.now()))
   world.run(3_000)
