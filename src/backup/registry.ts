@@ -5,8 +5,9 @@ import type { Keyspace } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
 import type { RegistryChange } from '../meta/registry.js'
 import { errorText } from '../common/error-text.js'
+import { physicalOf } from '../common/ids.js'
 import { shellWord } from '../common/shell.js'
-import { historyChange } from '../meta/histories.js'
+import { firstHistory, historyChange } from '../meta/histories.js'
 import type { HistoryStart } from '../meta/histories.js'
 import { memberRefreshMs, PdRefusedError } from '../pd/api.js'
 import type { Requests, Responses } from '../wire/messages.js'
@@ -46,23 +47,64 @@ async function send(
   }
 }
 
+const cannotRecord = "a node is older than 0.7.0, or has not reported to PD's leader"
+
+/** A PD before 0.7.0 has no histories, so clients check nothing against it. */
+async function hasHistories({ pd }: ClusterLink): Promise<boolean> {
+  try {
+    await pd.getHistory(0)
+    return true
+  } catch (error) {
+    if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') return false
+    throw error
+  }
+}
+
+async function sendHistories(
+  link: ClusterLink,
+  entries: readonly RegistryChange[],
+  isCheck: boolean,
+): Promise<boolean> {
+  const response = await send(link, entries, { isCheck }).catch((error: unknown) => {
+    if (!(error instanceof BackupError)) throw error
+  })
+  return response?.renumbered !== undefined
+}
+
+const refusalBesideRows = (): BackupError =>
+  new BackupError(
+    'TargetMismatch',
+    `the target cannot begin a new history for single keyspaces, because ${cannotRecord}. Earlier fencing tokens would commit ` +
+      'again. Upgrade, start or remove that node, and run the command again',
+  )
+
+/** Fails if `beginHistory` would fail for these keyspaces. It changes nothing. */
+export async function checkHistory(link: ClusterLink, keyspaces: readonly number[]): Promise<void> {
+  const entries = keyspaces.map(id => historyChange(id, firstHistory))
+  if (entries.length > 0 && !(await sendHistories(link, entries, true)) && (await hasHistories(link)))
+    throw refusalBesideRows()
+}
+
 /** Makes the cluster refuse the watch positions and fencing tokens from before a restore. @returns warnings */
 export async function beginHistory(
   link: ClusterLink,
   keyspaces: readonly (number | 'all')[],
   start: HistoryStart,
 ): Promise<string[]> {
-  if (keyspaces.length === 0) return []
-  const response = await send(
-    link,
-    keyspaces.map(id => historyChange(id, start)),
-  ).catch((error: unknown) => {
-    if (!(error instanceof BackupError)) throw error
-  })
-  if (response?.renumbered !== undefined) return []
+  const entries = keyspaces.map(id => historyChange(id, start))
+  if (entries.length === 0 || (await sendHistories(link, entries, false))) return []
+  const unchecked = [
+    'the target cannot refuse the watch positions and fencing tokens of the source, because it runs a release before 0.7.0. ' +
+      'Applications must discard them',
+  ]
+  if (!(await hasHistories(link))) return unchecked
+  if (!keyspaces.includes('all')) throw refusalBesideRows()
+  // A rewind needs neither the feature nor every store, but ends the history of every keyspace.
+  const { rewoundMs } = await link.pd.controlLogBackup({ action: 'rewind' })
+  if (rewoundMs === undefined) return unchecked
+  while (physicalOf(await link.pd.tso(1)) <= rewoundMs) await link.router.sleep(500, undefined)
   return [
-    'the target cannot refuse the watch positions and fencing tokens of the source, because a node is older than 0.7.0 or has not ' +
-      'reported to PD. Applications must discard them',
+    `the new history was declared as a rewind, because ${cannotRecord}. So a watch from exactly the restored point fails too`,
   ]
 }
 
@@ -200,13 +242,15 @@ export class RegistryRestore {
 
   /** Lists the target's own grants for restored keyspaces that the source no longer had, as those of an old topology. */
   #extraGrants(target: Registry): string[] {
-    const { latest, isOwn } = this.#source
+    const { registry, latest, isOwn } = this.#source
     const names = new Map(this.#names.map(({ id, name }) => [id, name]))
     return grantsOf(target).all.flatMap(({ name, keyspace, access }) => {
       const left = grantsOf(latest).tenant(name)?.keyspaces.get(keyspace)
       if (isOwn || left === access || left === 'read-write' || !(names.has(keyspace) || this.#used.has(keyspace)))
         return []
-      if (this.#isAllowed(name, keyspace)) return []
+      // Allowing a grant that was read-only at the point must not hide that the target's is wider.
+      const atPoint = grantsOf(registry).tenant(name)?.keyspaces.get(keyspace)
+      if (this.#isAllowed(name, keyspace) && (atPoint === access || atPoint === 'read-write')) return []
       return (
         `the target gives ${name} ${access} access to keyspace ${names.get(keyspace) ?? keyspace}, which the source had withdrawn or ` +
         'never given. Unless that is intended, remove the grant, also from the topology'

@@ -24,7 +24,7 @@ import type { Point } from './log/intervals.js'
 import { presplit } from './presplit.js'
 import { pastGrants, registryAt } from './registry-at.js'
 import type { RegistryAt } from './registry-at.js'
-import { beginHistory, RegistryRestore } from './registry.js'
+import { beginHistory, checkHistory, RegistryRestore } from './registry.js'
 import type { RestoredRegistry } from './registry.js'
 import { restorePlacement } from './restore-placement.js'
 import { locationArguments, RestoreState } from './restore-state.js'
@@ -236,6 +236,7 @@ export class Restore {
     }
     await this.checkEmpty(earlier)
     this.#hasNeighbours = this.#options.keyspace !== undefined || (await this.#hasAnyRow(['txn']))
+    if (this.#hasNeighbours) await checkHistory(this.#link, this.registry.keyspaces)
     await this.claim(await this.#newTimestamps())
     return false
   }

@@ -15,8 +15,10 @@ import { LogCoordinator } from '../../src/logbackup/pd/coordinator.js'
 import { grantChange } from '../../src/meta/grants.js'
 import { Registry } from '../../src/meta/registry.js'
 import { putOp, readKeys } from '../../src/pd/api.js'
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { declareCopy, recoverUnsafely } from '../../src/sim/disaster/procedures.js'
 import type { Site } from '../../src/sim/disaster/site.js'
+import { clientOptions } from '../../src/sim/disaster/world.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'
 import { addTenant, lastingClient, openSite, ownerOf } from './site-kit.js'
 
@@ -333,6 +335,50 @@ await t.test('a keyspace is restored from before its removal, and no other withd
     t.same(await target.keyspaces(), ['fired enabled', granted('shop')])
     t.equal(await target.use('shop', ownerOf), 'shop')
   }
+})
+
+await t.test('an allowed grant that is wider in the target than at the point is listed', async t => {
+  const site = await openSite()
+  await addTenant(site, 'shop', 'shop')
+  await site.grant('shop', 'read-only')
+  const name = await site.takeBase()
+  const target = await openSite(site)
+  await addTenant(target, 'shop')
+  const allowedGrants = [{ name: 'shop-app', keyspace: 'shop' }]
+  t.match(await restore(target, site, { name, allowedGrants }), /the target gives shop-app read-write access/)
+})
+
+await t.test('a target with a store that has never reported refuses old tokens too, or the restore', async t => {
+  const site = await openSite()
+  const token = await site.use('DEFAULT', async client => (await client.lock('job', { ttlMs: 600_000 })).token)
+  const name = await site.takeBase()
+  const openTarget = async (): Promise<Site> => {
+    const target = await openSite(site, { storeDisconnectMs: 5_000, maxStoreDownMs: 600_000 })
+    const { world } = target
+    const member = world.pdHosts[0]!.node
+    world.stop([world.storeHosts[2]!.node, member])
+    world.start([member])
+    await world.pass(10_000)
+    return target
+  }
+  const target = await openTarget()
+  const warnings = await restore(target, site, { name })
+  const app = lastingClient(target, 'DEFAULT', 0)
+  t.match(await app(client => client.transact(txn => txn.put('key', ''), { fence: { name: 'job', token } })), {
+    code: 'LockLost',
+  })
+  t.match(warnings, /declared as a rewind/)
+  const fresh = await app(async client => {
+    const fence = await client.lock('other')
+    await client.transact(txn => txn.put('key', ''), { fence })
+  })
+  t.equal(fresh, undefined, 'a new token works at once')
+
+  const shared = await openTarget()
+  await shared.world.command('a neighbour', (_, env) =>
+    connectFrom(env, shared.world.pdAddresses, { ...clientOptions, keyspace: 7 }).transact(txn => txn.put('key', '')),
+  )
+  t.match(await shared.restore(site, { name }), { message: /Upgrade, start or remove that node, .* again$/ })
 })
 
 await t.test('a log of 0.5.0 has no time for its base, and is healthy only if the location has one', async t => {
