@@ -50,7 +50,14 @@ function karst(...words) {
 }
 
 const inLocation = (/** @type {string} */ verb, /** @type {string[]} */ ...more) => karst('backup', verb, target.location, ...target.flags, ...more)
-const logTask = () => karst('backup', 'status', ...job.connection, '--timeout', '10s').task
+
+/** It gives the location's key only if the command asks for it, because those before 0.7.0 do not have the flag. */
+function logTask() {
+  const words = ['backup', 'status', ...job.connection, '--timeout', '10s']
+  const { task } = karst(...words)
+  const at = target.flags.indexOf('--key-file')
+  return at >= 0 && task?.baseUnchecked?.includes('--key-file') ? karst(...words, ...target.flags.slice(at, at + 2)).task : task
+}
 
 /** PD's leader may have changed since another host began, and two commands must not resume one backup together. */
 const isAnotherRunning = () =>

@@ -1,6 +1,6 @@
 /** `karst backup --key-file`. */
 import { createHash } from 'node:crypto'
-import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { createBackup } from '../../src/backup/create.js'
@@ -118,6 +118,17 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
   for (const key of [[], ['--key-file', otherFile]])
     t.match(await backupAt(place, 'create', '--continuous', ...pd, ...key), { code: 'WrongKey' })
   t.equal((await keyed('create', '--continuous', ...pd)).log, log)
+  const status = (...key: string[]) => karst(['backup', 'status', ...pd, ...key])
+  t.match(await status(), { code: 0, out: /files were not checked: .*--key-file/ })
+  t.match(await status('--key-file', otherFile), { code: 0, out: /files were not checked: .*another key/ })
+  t.match(await status('--key-file', keyFile), { code: 0, out: /its newest base is from \S+\n$/ })
+  const newestFile = [...filesIn(place).keys()]
+    .filter(name => /^\d.*\/data\//.test(name))
+    .sort()
+    .at(-1)!
+  renameSync(join(place, newestFile), join(root, 'aside'))
+  t.match(await status('--key-file', keyFile), { code: 1, out: /the newest base cannot be restored: .* is missing/ })
+  renameSync(join(root, 'aside'), join(place, newestFile))
   await put(`${marker} 2`)
   t.equal((await karst(['backup', 'stop', ...pd])).code, 0)
   const plain = [...filesIn(place)].filter(([, bytes]) => !isEncryptedFile(bytes))

@@ -39,6 +39,7 @@ const karst = `#!/bin/sh
 cd "$(dirname "$0")"
 case "$2" in create|prune) echo "$@" >> changes; esac
 [ ! -e "$1-$2.hangs" ] || exec sleep 600
+case "$*" in *--key-file*) [ -e created ] || ! cat "$1-$2.keyed" 2>/dev/null || exit; esac
 [ -e created ] && cat "$1-$2.next" 2>/dev/null || cat "$1-$2"
 [ "$2" != create ] || touch created`
 let runs = 0
@@ -153,4 +154,12 @@ t.test('a log that cannot use the backups does not get one every ten minutes', a
   t.equal(failing(7, 2, 1), `0; create --continuous; ${prune}`)
   t.equal(failing(5, 2, 1), '1')
   t.match(output, 'the log has failed after 3 backups in 6 hours')
+})
+
+await t.test('an encrypted base is checked with its key, and replaced if it lacks a file', async t => {
+  const keys = '[encryption]\nmaster-key = "/keys/m"'
+  const unchecked = { 'backup-status': { task: { ...running, baseUnchecked: 'give its key with --key-file' } } }
+  const today = { ...unchecked, 'backup-list': { backups: [base(1)] } }
+  t.notMatch(run({ ...today, 'backup-status.keyed': { task: running } }, keys), /create/)
+  t.match(run({ ...today, 'backup-status.keyed': { task: { ...running, baseTs: null } } }, keys), /^0; create/)
 })

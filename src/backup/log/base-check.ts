@@ -27,6 +27,11 @@ export const isBaseUnknown = ({ baseTs, bases }: LogTask): boolean => baseTs !==
 
 const damaged = (reason: string): BaseCheck => ({ baseDamage: `the newest base cannot be restored: ${reason}` })
 
+/** The manifest of an encrypted base, which names its files, cannot be read without the location's key. */
+const lacksKey = (storage: BackupStorage, { logKey }: TaskDefinition): boolean =>
+  logKey !== undefined && storage.encryption === undefined
+const withoutKey: BaseCheck = { baseUnchecked: 'the location is encrypted: give its key with --key-file' }
+
 export async function checkBase(task: LogTask, open: OpenLocation): Promise<BaseCheck> {
   const { baseTs = tsZero } = task
   const definition = definitionOf(task)
@@ -44,8 +49,7 @@ export async function checkBase(task: LogTask, open: OpenLocation): Promise<Base
     const name = nameOf(baseTs)
     if (!folders.includes(name) || !(await storage.sizes(name)).has(manifestPath))
       return damaged(`${storage.describe(`${name}/${manifestPath}`)} is missing`)
-    // The manifest of an encrypted base cannot be read without the location's key.
-    return definition.logKey === undefined ? await checkFiles(storage, baseTs) : {}
+    return lacksKey(storage, definition) ? withoutKey : await checkFiles(storage, baseTs)
   } catch (error) {
     if (isDamage(error)) return damaged(error.message)
     if (!(error instanceof BackupError)) throw error
@@ -65,8 +69,9 @@ async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck
 }
 
 /** For a log whose bases PD does not know. It finds them as a restore does. */
-async function checkAnyBase(storage: BackupStorage, { folder, logKey }: TaskDefinition): Promise<BaseCheck> {
-  if (logKey !== undefined) return { baseUnchecked: 'PD does not know its name, and the location is encrypted' }
+async function checkAnyBase(storage: BackupStorage, definition: TaskDefinition): Promise<BaseCheck> {
+  if (lacksKey(storage, definition)) return withoutKey
+  const { folder } = definition
   const log = (await readLogs(storage, await listBackups(storage))).find(one => one.folder.name === folder)
   const last = log?.damaged.at(-1)
   if (log !== undefined && isRestorable(log)) return {}

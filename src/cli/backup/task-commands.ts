@@ -13,11 +13,13 @@ import type { StorageLocation } from '../../meta/files/external-storage.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { durationOption } from '../arguments.js'
 import { printJson, printLine } from '../output.js'
+import { withKey } from './backup-key.js'
 import { withLink } from './link.js'
 import type { LinkOptions } from './link.js'
 
 interface Options extends LinkOptions {
   readonly json?: true
+  readonly keyFile?: string
 }
 
 /** `status` is needed most while S3 is down, so it does not wait long for it. */
@@ -27,7 +29,7 @@ export const timeOf = (ts: string): string => new Date(physicalOf(BigInt(ts) as 
 
 /** @param connected  adds the options that locate the cluster */
 export function addTaskCommands(backup: Command, connected: (command: Command) => Command): void {
-  const add = (name: string, about: string, action: (link: ClusterLink, options: Options) => Promise<void>): void => {
+  const add = (name: string, about: string, action: (link: ClusterLink, options: Options) => Promise<void>): Command =>
     connected(backup.command(name).description(about).option('--json', 'print JSON'))
       .addOption(
         new Option('--timeout <duration>', 'the time limit of one request with its retries')
@@ -39,12 +41,11 @@ export function addTaskCommands(backup: Command, connected: (command: Command) =
           throw error instanceof BackupError ? new CommandError(error.code, error.message, exitCodes.failed) : error
         }),
       )
-  }
   add(
     'status',
     "show the cluster's continuous backup, or its task of `br log`; exits with 1 if it does not advance, or has no recent base",
     status,
-  )
+  ).option('--key-file <path>', "the key of an encrypted location, which is needed to check the base's files")
   add('stop', 'stop that task; its files stay', stop)
 }
 
@@ -75,7 +76,10 @@ async function openLocation(location: StorageLocation, timeoutMs: number): Promi
 }
 
 async function status(link: ClusterLink, options: Options): Promise<void> {
-  const { task, problems } = await taskStatus(link.pd, location => openLocation(location, options.timeout))
+  const { task, problems } = await taskStatus(link.pd, async location => {
+    const storage = await openLocation(location, options.timeout)
+    return storage && (await withKey(storage, options.keyFile))
+  })
   if (problems.length > 0 || task?.state === 'failed' || task?.state === 'paused') process.exitCode = exitCodes.failed
   if (options.json)
     return printJson({ task: task ?? null, ...(task === undefined && problems.length > 0 && { problems }) })
