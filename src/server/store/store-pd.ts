@@ -86,6 +86,8 @@ export class StorePdAdapter implements StorePd {
   #isReporting = false
   /** The callers of `refresh` that wait for the next heartbeat. */
   #refreshing: ((isFresh: boolean) => void)[] = []
+  /** PD's history mark when the last heartbeat that got a response was sent. */
+  #heardMark: number | undefined
   #isPolling = false
   #isClosed = false
   #awaySinceMs: number | undefined
@@ -162,9 +164,21 @@ export class StorePdAdapter implements StorePd {
     return this.#storeIds
   }
 
-  /** A timestamp for transactions; undefined if PD is unreachable. */
+  /**
+   * A timestamp for transactions; undefined if PD is unreachable. If a history has changed, a heartbeat fetches that first. Otherwise
+   * a store that was cut off from PD could move a watch past the bound of a rewind before it learns of it.
+   */
   timestamp(done: (now: Ts | undefined) => void): void {
-    this.#request('Tso', this.#pd.tso(1), done)
+    this.#request('Tso', this.#pd.tso(1), now => {
+      if (now === undefined || this.#heardMark === undefined || this.#heardMark === this.#historyMark) return done(now)
+      this.refresh(isFresh => {
+        done(isFresh ? now : undefined)
+      })
+    })
+  }
+
+  get #historyMark(): number {
+    return this.#pd.path?.historyMark ?? 0
   }
 
   /** The route of the region that contains a key. */
@@ -242,6 +256,7 @@ export class StorePdAdapter implements StorePd {
       wallMs: this.#options.env.clock.wallMs(),
     }
     const position = raftLog && loadPdPosition(raftLog)
+    const mark = this.#historyMark
     this.#request(
       'StoreHeartbeat',
       this.#pd.storeHeartbeat(
@@ -259,6 +274,7 @@ export class StorePdAdapter implements StorePd {
             boundMs: Math.max(response.tsoBoundMs, this.#tsoBound?.boundMs ?? 0),
             atMs: this.#options.env.clock.monotonicMs(),
           }
+          this.#heardMark = mark
           this.#options.onResponse?.(response)
           this.#learn(response.stores)
           this.#options.onShortOfSpace(response.fullStoreIds, response.lowStoreIds)

@@ -27,6 +27,7 @@ import type { KnownRewinds } from '../stream/history-breaks.js'
 import { IngestSearch } from '../stream/ingest-search.js'
 import type { SearchPorts, SearchRequest } from '../stream/ingest-search.js'
 import { ScanQueue } from '../stream/scan-queue.js'
+import { knownRewindGap } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import { watchResponse, WatchResponses } from './watch-responses.js'
@@ -214,12 +215,13 @@ export class WatchHub implements RegionObserver {
   }
 
   /**
-   * Discards a response if an ingest into its range may have begun since the poll arrived. The next poll then decides whether the
-   * watch can continue.
+   * Discards a response if an ingest into its range may have begun since the poll arrived, or the store has learnt of a rewind.
+   * The next poll then decides whether the watch can continue.
    * @param before  the region's ingest history when the poll arrived
    */
   #checked(response: WatchResponse, poll: Poll, position: Position, before: IngestHistory): WatchResponse {
     if (!response.ok) return response
+    if (knownRewindGap(this.#ports.rewinds()?.rewoundMs ?? 0, position.cursor.ts)) return noProgress(position)
     const { store, resolved } = this.#ports
     const { led, epoch, ingestedTs } = poll
     const history = store.ingestHistory(led.region.regionId)
