@@ -7,6 +7,7 @@ import { equalBytes } from '../common/encoding/bytes.js'
 import { regionId } from '../common/ids.js'
 import { LogStateKind } from '../engine/api.js'
 import type { RaftLog } from '../engine/api.js'
+import { boundsOfGaps, gapsOfBounds } from '../meta/tso-gaps.js'
 import type { Responses } from '../wire/messages.js'
 
 interface PdFacts {
@@ -60,7 +61,7 @@ export function savePdFacts(log: RaftLog, response: Responses['StoreHeartbeat'])
   const saved = loadPdFacts(log)
   const bytes = encode({
     hadLogTask: hasLogTask === true || hasEndedLogTask === true,
-    tsoGapsMs,
+    tsoGapsMs: boundsOfGaps(gapsOfBounds(tsoGapsMs)),
     rewoundMs: laterOf(saved.rewoundMs, rewoundMs),
     recoveredMs: laterOf(saved.recoveredMs, recoveredMs),
   })

@@ -7,9 +7,15 @@
 import { err } from '../common/result.js'
 import { loadPdFacts, syncPdFacts } from '../datadir/pd-facts.js'
 import type { RaftLog } from '../engine/api.js'
+import { recoveryOfBounds } from '../meta/tso-gaps.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import type { RpcHandler } from '../transport/api.js'
+import type { StoreSurvey } from '../wire/messages.js'
+
+/** The time of the last unsafe recovery that a store has kept; 0 if none. */
+export const keptRecoveryMs = ({ recoveredMs = 0, tsoGapsMs }: StoreSurvey): number =>
+  Math.max(recoveredMs, recoveryOfBounds(tsoGapsMs))
 
 /**
  * The time that the stores must confirm.

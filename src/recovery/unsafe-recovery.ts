@@ -4,6 +4,7 @@ import { regionId } from '../common/ids.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { announceRecovery } from '../logbackup/announce-recovery.js'
+import { keepsOnlyBounds } from '../meta/tso-gaps.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { planRecovery } from '../pd/core/recovery-plan.js'
@@ -11,7 +12,7 @@ import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../pd/core/reco
 import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../wire/messages.js'
-import { fetchRecoveredMs } from './break-record.js'
+import { fetchRecoveredMs, keptRecoveryMs } from './break-record.js'
 
 export interface RecoveryOptions {
   readonly env: Env
@@ -77,7 +78,7 @@ export class UnsafeRecovery {
   readonly #recovered: RecoveredLoss[] = []
   #obstacles: string[] = []
   #isAnnounced = false
-  /** Every living store has confirmed the time of the recovery. */
+  /** Every connected store has confirmed the time of the recovery. */
   #isBreakKept = false
 
   constructor(options: RecoveryOptions) {
@@ -132,7 +133,7 @@ export class UnsafeRecovery {
     this.#isAnnounced = true
   }
 
-  /** No region is created until every living store has the time of the recovery (break-record.ts). */
+  /** No region is created until every connected store has the time of the recovery (break-record.ts). */
   async #mayCarryOut(steps: readonly RecoveryStep[]): Promise<boolean> {
     if (this.#isBreakKept || steps.every(({ losses }) => losses.length === 0)) return true
     try {
@@ -140,12 +141,25 @@ export class UnsafeRecovery {
       const recoveredMs = await fetchRecoveredMs(this.#options.pd)
       // Stores before 0.6.0 do not know the request.
       const stores = recoveredMs === 0 ? [] : this.#living.filter(({ version }) => !oldVersion.test(version))
-      await Promise.all(stores.map(store => this.#call(store, 'SyncRegistry', { revision: 0, recoveredMs })))
+      // A store that is cut off from PD cannot get the time, and must not stop the recovery of other stores' regions.
+      const cutOff = (await this.#options.pd.getHealth()).stores.filter(
+        ({ liveness }) => liveness === 'disconnected' || liveness === 'down',
+      )
+      const connected = stores.filter(({ storeId }) => !cutOff.some(one => one.storeId === storeId))
+      await Promise.all((connected.length > 0 ? connected : stores).map(store => this.#keepBreak(store, recoveredMs)))
       this.#isBreakKept = true
     } catch (error) {
       this.#noteObstacle(error)
     }
     return this.#isBreakKept
+  }
+
+  async #keepBreak(store: StoreMeta, recoveredMs: number): Promise<void> {
+    await this.#call(store, 'SyncRegistry', { revision: 0, recoveredMs })
+    if (!keepsOnlyBounds(store.version)) return
+    // It has ignored the time in the request, and gets it with its next heartbeat.
+    if (keptRecoveryMs(await this.#call(store, 'SurveyStore', { generation: 0, afterRegionId: 0 })) < recoveredMs)
+      throw new RecoveryRefusedError(`store ${store.storeId} has not got the time of the recovery from PD yet`)
   }
 
   async #failedStores(): Promise<readonly StoreMeta[]> {
@@ -245,7 +259,7 @@ export class UnsafeRecovery {
     this.#options.onRecovered?.({ ...loss, regionId: id })
   }
 
-  async #call<N extends 'SurveyReplicas' | 'Salvage' | 'SyncRegistry'>(
+  async #call<N extends 'SurveyReplicas' | 'Salvage' | 'SyncRegistry' | 'SurveyStore'>(
     store: StoreMeta,
     name: N,
     request: Requests[N],

@@ -17,8 +17,10 @@ import { deleteKeys, putOp, readKeys } from '../../src/pd/api.js'
 import { recordBreaks } from '../../src/pd/core/history-breaks.js'
 import { coldStartMs, TsoOracle } from '../../src/pd/core/tso.js'
 import { declareRewind } from '../../src/recovery/declare-rewind.js'
+import { rebuildFrom, surveyStores } from '../../src/recovery/pd-rebuild.js'
 import { UnsafeRecovery } from '../../src/recovery/unsafe-recovery.js'
 import type { RecoveryOptions } from '../../src/recovery/unsafe-recovery.js'
+import { ClusterView } from '../../src/server/store/cluster-view.js'
 import type { RpcChannel } from '../../src/transport/api.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
 import type { RequestContext } from '../../src/wire/messages.js'
@@ -376,7 +378,7 @@ const keptBreaks = (c: Cluster, names: readonly string[]): boolean[] =>
     return loadPdFacts(c.machine(name).disk.log).recoveredMs !== undefined
   })
 
-t.test('an unsafe recovery creates no region until every remaining store has its time', t =>
+t.test('an unsafe recovery creates no region until every connected store has its time', t =>
   play(t, rareHeartbeats, async c => {
     const living = await loseMajority(c)
     c.cut('store-4', ['pd-1'])
@@ -386,6 +388,46 @@ t.test('an unsafe recovery creates no region until every remaining store has its
     c.links.heal()
     t.equal(await recover(c, ['store-2', 'store-3']), 'finished')
     t.same(keptBreaks(c, living), [true, true])
+  }),
+)
+
+t.test('a store that is cut off from PD does not stop the recovery of the regions of another', t =>
+  play(t, rareHeartbeats, async c => {
+    const living = await loseMajority(c)
+    c.cut('store-4', ['pd-1'])
+    await c.sleep(21_000)
+    t.equal(await recover(c, ['store-2', 'store-3']), 'finished')
+    t.same(keptBreaks(c, living), [true, false])
+  }),
+)
+
+t.test('stores of 0.6.0 keep the time after their TSO gaps, where a rebuilt PD finds it', t =>
+  play(t, { ...rareHeartbeats, storeVersion: '0.6.0' }, async c => {
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- `capture` calls it on the view
+    const heard = t.capture(ClusterView.prototype, 'learn', ClusterView.prototype.learn)
+    await loseMajority(c)
+    t.equal(await recover(c, ['store-2', 'store-3']), 'finished')
+    const { recoveredMs } = await c.pd.controlLogBackup({})
+    // That release stores the list as it has come, and reports it in a survey.
+    const [{ tsoGapsMs }] = heard.calls.at(-1)!.args
+    const found = await surveyStores(['store-1:20160'], c.channel, 0)
+    t.same(found.surveys[0]!.tsoGapsMs ?? [], tsoGapsMs!.slice(0, -1), 'an upgraded store takes it for no bound')
+    const surveys = found.surveys.map(survey => ({ ...survey, tsoGapsMs, recoveredMs: undefined }))
+    t.equal(rebuildFrom({ ...found, surveys }, c.env, 1).parts.breaks.recoveredMs, recoveredMs)
+  }),
+)
+
+t.test('a watch fails although its store was cut off from PD until after the bound of a rewind', t =>
+  play(t, { ...rareHeartbeats, store: { storeHeartbeatMs: 600_000 } }, async c => {
+    await c.sleep(6_000)
+    await putBoth(c)(1)
+    const watched = openWatch(c, { from: await c.pd.tso(1) })
+    await c.sleep(2_000)
+    c.cut('pd-1', c.stores.keys())
+    await c.pd.controlLogBackup({ action: 'rewind' })
+    await c.sleep(21_000)
+    c.links.heal()
+    t.match(await watched(), [/^MissedIngest.*older copy/])
   }),
 )
 

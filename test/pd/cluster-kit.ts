@@ -17,6 +17,7 @@ import { PdApi } from '../../src/http/pd-api/api.js'
 import { PdAssembly } from '../../src/server/pd/pd-assembly.js'
 import { MemberBootstrap } from '../../src/server/pd/member-bootstrap.js'
 import { PdIdentityKeeper } from '../../src/datadir/pd-identity.js'
+import { surveyHandler } from '../../src/recovery/store-survey.js'
 import { StoreAssembly } from '../../src/server/store/store-assembly.js'
 import type { Txns } from '../../src/txn/txn-service.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
@@ -57,6 +58,7 @@ export interface Shape {
   readonly hasDiskSpace?: boolean
   /** What the stores support. Default: all features. */
   readonly storeFeatures?: bigint
+  readonly storeVersion?: string
   /** The members keep the event history. */
   readonly hasEvents?: boolean
   /** Each store is a node of its own, named like it. */
@@ -284,7 +286,7 @@ export class Cluster implements SimWorld {
         address,
         statusAddress: '',
         labels: this.shape.hasNodes === true ? { [nodeLabel]: name } : {},
-        version: 'test',
+        version: this.shape.storeVersion ?? 'test',
         state: 'up',
         startedAtWallMs: 0,
       }),
@@ -296,7 +298,7 @@ export class Cluster implements SimWorld {
       },
       ...(this.shape.hasDiskSpace === true && { diskSpace: () => disk.space(this.now) }),
     })
-    await assembly.listen(address)
+    await assembly.listen(address, { handlers: { SurveyStore: surveyHandler(() => assembly.surveyed()) } })
     await assembly.join()
     this.stores.set(name, assembly.store!)
     this.storeAssemblies.set(name, assembly)

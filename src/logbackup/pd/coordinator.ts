@@ -1,6 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import type { KnownProblem, ProblemKind } from '../../meta/problems.js'
-import { boundsOfGaps } from '../../meta/tso-gaps.js'
+import { boundsOfGaps, keepsOnlyBounds } from '../../meta/tso-gaps.js'
 import type { ServerError } from '../../common/errors.js'
 import { physicalOf } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
@@ -149,10 +149,13 @@ export class LogCoordinator {
           const task = this.#advancerOf(leadership)?.task
           const hasEnded = task?.hasEnded ?? this.#breaks.logTaskLostMs > 0
           const { rewoundMs, recoveredMs } = this.#breaks
+          const { version = '' } = this.#node.state.stores.get(request.stats.storeId) ?? {}
+          const isInBounds = recoveredMs > 0 && keepsOnlyBounds(version)
           const response = {
             ...result.value,
             ...(rewoundMs !== undefined && { rewoundMs }),
             ...(recoveredMs > 0 && { recoveredMs }),
+            ...(isInBounds && { tsoGapsMs: [...(result.value.tsoGapsMs ?? []), recoveredMs] }),
           }
           if (hasEnded) respond(ok({ ...response, hasEndedLogTask: true }))
           else respond(ok(task === undefined ? response : { ...response, hasLogTask: true }))
