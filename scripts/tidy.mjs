@@ -30,7 +30,6 @@ const worldly = ['engine/rocks-ingest-files.ts', 'engine/key-ring.ts', 'engine/d
   'runtime/', 'client/connect/', 'metrics/', 'config/', 'security/', 'datadir/', 'tenancy/', 'recovery/', 'health/', 'http/',
   'server/', 'supervisor/', 'deploy/', 'cli/', 'backup/', 'verify/', 'transport/sockets/', 'transport/tls/',
   'engine/native', 'engine/log-codec', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
-  'client/values/later-clock.ts',
 ]
 const world = [
   [/\bDate\b(?!:)/, 'Date'], [/\bperformance\b/, 'performance'], [/\bMath\.random\b/, 'Math.random'],

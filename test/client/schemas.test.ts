@@ -120,29 +120,11 @@ t.test('an instance that the schema builds again must not have lost a private fi
   t.throws(() => write(new Price(5, 'USD')), { message: /currency: it would read back as another value/ })
 })
 
-t.test('the output is refused if the clock would change it, or make it unreadable', async t => {
-  const real = Date
-  const write = (schema: StandardSchema, value: unknown): unknown => storeOf(codecs.json(schema, output)).write(value)
-  const stamps: (() => unknown)[] = [
-    () => Date.now(),
-    () => new Date().toISOString().slice(0, 10),
-    () => new Date().getUTCFullYear(),
-    () => Date(),
-  ]
-  for (const stamp of stamps) {
-    const stamping = () => ({ at: stamp() })
-    for (const schema of [z.object({}).transform(stamping), v.pipe(v.object({}), v.transform(stamping))])
-      t.throws(() => write(schema, {}), { code: 'InvalidValue', issues: [{ path: ['at'] }] })
-  }
-  const future = z.object({ at: z.number().refine(at => at > Date.now()) })
-  t.throws(() => write(future, { at: Date.now() + 86_400_000 }), { message: /at: the schema reads the clock/ })
-  const stable: StandardSchema[] = [
-    z.object({ at: z.coerce.date().default(() => new Date()) }),
-    z.object({ born: z.coerce.date().refine(born => born <= new Date()) }),
-    z.object({ born: z.coerce.date().refine(born => born.constructor === Date) }),
-  ]
-  for (const schema of stable) t.doesNotThrow(() => write(schema, { born: new Date(0) }))
-  t.equal(Date, real)
+t.test('a schema that reads the clock runs with the real Date, and a default from it is stored', async t => {
+  const clocks = new Set<unknown>()
+  const schema = z.object({ at: z.number().default(() => Date.now()) }).refine(() => clocks.add(Date))
+  t.match(fromUtf8(storeOf(codecs.json(schema, output)).write({})), /^\{"at":\d+\}$/)
+  t.ok(clocks.size === 1 && clocks.has(Date))
 })
 
 const cents = (price: number): number => price * 100

@@ -3,7 +3,6 @@ import { InvalidArgumentError } from '../errors.js'
 import type { ValueIssue } from '../errors.js'
 import { isPlainObject } from './instances.js'
 import { jsonText, parseJson } from './json-text.js'
-import { withLaterClock } from './later-clock.js'
 import { differenceOf } from './value-difference.js'
 
 /**
@@ -162,9 +161,7 @@ function validated(codec: Storing<unknown>, schema: StandardSchema, options?: Sc
   const encode = (value: unknown): string | Uint8Array => {
     const output = synchronous(parse(value))
     const encoded = codec.encode(output)
-    const read = (): unknown => synchronous(decode(encodedBytes(encoded)))
-    checkReadBack(output, read)
-    checkLaterReadBack(output, read)
+    checkReadBack(output, () => synchronous(decode(encodedBytes(encoded))))
     return encoded
   }
   return { ...reads, encode }
@@ -211,20 +208,6 @@ function checkReadBack(output: unknown, read: () => unknown): void {
   throw new SchemaError([
     { path, message: 'it would read back as another value: the schema must leave its stored output as it is' },
   ])
-}
-
-/** It runs only after `checkReadBack` has passed, so that no generator of ids remembers the later time. @throws SchemaError */
-function checkLaterReadBack(output: unknown, read: () => unknown): void {
-  const later = withLaterClock(read)
-  if (later === undefined) return
-  const reason = (result: string): string =>
-    `the schema reads the clock, so the value would later ${result}: do that step before the write instead`
-  if (later.status === 'rejected') {
-    const [issue] = later.reason instanceof SchemaError ? later.reason.issues : []
-    throw new SchemaError([{ path: issue?.path, message: reason('be rejected') }])
-  }
-  const path = differenceOf(output, later.value)
-  if (path !== undefined) throw new SchemaError([{ path, message: reason('read back as another') }])
 }
 
 /** The built-in codecs for `withValues`. All of them store UTF-8 text, which `karst kv` and other languages can read. */
