@@ -5,7 +5,7 @@ import { entryText, holderKey, holderText, lockKeys, toEntry } from '../../src/c
 import { connect, openTable, startCluster } from '../../src/index.js'
 import type { KarstClient } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { byCode, byShelf, interrupting, partOf, partsDefinition } from '../client/table/alter-kit.js'
+import { byCode, interrupting, partOf, partsDefinition } from '../client/table/alter-kit.js'
 import { buildRelease, libraryOf } from './releases.js'
 
 const old = await libraryOf(buildRelease('41f8f037'))
@@ -78,10 +78,4 @@ t.test('0.6.0 writes a table during the repair of an index, and finishes the bui
   await t.resolves(openTable(ours, definition))
   await other.addIndex('byCode', byCode)
   t.match(await own.check(), { isConsistent: true, rows: 4, indexes: ['byCode'] })
-  await own.addIndex('byShelf', byShelf)
-  await own.dropIndex('byShelf')
-  await other.dropIndex('byCode')
-  await t.resolves(openTable(ours, definition), 'also if 0.6.0 has dropped the index')
-  const more = { ...definition, indexes: { byCode, other: byShelf } }
-  await t.rejects(openTable(ours, more), { code: 'InvalidArgument' }, '0.6.0 keeps the count of drops')
 })

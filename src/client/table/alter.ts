@@ -48,8 +48,7 @@ function changeRecord(
 function withoutIndex(table: StoredTable, index: StoredIndex | undefined): StoredTable {
   if (index === undefined) return table
   const indexes = table.indexes.filter(one => one !== index)
-  const recordedDrops = (table.recordedDrops ?? 0) + 1
-  const without = { ...table, indexes, droppedIndexIds: [...table.droppedIndexIds, index.id], recordedDrops }
+  const without = { ...table, indexes, droppedIndexIds: [...table.droppedIndexIds, index.id] }
   if (!index.isReady) return without
   const others = (table.formerIndexes ?? []).filter(({ name }) => name !== index.name)
   return { ...without, formerIndexes: [...others, index].slice(-tableLimits.indexesMax) }

@@ -120,18 +120,10 @@ export const indexText = ({ name, columns, isUnique }: StoredIndex): string =>
 const isAsDeclared = ({ name, columns, isUnique }: StoredIndex, declared: DeclaredIndex): boolean =>
   JSON.stringify([name, columns, isUnique]) === JSON.stringify(declared)
 
-/**
- * Of the declared indexes that are not complete, finds one that the table cannot have had. The others may be under repair, which drops an
- * index and adds it again.
- *
- * A client of 0.6.0 leaves no record of an index that it drops, only an id that is no longer used. Each such id accounts for one index.
- */
-function neverBuilt(table: StoredTable, incomplete: readonly DeclaredIndex[]): DeclaredIndex | undefined {
-  const { indexes, formerIndexes = [], lastIndexId, recordedDrops = 0 } = table
-  const replaced = incomplete.find(index => indexes.some(one => one.name === index[0] && !isAsDeclared(one, index)))
-  const unrecorded = incomplete.filter(index => !formerIndexes.some(one => isAsDeclared(one, index)))
-  return replaced ?? unrecorded[lastIndexId - indexes.length - recordedDrops]
-}
+/** Whether the table once had this index, and no other has taken its name. A repair drops an index and adds it again. */
+const wasDropped = ({ indexes, formerIndexes = [] }: StoredTable, declared: DeclaredIndex): boolean =>
+  formerIndexes.some(one => isAsDeclared(one, declared)) &&
+  indexes.every(one => one.name !== declared[0] || isAsDeclared(one, declared))
 
 function extended(stored: StoredTable, declared: Declared, warnings: Warnings | undefined): StoredTable {
   if (stored.isDropped)
@@ -155,7 +147,7 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
   }
   const ready = stored.indexes.filter(({ isReady }) => isReady)
   const incomplete = declared.indexes.filter(index => !ready.some(one => isAsDeclared(one, index)))
-  const missing = neverBuilt(stored, incomplete)
+  const missing = incomplete.find(index => !wasDropped(stored, index))
   const indexes = ready.length === 0 ? 'it has no indexes' : `its indexes are ${ready.map(indexText).join(', ')}`
   if (!stored.isAlterable && (missing !== undefined || ready.length !== declared.indexes.length)) refuse(indexes)
   // Building the index here would let a program of an earlier release bring back one that was dropped.
@@ -168,8 +160,7 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
   for (const [name, , isUnique] of incomplete) {
     warnings?.warn(
       'KARST_MISSING_INDEX',
-      `index ${name} of table ${declared.name} is missing or incomplete, ` +
-        `so queries do not use it${isUnique ? ' and it refuses no duplicates' : ''}: ` +
+      `index ${name} of table ${declared.name} was dropped, so queries do not use it${isUnique ? ' and it refuses no duplicates' : ''}: ` +
         'call addIndex to rebuild it, or remove it from the definition',
     )
   }

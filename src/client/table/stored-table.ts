@@ -38,8 +38,6 @@ export interface StoredTable {
   readonly droppedIndexIds: readonly number[]
   /** The latest complete indexes that were dropped, which definitions may still declare. Clients of 0.6.0 only keep the list. */
   readonly formerIndexes?: readonly StoredIndex[]
-  /** How many indexes, complete or not, were dropped by clients that update `formerIndexes`. Clients of 0.6.0 only keep the number. */
-  readonly recordedDrops?: number
   /** The table was dropped. Its record is deleted after its keys. */
   readonly isDropped: boolean
 }

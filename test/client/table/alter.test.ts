@@ -491,24 +491,16 @@ test('a table opens at each step of the repair of an index that its definition d
   t.match(await (await open()).check(), { isConsistent: true, indexes: ['byCode'] })
 })
 
-test('a table opens with as many missing indexes as a client of 0.6.0 has dropped', async t => {
-  const definition = { ...partsDefinition, name: 'repaired by 0.6.0', indexes: { byCode } }
-  const open = (indexes: object = {}) => openTable(client, { ...definition, indexes: { byCode, ...indexes } })
-  const parts = await open()
-  await client.transact(txn => parts.insert(txn, [0, 1, 2].map(partOf)))
-  await t.rejects(parts.addIndex('abandoned', byShelf, interrupting()), aborted)
-  await parts.dropIndex('abandoned')
-  await t.rejects(open({ byShelf }), invalid(/complete index byShelf/), "this client's drops excuse no other index")
+test('a drop by a client of 0.6.0 does not excuse a unique index that was never built', async t => {
+  const definition = { ...partsDefinition, name: 'dropped by 0.6.0' }
+  await openTable(client, { ...definition, indexes: { byShelf } })
   // The record as 0.6.0 changes it.
   await client.transact(async txn => {
     const table = (await readTable(txn, definition.name))!
     writeTable(txn, definition.name, { ...table, indexes: [], droppedIndexIds: [1] })
   })
-  const warnings = t.capture(Snapshot.accessOf(client.snapshot()).warnings, 'warn')
-  await t.rejects((await open()).addIndex('byCode', byCode, interrupting()), aborted)
-  t.match(warnings(), [{ args: ['KARST_MISSING_INDEX', /refuses no duplicates/] }])
-  await t.rejects(open({ byShelf }), invalid(/call addIndex/))
-  await t.rejects(open({ byCode: byShelf }), invalid(/call addIndex/))
-  await (await open()).addIndex('byCode', byCode)
-  t.match(await (await open()).check(), { isConsistent: true, indexes: ['byCode'] })
+  const open = () => openTable(client, { ...definition, indexes: { byCode } })
+  await t.rejects(open(), invalid(/Leave that index out of the definition, and call addIndex/))
+  await (await openTable(client, definition)).addIndex('byCode', byCode)
+  await t.resolves(open())
 })
