@@ -99,7 +99,7 @@ test('adds outlast the locks of a process that was killed in an add, or in the r
   )
 })
 
-test('calls outlast the locks of a process that was killed in a pessimistic or large transaction', async t => {
+test('calls outlast the locks of a process that was killed in a pessimistic transact', async t => {
   const waiters: Record<string, (key: string) => Promise<unknown>> = {
     add: key => client.add(key, 1),
     put: key => client.transact(txn => txn.put(key, '1')),
@@ -107,15 +107,14 @@ test('calls outlast the locks of a process that was killed in a pessimistic or l
   }
   const keysOf = (kind: string): string[] => Object.keys(waiters).map(name => `killed/${kind}/${name}`)
   const victim = new ObservedClient(cluster)
-  await victim.client.begin({ pessimistic: true }).lock(keysOf('locked'))
-  const large = victim.client.beginLarge({ flushBytes: 1 })
-  for (const key of keysOf('flushed')) await large.put(key, '5')
-  const committing = victim.client.begin({ pessimistic: true, onePc: false, asyncCommit: false })
-  await committing.lock(keysOf('prewritten'))
-  for (const key of keysOf('prewritten')) committing.put(key, '5')
   victim.deliver = name => (name === 'KvCommit' ? { delay: 1_000 } : 'normal')
-  void committing.commit()
-  await pause(100)
+  const options = { pessimistic: true, onePc: false, asyncCommit: false }
+  void victim.client.transact(txn => txn.lock(keysOf('locked')).then(() => pause(1_000)), options)
+  void victim.client.transact(async txn => {
+    await txn.lock(keysOf('prewritten'))
+    for (const key of keysOf('prewritten')) txn.put(key, '5')
+  }, options)
+  await pause(300)
   victim.crash()
   const startMs = cluster.nowMs
   const waitFor = async (key: string, call: (key: string) => Promise<unknown>): Promise<void> => {
@@ -123,9 +122,42 @@ test('calls outlast the locks of a process that was killed in a pessimistic or l
     t.ok(cluster.nowMs - startMs > 6_000 && cluster.nowMs - startMs < 9_000, `${cluster.nowMs - startMs} ms`)
   }
   await Promise.all(
-    ['locked', 'flushed', 'prewritten'].flatMap(kind =>
+    ['locked', 'prewritten'].flatMap(kind =>
       Object.entries(waiters).map(([name, call]) => waitFor(`killed/${kind}/${name}`, call)),
     ),
+  )
+})
+
+test('a transaction that stalls for 9 s commits, although another process wants its key', async t => {
+  // A blocked event loop sends no heartbeats.
+  const stalling = world.client(name => (name === 'KvTxnHeartBeat' ? 'deaf' : 'served'))
+  const stall = async (key: string): Promise<void> => {
+    void client.add(key, 0).catch(() => undefined)
+    await pause(9_000)
+  }
+  const body = async (txn: Transaction, key: string): Promise<void> => {
+    await txn.add(key, 1)
+    await stall(key)
+  }
+  const once = async (txn: Transaction, key: string): Promise<unknown> => body(txn, key).then(() => txn.commit())
+  const writers: Record<string, (key: string) => Promise<unknown>> = {
+    begin: key => once(stalling.begin(), key),
+    'pessimistic begin': key => once(stalling.begin({ pessimistic: true }), key),
+    transact: key => stalling.transact(txn => body(txn, key)),
+    'pessimistic transact': key => stalling.transact(txn => body(txn, key), { pessimistic: true }),
+    beginLarge: async key => {
+      const large = stalling.beginLarge({ flushBytes: 1 })
+      await large.put(key, '1')
+      await pause(100)
+      await stall(key)
+      await large.commit()
+    },
+  }
+  await Promise.all(
+    Object.entries(writers).map(async ([name, write]) => {
+      await t.resolves(write(`stalled/${name}`), name)
+      t.equal(await client.add(`stalled/${name}`, 0), 1, name)
+    }),
   )
 })
 

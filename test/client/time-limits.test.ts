@@ -189,7 +189,7 @@ t.test('the limits of transactions that wait for a lock, and of one that is idle
   }),
 )
 
-t.test('the locks of a client that has crashed expire after 7 s, or 3 s for an optimistic commit', t =>
+t.test('the locks of a client that has crashed expire after 20 s, or 3 s for an optimistic commit', t =>
   play(t, shape, async c => {
     const [client, crashed] = [clientOn(c, 'client', 60_000), clientOn(c, 'crashed')]
     await crashed.begin({ pessimistic: true }).lock(['pessimistic'])
@@ -211,6 +211,6 @@ t.test('the locks of a client that has crashed expire after 7 s, or 3 s for an o
         return Math.round((c.now - crashedAtMs) / 1_000)
       }),
     )
-    t.same(seconds, [7, 7, 3])
+    t.same(seconds, [20, 20, 3])
   }),
 )

@@ -39,7 +39,7 @@ export interface Batch {
 }
 
 const batchRowsDefault = 256
-/** Longer than the 20 s for which the locks of a crashed client of 0.6.0 remain. */
+/** Longer than the 20 s for which the locks of a crashed process can remain by default. */
 const timeoutMsDefault = 30_000
 /** A batch that is retried takes pessimistic locks. If its process dies, they must expire before the table's writers time out. */
 const lockTtlMs = 3_000

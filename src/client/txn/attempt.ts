@@ -11,6 +11,8 @@ export interface Attempt {
   readonly onEnd?: OnTxnEnd | undefined
   /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
   readonly contended: readonly Uint8Array[]
+  /** Its pessimistic locks get a short default TTL, because it is retried with a long one if it loses them. */
+  readonly hasShortLocks?: boolean
   /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
   interruption?: KarstError | undefined
   pendingCommit?: Promise<unknown> | undefined

@@ -30,7 +30,6 @@ import type { LockAttempts, LockHolder, LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
-import { ttlMsDefault } from './primary-lock.js'
 import { toScanSettings, TxnScan } from './scan.js'
 import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
@@ -41,7 +40,7 @@ import { valueOf, WriteBuffer } from './write-buffer.js'
 import type { Entry, Mutation } from './write-buffer.js'
 
 export interface LargeTxnOptions extends ReadOptions, FenceOption {
-  /** How long its locks remain if this process dies. Default 7 s, minimum 1 s. */
+  /** How long its locks remain if this process dies. Default 20 s, minimum 1 s. */
   readonly lockTtlMs?: number
   /** After this long without use, the transaction is rolled back with a warning. Default 60 s. */
   readonly idleMs?: number
@@ -53,6 +52,7 @@ export const flushBytesMax = 64 << 20
 const flushBytesDefault = 8 << 20
 /** The default timeout of a flush, which may wait for other transactions' locks and for busy stores. */
 const flushMs = 60_000
+const ttlMsDefault = 20_000
 const idleMsDefault = 60_000
 
 /**
@@ -96,7 +96,7 @@ export class LargeTransaction {
     this.#activity = new Activity(services.calls)
     this.#work = new PendingWork(services.calls, services.isClosed)
     this.#startedAtMs = services.calls.nowMs
-    this.#ttlMs = options.lockTtlMs ?? ttlMsDefault.pessimistic
+    this.#ttlMs = options.lockTtlMs ?? ttlMsDefault
     this.#flushBytes = options.flushBytes ?? flushBytesDefault
   }
 

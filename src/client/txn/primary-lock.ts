@@ -4,13 +4,13 @@ import type { Keeper, LockAttempts, LockHolder, LockUser } from './keeper.js'
 import type { TxnOptions } from './txn-options.js'
 
 /**
- * Default TTLs: for the locks of a pessimistic or large transaction, for those that an optimistic one takes in `add` or after a conflict,
- * and for those of an optimistic commit.
+ * Default TTLs: for pessimistic locks, and for the locks of an optimistic commit.
  *
- * A call that waits for a dead client's lock notices its expiry up to 1 s late, and must still finish within its default timeout of 10 s.
- * A living client renews after a third of the TTL, so the rest of the longest one outlasts the election of a leader.
+ * A long TTL lets a client stall, but a call that waits for a dead client's lock times out after 10 s. So `transact`, which can run its
+ * body again, starts with a short one: for a pessimistic transaction, or for the locks that an optimistic one takes in `add` or after a
+ * conflict.
  */
-export const ttlMsDefault = { pessimistic: 7_000, implicit: 5_000, optimistic: 3_000 } as const
+const ttlMsDefault = { long: 20_000, pessimistic: 7_000, implicit: 5_000, optimistic: 3_000 } as const
 
 /** The lock on a transaction's primary key, which the Keeper renews from when it may exist until the transaction ends. */
 export class PrimaryLock {
@@ -21,11 +21,12 @@ export class PrimaryLock {
   #holder: LockHolder | undefined
   #isStopped = false
 
-  constructor(keeper: Keeper, startedAtMs: number, { lockTtlMs, pessimistic }: TxnOptions) {
+  constructor(keeper: Keeper, startedAtMs: number, { lockTtlMs, pessimistic }: TxnOptions, hasShortLocks = false) {
     this.#keeper = keeper
     this.#startedAtMs = startedAtMs
     this.#ttlMs = lockTtlMs
-    this.pessimisticTtlMs = lockTtlMs ?? (pessimistic ? ttlMsDefault.pessimistic : ttlMsDefault.implicit)
+    const shortMs = pessimistic ? ttlMsDefault.pessimistic : ttlMsDefault.implicit
+    this.pessimisticTtlMs = lockTtlMs ?? (hasShortLocks ? shortMs : ttlMsDefault.long)
   }
 
   /** undefined until a key is locked. */

@@ -5,7 +5,7 @@ import type { KarstError } from '../errors.js'
 import type { TransactionMessage } from '../tracing.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
-import { RetryableTxnError, TxnEndedError, WriteConflictError } from './errors.js'
+import { RetryableTxnError, TxnEndedError, TxnLostError, WriteConflictError } from './errors.js'
 import type { Committed } from './get-options.js'
 import { toTxnKey } from './keys.js'
 import { Transaction } from './transaction.js'
@@ -32,9 +32,10 @@ export async function transact<T>(
   const whole = calls.deadline(toTimeoutMs(withinMs, 'withinMs'), options.signal)
   const backoff = calls.backoff()
   let contended: readonly Uint8Array[] = []
+  let hasShortLocks = true
   for (let count = 1; ; count++) {
     if (services.isClosed()) throw new ClosedError()
-    const attempt: Attempt = { count, whole, contended }
+    const attempt: Attempt = { count, whole, contended, hasShortLocks }
     const txn = new Transaction(services, options, attempt)
     try {
       const value = await runBody(services, async () => await body(txn), attempt, bodyDeadline(whole, options))
@@ -54,6 +55,7 @@ export async function transact<T>(
       await attempt.pendingCommit?.catch(() => undefined)
       if (!(error instanceof RetryableTxnError) || attempt.mayBeCommitted === true) throw error
       error.attempts = count
+      if (error instanceof TxnLostError) hasShortLocks = false
       if (error instanceof WriteConflictError && attempt.written !== undefined) {
         contended = contendedKeys(attempt.written, toTxnKey(services.keyspace, error.key), contended.length === 0)
       }

@@ -121,7 +121,7 @@ export class Transaction {
     if (this.#isPessimistic && !services.warnings.has('KARST_LOST_UPDATE'))
       this.#plainReads = new PlainReads(services.warnings, key => this.#buffer.get(key) !== undefined)
     this.#startedAtMs = services.calls.nowMs
-    this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options)
+    this.#primary = new PrimaryLock(services.keeper, this.#startedAtMs, options, attempt.hasShortLocks)
     const { withinMs } = options
     this.#whole = attempt.whole ?? (withinMs === undefined ? undefined : services.calls.deadline(withinMs))
     const { contended: keys } = attempt

@@ -36,7 +36,10 @@ export interface TxnOptions extends FenceOption {
   readonly withinMs?: number
   /** Aborts the running operation and all later ones. Call `rollback` to end the transaction itself. */
   readonly signal?: AbortSignal
-  /** How long its locks remain if this process dies. Default 7 s if it is pessimistic, and otherwise 3 to 5 s. Minimum 1 s. */
+  /**
+   * How long its locks remain if this process dies or stalls. Default 20 s, or 3 s for an optimistic commit. `transact` uses 5 to 7 s
+   * instead of 20 s until an attempt has lost its locks. Minimum 1 s.
+   */
   readonly lockTtlMs?: number
   /** A transaction that holds locks and is unused for this long is rolled back with a warning. Default 60 s. */
   readonly idleMs?: number
