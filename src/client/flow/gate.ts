@@ -25,17 +25,25 @@ export class Gate {
     return this.#passedVersion === this.#version()
   }
 
-  /** Rejects with the error of the check. */
+  /** Resolves once the present version has passed the check, or rejects with the error of its check. */
   open(): Promise<void> {
     if (this.isOpen) return Promise.resolve()
-    const version = this.#version()
-    return (this.#checking ??= this.#check()
-      .then(() => {
+    return (this.#checking ??= this.#checkPresentVersion().finally(() => {
+      this.#checking = undefined
+    }))
+  }
+
+  /** If the version changes during a check, neither its success nor its failure says anything about the new one. */
+  async #checkPresentVersion(): Promise<void> {
+    while (!this.isOpen) {
+      const version = this.#version()
+      try {
+        await this.#check()
         this.#passedVersion = version
-      })
-      .finally(() => {
-        this.#checking = undefined
-      }))
+      } catch (error) {
+        if (version === this.#version()) throw error
+      }
+    }
   }
 
   /** Like `open`, within the limits of a request. @returns its settings, with the time that is left */
