@@ -27,7 +27,9 @@ export interface CallOptions {
   readonly limitMs?: number | undefined
   /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
   readonly isBulk?: boolean
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
+  /** The channel sets `isUploading` while it holds the request: until there is a connection, or until its last segment is sent. */
+  readonly upload?: { isUploading: boolean } | undefined
 }
 
 const attemptLimitMs = 600_000

@@ -1,10 +1,14 @@
 // The bound on the bytes of large writes in flight to one store.
 import t from 'tap'
 import { Flight } from '../../src/client/flow/flight.js'
+import type { Lane } from '../../src/client/flow/lane.js'
 import { StoreWindow } from '../../src/client/flow/store-window.js'
 import { Rank } from '../../src/client/progress.js'
-import type { RpcChannel } from '../../src/transport/api.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import type { RpcChannel, RpcHandler } from '../../src/transport/api.js'
 import { rowOf } from '../../src/wire/requests.js'
+import { incompressible, Pair } from '../transport/zones/kit.js'
+import { context } from '../wire/samples.js'
 import { QueueingCluster } from './queueing-cluster.js'
 
 /** 24 MB, in requests of 512 KiB. */
@@ -45,21 +49,43 @@ t.test('a large prewrite that waits for a lock soon gives up its bytes', async t
   t.equal(lane.inFlight, 0)
 })
 
-t.test('it keeps them while a slow link is still sending', async t => {
-  const cluster = new QueueingCluster()
-  const { env } = cluster
-  const [window, bytes, rank] = [new StoreWindow(env), 20 << 20, Rank.normal]
-  const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, env.nowMs)!
-  const request = { bytes, rank, writes: true, waitsForLock: true, limitMs: 60_000, sentAtMs: env.nowMs }
-  const channel = { rttMs: 1, bulkAtMs: -Infinity }
-  const flight = new Flight(env, { ...request, window, lane, channel: channel as RpcChannel })
-  for (let segment = 0; segment < 20; segment++) {
-    await cluster.advance(30)
-    channel.bulkAtMs = env.nowMs
+/** A large write that waits for a lock at the other end of a slow link. It counts for so many bytes that it fills its lane. */
+async function contendedUpload(): Promise<{ pair: Pair; put: (bytes: number) => void; arrived: number[]; lane: Lane }> {
+  const arrived: number[] = []
+  const RawPut: RpcHandler<'RawPut'> = ({ value }) => {
+    arrived.push(value.length)
   }
-  t.equal(lane.admits(rank), false)
-  await cluster.advance(110)
-  t.equal(lane.admits(rank), true)
-  flight.leave()
-  t.equal(lane.inFlight, 0)
+  const pair = await Pair.start({ rttMs: 70, mbitPerSecond: 8 }, { handlers: { RawPut } })
+  const channel = pair.clientChannel()
+  pair.call(channel, 'Ping', { sentAtMs: 0 }, { timeoutMs: 1_000 })
+  const put = (length: number, upload?: Flight): void => {
+    const request = { context, key: utf8('k'), value: incompressible(length), ttlSeconds: 0 }
+    pair.begin(channel, 'RawPut', request, { timeoutMs: 60_000, upload })
+  }
+  const [window, bytes, sentAtMs] = [new StoreWindow(pair.near), 20 << 20, pair.near.clock.monotonicMs()]
+  const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, sentAtMs)!
+  const request = { bytes, rank: Rank.normal, writes: true, waitsForLock: true, limitMs: 60_000, sentAtMs }
+  put(1e6, new Flight(pair.near, { ...request, window, lane, channel }))
+  return { pair, put, arrived, lane }
+}
+
+t.test('it keeps them until it has been sent, also if the upload stalls', async t => {
+  const { pair, arrived, lane } = await contendedUpload()
+  pair.pass(500)
+  t.equal(lane.admits(Rank.normal), false)
+  pair.far.node.pause()
+  pair.pass(1_000)
+  t.equal(lane.admits(Rank.normal), false)
+  pair.far.node.resume()
+  pair.until(() => arrived.length > 0)
+  pair.pass(150)
+  t.equal(lane.admits(Rank.normal), true)
+})
+
+t.test('another upload does not keep them counted', async t => {
+  const { pair, put, arrived, lane } = await contendedUpload()
+  put(2e6)
+  pair.until(() => arrived.length > 0)
+  pair.pass(400)
+  t.strictSame([arrived, lane.admits(Rank.normal)], [[1e6], true])
 })

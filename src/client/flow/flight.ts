@@ -13,7 +13,7 @@ type Busy = Extract<ServerError, { kind: 'ServerIsBusy' }>
 /** A refused request keeps its place for the store's estimated wait, within these bounds. That limits the rate of retries. */
 const refusedPlaceMs = { least: 20, most: 250 }
 const lockPlaceMsMin = 20
-/** A few large writes fill their lane, so one that may wait for a lock keeps its bytes only this long once the link is idle. */
+/** A few large writes fill their lane, so one that may wait for a lock keeps its bytes only this long once it has been sent. */
 const lockBytesMsMax = 50
 
 /** Whether a server refused a request because it is overloaded. ServerIsBusy also has other causes, such as a start or a merge. */
@@ -49,6 +49,8 @@ export interface SentRequest {
 
 /** A request in flight. It takes a place in its lane until `leave`, and its response adapts the lane's window. */
 export class Flight {
+  /** See `CallOptions.upload`. */
+  isUploading = false
   readonly #env: Env
   readonly #request: SentRequest
   readonly #targetMs: number
@@ -109,11 +111,9 @@ export class Flight {
     else this.#free()
   }
 
-  /** While the store keeps confirming segments, this request may still be on its way. */
+  /** The bytes of a large request count for as long as the channel holds them. */
   #freeWhenSent(ms: number): void {
-    const { channel, bytes } = this.#request
-    const movedAtMs = channel.bulkAtMs
-    const check = (): void => (bytes > 0 && channel.bulkAtMs !== movedAtMs ? this.#freeWhenSent(ms) : this.#free())
+    const check = (): void => (this.#request.bytes > 0 && this.isUploading ? this.#freeWhenSent(ms) : this.#free())
     this.#timer = this.#env.setTimer(ms, check, true)
   }
 

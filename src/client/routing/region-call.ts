@@ -347,7 +347,7 @@ export class RegionCall<N extends RpcName> {
     if (progress !== undefined) countRequest(progress, { atMs: nowMs, deadlineMs: this.#deadlineMs, lane })
     const dueAtMs = waitMs === undefined ? undefined : nowMs + timeoutMs
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
-    channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
+    channel.send(this.#name, request, { timeoutMs, limitMs, signal, upload: flight }, result => {
       this.#isSent = false
       if (result.answered && result.result.ok) responseTime?.observe(this.#nowMs - nowMs)
       if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)

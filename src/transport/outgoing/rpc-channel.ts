@@ -57,6 +57,7 @@ interface Call {
   /** The encoded request, while it waits for a connection or is being sent in segments. */
   frame: Uint8Array | undefined
   outgoing: Outgoing | undefined
+  readonly upload: CallOptions['upload']
   signal: AbortSignal | undefined
   onAbort: (() => void) | undefined
 }
@@ -166,6 +167,7 @@ class Channel implements RpcChannel, LinkOwner {
       done: onResult,
       frame: undefined,
       outgoing: undefined,
+      upload: options.upload,
       signal: undefined,
       onAbort: undefined,
     }
@@ -293,11 +295,13 @@ class Channel implements RpcChannel, LinkOwner {
     if (start === 0) this.#writer.reset()
     else this.#writer.dropFrame()
     this.#waitingBytes += call.frame.length
+    if (call.upload !== undefined) call.upload.isUploading = true
   }
 
   #unpark(call: Call): void {
     this.#waitingBytes -= call.frame!.length
     call.frame = call.outgoing = undefined
+    if (call.upload !== undefined) call.upload.isUploading = false
   }
 
   /** @returns the link's segments, if the call is to be sent in them */
