@@ -36,6 +36,7 @@ import type { QueueEntry } from '../flow/call-queue.js'
 import type { Counts } from '../counts.js'
 import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
 import type { Lane } from '../flow/lane.js'
+import type { CallDeadlines, WaitingCall } from './call-deadlines.js'
 import type { LocalStores } from './local-stores.js'
 import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
 import type { FirstCall } from '../progress.js'
@@ -105,6 +106,7 @@ export interface CallParts {
   readonly localStores: LocalStores
   readonly retries: RetryPauses
   readonly refusals: Refusals
+  readonly deadlines: CallDeadlines
   readonly counts: Counts
   readonly tracing?: Tracing | undefined
   readonly isMaintenance?: boolean | undefined
@@ -148,7 +150,7 @@ const refusalText = (storeId: StoreId, reason: string): string => `ServerIsBusy 
  * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
  * response leads to `#finish`, or to another `#attempt`, at once or after a back-off.
  */
-export class RegionCall<N extends RpcName> {
+export class RegionCall<N extends RpcName> implements WaitingCall {
   readonly #parts: CallParts
   readonly #name: N
   readonly #place: Place
@@ -181,10 +183,10 @@ export class RegionCall<N extends RpcName> {
   #asFirst: FirstCall | undefined
   /** The store that refused the last attempt for overload. */
   #refusedBy: StoreId | undefined
-  #timer: Timer | undefined
+  /** See `#arm`. */
+  #isArmed = false
   #pause: Timer | undefined
   #onAbort: (() => void) | undefined
-  #onClose: (() => void) | undefined
 
   constructor(
     parts: CallParts,
@@ -305,7 +307,7 @@ export class RegionCall<N extends RpcName> {
       })
     }
     let timeoutMs = this.#settings.timeoutMs
-    if (this.#timer !== undefined || this.#hops > 0) {
+    if (this.#isArmed || this.#hops > 0) {
       timeoutMs = Math.ceil(this.#deadlineMs - nowMs)
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
@@ -420,7 +422,7 @@ export class RegionCall<N extends RpcName> {
     const fail = (): void => {
       if (!this.#isFinished) this.#overloaded(storeId, queueIsLong)
     }
-    this.#parts.refusals.add(fail, this.#timer === undefined)
+    this.#parts.refusals.add(fail, !this.#isArmed)
   }
 
   /** Waits until the first request of the same transaction or batch is sent, and fails with it unless this call has more time. */
@@ -462,8 +464,10 @@ export class RegionCall<N extends RpcName> {
 
   /** Postpones the deadline by the time that has passed since `dueAtMs`. */
   #discountSince(dueAtMs: number): void {
-    this.#deadlineMs += Math.max(0, this.#parts.env.clock.monotonicMs() - dueAtMs)
-    if (this.#timer !== undefined) this.#watchDeadline()
+    const { deadlines } = this.#parts
+    if (this.#isArmed) deadlines.delete(this)
+    this.#deadlineMs += Math.max(0, this.#nowMs - dueAtMs)
+    if (this.#isArmed) deadlines.add(this)
   }
 
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
@@ -588,12 +592,9 @@ export class RegionCall<N extends RpcName> {
 
   /** From the first wait on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
   #arm(): void {
-    if (this.#timer !== undefined) return
-    this.#watchDeadline()
-    this.#onClose = () => {
-      if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
-    }
-    this.#parts.pool.onClose.add(this.#onClose)
+    if (this.#isArmed) return
+    this.#isArmed = true
+    this.#parts.deadlines.add(this)
     const { signal } = this.#settings
     if (signal === undefined) return
     this.#onAbort = () => {
@@ -602,12 +603,16 @@ export class RegionCall<N extends RpcName> {
     this.#parts.aborts.add(signal, this.#onAbort)
   }
 
-  #watchDeadline(): void {
-    const { env } = this.#parts
-    this.#timer?.cancel()
-    this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
-      if (!this.#isSent && !this.#isFinished) this.#expire()
-    })
+  get deadlineMs(): number {
+    return this.#deadlineMs
+  }
+
+  onDeadline(): void {
+    if (!this.#isSent && !this.#isFinished) this.#expire()
+  }
+
+  onClientClosed(): void {
+    if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
   }
 
   #abort(): void {
@@ -638,9 +643,8 @@ export class RegionCall<N extends RpcName> {
     this.#isFinished = true
     this.#queued?.lane.withdraw(this.#queued.entry)
     this.#queued = undefined
-    this.#timer?.cancel()
+    if (this.#isArmed) this.#parts.deadlines.delete(this)
     this.#pause?.cancel()
-    if (this.#onClose) this.#parts.pool.onClose.delete(this.#onClose)
     if (this.#onAbort) this.#parts.aborts.remove(this.#settings.signal!, this.#onAbort)
     if (this.#asFirst !== undefined)
       this.#releaseFollowers(outcome.kind === 'failed' && outcome.error instanceof OverloadedError)

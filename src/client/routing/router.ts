@@ -5,6 +5,7 @@ import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RpcName } from '../../wire/messages.js'
 import { Counts } from '../counts.js'
+import { CallDeadlines } from './call-deadlines.js'
 import type { OpenTunnel } from './detour.js'
 import type { Gate } from '../flow/gate.js'
 import { LocalStores } from './local-stores.js'
@@ -69,6 +70,7 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
       isMaintenance,
       retries: new RetryPauses(),
       refusals: new Refusals(env, pool.onClose),
+      deadlines: new CallDeadlines(env, pool.onClose),
     }),
   }
 }
