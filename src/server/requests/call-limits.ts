@@ -21,7 +21,7 @@ export const limitMsOf = (context: RequestContext | undefined): number =>
 
 export const readyAtOf = (rpc: RpcHandlerContext): number => rpc.readyAtMs ?? rpc.arrivedAtMs
 
-/** Starts the requests of one kind after their wait, and measures how long they then take. */
+/** The limits of the requests of one kind after their wait. It measures how long they then take. */
 export class CallLimits {
   readonly #clock: Clock
   #serviceMs = 0
@@ -35,41 +35,50 @@ export class CallLimits {
     return context?.limitMs === undefined ? undefined : 2 * this.#serviceMs + travelShare * context.limitMs
   }
 
-  /** @param run  gets the time by which the attempt's limit is extended, and a `respond` that reports the wait */
-  start<Result>(
+  /** The time by which the attempt's limit is extended, for a request that starts after `waitedMs`. */
+  extraMsOf(context: RequestContext | undefined, waitedMs: number): number {
+    return context?.limitMs === undefined
+      ? 0
+      : Math.min(Math.floor(waitedMs), limitMsOf(context) - attemptMsOf(context))
+  }
+
+  /** @returns a `respond` that reports the wait of a request that starts at `nowMs` */
+  reporting<Result>(
     context: RequestContext | undefined,
     rpc: RpcHandlerContext,
+    nowMs: number,
     respond: (result: Result) => void,
-    run: (extraMs: number, respond: (result: Result) => void) => void,
-  ): void {
-    if (context?.limitMs === undefined) return run(0, respond)
-    const startedAtMs = this.#clock.monotonicMs()
-    const waitedMs = startedAtMs - readyAtOf(rpc)
-    run(Math.min(Math.floor(waitedMs), limitMsOf(context) - attemptMsOf(context)), result => {
-      this.#serviceMs += (this.#clock.monotonicMs() - startedAtMs - this.#serviceMs) / 8
-      rpc.reportWait?.(waitedMs)
+  ): (result: Result) => void {
+    if (context?.limitMs === undefined) return respond
+    return result => {
+      this.#serviceMs += (this.#clock.monotonicMs() - nowMs - this.#serviceMs) / 8
+      rpc.reportWait?.(nowMs - readyAtOf(rpc))
       respond(result)
-    })
+    }
   }
 }
 
-/** The request with a longer limit for its attempt. Most waits are too short to be worth the copy. */
-export function withExtraTime<Request extends object>(request: Request, extraMs: number): Request {
-  const { context } = request as { readonly context?: RequestContext }
+// The next two change a request in place. Only those of karst's protocol get here, and each is decoded into objects of its own. A copy
+// would have another hidden class, and V8 would compile the handlers again just when the store has a backlog.
+
+/** Gives the request's attempt a longer limit. A short wait is ignored. */
+export function extendAttempt(context: RequestContext | undefined, extraMs: number): void {
   const attemptMs = attemptMsOf(context)
-  return extraMs < attemptMs / 4 ? request : { ...request, context: { ...context, timeoutMs: attemptMs + extraMs } }
+  if (context !== undefined && extraMs >= attemptMs / 4)
+    (context as { timeoutMs: number }).timeoutMs = attemptMs + extraMs
 }
 
 /** The least wait that extends a lock: a tenth of the shortest TTL that karst's client allows. */
 const lockWaitMsMin = 100
 
 /** Adds a request's wait to the TTL that it sets. Its client counted from when it was sent, so the lock could otherwise be expired. */
-export function withLongerTtl<Request extends object>(request: Request, waitedMs: number): Request {
-  if (waitedMs < lockWaitMsMin) return request
-  const { lockTtl = 0n, adviseLockTtl = 0n } = request as { readonly lockTtl?: bigint; readonly adviseLockTtl?: bigint }
+export function extendTtl(request: { lockTtl?: bigint; adviseLockTtl?: bigint }, waitedMs: number): void {
+  if (waitedMs < lockWaitMsMin) return
+  const { lockTtl = 0n, adviseLockTtl = 0n } = request
   const ttl = lockTtl > 0n ? lockTtl : adviseLockTtl
   const longer = ttl + BigInt(Math.floor(waitedMs))
   // A tenant's limit has been applied before the wait.
-  if (ttl === 0n || longer > tenantLimits.lockTtlMsMax) return request
-  return { ...request, [lockTtl > 0n ? 'lockTtl' : 'adviseLockTtl']: longer }
+  if (ttl === 0n || longer > tenantLimits.lockTtlMsMax) return
+  if (lockTtl > 0n) request.lockTtl = longer
+  else request.adviseLockTtl = longer
 }

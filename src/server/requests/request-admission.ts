@@ -25,7 +25,7 @@ import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
 import { keyAt, keyFieldsOf } from '../../wire/request-keys.js'
 import { rowOf } from '../../wire/requests.js'
-import { CallLimits, limitMsOf, readyAtOf, withExtraTime, withLongerTtl } from './call-limits.js'
+import { CallLimits, extendAttempt, extendTtl, limitMsOf, readyAtOf } from './call-limits.js'
 import { QueuedLocks } from './queued-locks.js'
 import { SlowWrites } from './slow-writes.js'
 import { TransactionAges } from './transaction-ages.js'
@@ -69,6 +69,8 @@ interface Admitted {
   readonly forUpdateTs?: Ts
   readonly mutations?: unknown
   readonly isFirstLock?: boolean
+  lockTtl?: bigint
+  adviseLockTtl?: bigint
 }
 
 /** What admission knows about one kind of request. */
@@ -131,23 +133,17 @@ export class RequestAdmission implements EarlyAdmission {
         : keyFieldsOf(name, 'data', 'start', 'engineStart')
     const keyOf = (request: Requests[RpcName]): Uint8Array =>
       keyField === undefined ? emptyBytes : keyAt(request, keyField)
-    return (request, respond, rpc) => {
-      // TiKV's clients send heartbeats only for transactions that last many seconds.
-      if (isKeepAlive && rpc.protocol === 'kvproto') return handler(request, respond, rpc)
+    const enqueue: RpcHandler<RpcName> = (request, respond, rpc) => {
       const admitted = request as Admitted
-      const mustQueue = isRawWrite
-        ? this.#rawWrites.isSlow(admitted.context!.regionId)
-        : isTransactional && rpc.protocol === 'kvproto' && this.#rationsTransactions(admitted)
-      if ((!mustQueue && loop.mayRun(readyAtOf(rpc), limitMsOf(admitted.context))) || this.#passes(admitted, rpc))
-        return handler(request, respond, rpc)
       const run = (): void => {
         // A write of a closed connection would otherwise replace what its client has written since, on a new one.
         if (isAbandoned(rpc)) return respond(expired)
-        const mayLock = isTransactional && row.writes && rpc.protocol !== 'kvproto'
-        const current = mayLock ? withLongerTtl(request, this.#env.clock.monotonicMs() - readyAtOf(rpc)) : request
-        limits.start(admitted.context, rpc, respond, (extraMs, done) => {
-          handler(withExtraTime(current, extraMs), done, rpc)
-        })
+        const { context } = request as Admitted
+        const nowMs = this.#env.clock.monotonicMs()
+        const waitedMs = nowMs - readyAtOf(rpc)
+        if (isTransactional && row.writes && rpc.protocol !== 'kvproto') extendTtl(request as Admitted, waitedMs)
+        extendAttempt(context, limits.extraMsOf(context, waitedMs))
+        handler(request, limits.reporting(context, rpc, nowMs, respond), rpc)
       }
       const own = { run, refuse: respond }
       const ends = name === 'KvPessimisticLock' ? this.#locks.add(admitted.startTs!, own) : own
@@ -157,6 +153,17 @@ export class RequestAdmission implements EarlyAdmission {
         isTransactional,
       )
       loop.add(isKeepAlive ? asHeartbeat(ticket) : ticket)
+    }
+    return (request, respond, rpc) => {
+      // TiKV's clients send heartbeats only for transactions that last many seconds.
+      if (isKeepAlive && rpc.protocol === 'kvproto') return handler(request, respond, rpc)
+      const admitted = request as Admitted
+      const mustQueue = isRawWrite
+        ? this.#rawWrites.isSlow(admitted.context!.regionId)
+        : isTransactional && rpc.protocol === 'kvproto' && this.#rationsTransactions(admitted)
+      if ((!mustQueue && loop.mayRun(readyAtOf(rpc), limitMsOf(admitted.context))) || this.#passes(admitted, rpc))
+        handler(request, respond, rpc)
+      else enqueue(request, respond, rpc)
     }
   }
 
@@ -192,9 +199,10 @@ export class RequestAdmission implements EarlyAdmission {
         }
         const run = (): void => {
           if (isOver) return
-          limits.start(request.context, rpc, done, (extraMs, finish) => {
-            stop = start(extraMs === 0 ? request : { ...request, deadlineAtMs: request.deadlineAtMs + extraMs }, finish)
-          })
+          const nowMs = this.#env.clock.monotonicMs()
+          const extraMs = limits.extraMsOf(request.context, nowMs - readyAtOf(rpc))
+          const current = extraMs === 0 ? request : { ...request, deadlineAtMs: request.deadlineAtMs + extraMs }
+          stop = start(current, limits.reporting(request.context, rpc, nowMs, done))
         }
         const waiting = waitingOf(rowOf('Query'), request, request.codec.space.start, rpc, { run, refuse })
         this.#addScan(this.#ticket(waiting, limits.reserveMsOf(request.context)))
