@@ -27,7 +27,8 @@ export type BackoffKind = keyof typeof backoffKinds
 /** The back-off state of one request. It has no deadline: the caller compares each delay with the time that is left. */
 export class Backoff {
   readonly #random: Random
-  readonly #times = new Map<BackoffKind, number>()
+  /** Created at the first retry. Every transaction has a back-off, and few use it. */
+  #times: Map<BackoffKind, number> | undefined
   readonly #retries: RetryPauses | undefined
 
   constructor(random: Random, retries?: RetryPauses) {
@@ -37,7 +38,7 @@ export class Backoff {
 
   /** How often `nextMs` was called for this kind. */
   times(kind: BackoffKind): number {
-    return this.#times.get(kind) ?? 0
+    return this.#times?.get(kind) ?? 0
   }
 
   /** Records a retry without a delay. */
@@ -50,6 +51,7 @@ export class Backoff {
   nextMs(kind: BackoffKind, leastMs = 0): number {
     const { baseMs, capMs, jitter } = backoffKinds[kind]
     const times = this.times(kind)
+    this.#times ??= new Map()
     this.#times.set(kind, times + 1)
     const fullMs = Math.min(capMs, baseMs * 2 ** Math.min(times, 20))
     const waitMs = jitter === 'none' ? fullMs : fullMs / 2 + (this.#random.float() * fullMs) / 2

@@ -9,19 +9,16 @@ export interface QueuedCall {
   readonly writes: boolean
   /** Its position among the requests of a transaction, scan or batch. */
   readonly stage: 'only' | 'first' | 'later'
-  /** Called once, unless the call is removed first: with true if it may be sent, and with false if it is too late for that. */
-  readonly resume: (isInTime: boolean) => void
-}
-
-export interface QueueEntry {
-  readonly call: QueuedCall
-  previous: QueueEntry | undefined
-  next: QueueEntry | undefined
+  /** `onTurn` is called once, unless the call is removed first: with true if it may be sent, and with false if it is too late for that. */
+  readonly owner: { onTurn(isInTime: boolean): void }
+  /** Its neighbours. Only the queue uses them. */
+  previous: QueuedCall | undefined
+  next: QueuedCall | undefined
 }
 
 interface Line {
-  first: QueueEntry | undefined
-  last: QueueEntry | undefined
+  first: QueuedCall | undefined
+  last: QueuedCall | undefined
   length: number
 }
 
@@ -34,30 +31,29 @@ export class CallQueue {
     return this.#lines[rank]!.length
   }
 
-  firstOf(rank: Rank): QueueEntry | undefined {
+  firstOf(rank: Rank): QueuedCall | undefined {
     return this.#lines[rank]!.first
   }
 
-  push(call: QueuedCall): QueueEntry {
+  push(call: QueuedCall): void {
     const line = this.#lines[call.rank]!
-    const entry: QueueEntry = { call, previous: line.last, next: undefined }
-    if (line.last === undefined) line.first = entry
-    else line.last.next = entry
-    line.last = entry
+    call.previous = line.last
+    if (line.last === undefined) line.first = call
+    else line.last.next = call
+    line.last = call
     line.length++
     this.size++
-    return entry
   }
 
-  /** The entry must be in the queue. */
-  remove(entry: QueueEntry): void {
-    const { previous, next } = entry
-    const line = this.#lines[entry.call.rank]!
+  /** The call must be in the queue. */
+  remove(call: QueuedCall): void {
+    const { previous, next } = call
+    const line = this.#lines[call.rank]!
     if (previous === undefined) line.first = next
     else previous.next = next
     if (next === undefined) line.last = previous
     else next.previous = previous
-    entry.previous = entry.next = undefined
+    call.previous = call.next = undefined
     line.length--
     this.size--
   }

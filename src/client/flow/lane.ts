@@ -8,7 +8,7 @@
  */
 import type { Env } from '../../common/env.js'
 import { CallQueue } from './call-queue.js'
-import type { QueuedCall, QueueEntry } from './call-queue.js'
+import type { QueuedCall } from './call-queue.js'
 import { Rank } from '../progress.js'
 import { WindowSize } from './window-size.js'
 
@@ -158,8 +158,8 @@ export class Lane {
 
   // ---- the queue
 
-  /** @returns undefined if the call is refused */
-  enqueue(call: QueuedCall): QueueEntry | undefined {
+  /** @returns false if the call is refused */
+  enqueue(call: QueuedCall): boolean {
     const nowMs = this.#env.clock.monotonicMs()
     this.#decay(nowMs)
     if (call.stage !== 'later') {
@@ -179,15 +179,16 @@ export class Lane {
       if (nowMs + waitMs + neededMs > call.deadlineMs) {
         this.#shedding!.failedAtMs = nowMs
         this.#shedding!.isLasting = true
-        return undefined
+        return false
       }
     }
-    return this.#queue.push(call)
+    this.#queue.push(call)
+    return true
   }
 
   /** Removes a call that has ended while it was queued. */
-  withdraw(entry: QueueEntry): void {
-    this.#queue.remove(entry)
+  withdraw(call: QueuedCall): void {
+    this.#queue.remove(call)
   }
 
   /** Records that a call has run out of time, in the queue or after it was sent. */
@@ -202,23 +203,22 @@ export class Lane {
     this.#decay(nowMs)
     this.#isDraining = true
     try {
-      for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
-        const { call } = entry
+      for (let call = this.#next(); call !== undefined; call = this.#next()) {
         const isInTime = this.#isInTime(call, nowMs)
-        this.#queue.remove(entry)
+        this.#queue.remove(call)
         if (isInTime) this.#sent[call.rank] = this.#sent[call.rank]! + 1
         else this.#onTooLate(call.limitMs, nowMs)
-        call.resume(isInTime)
+        call.owner.onTurn(isInTime)
       }
     } finally {
       this.#isDraining = false
     }
   }
 
-  #next(): QueueEntry | undefined {
+  #next(): QueuedCall | undefined {
     for (const rank of queuedRanks) {
-      const entry = this.#queue.firstOf(rank)
-      if (entry !== undefined && this.#hasPlace(rank)) return entry
+      const call = this.#queue.firstOf(rank)
+      if (call !== undefined && this.#hasPlace(rank)) return call
     }
     return undefined
   }

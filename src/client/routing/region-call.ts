@@ -32,7 +32,7 @@ import {
   UnsupportedError,
 } from '../errors.js'
 import type { KarstError } from '../errors.js'
-import type { QueueEntry } from '../flow/call-queue.js'
+import type { QueuedCall } from '../flow/call-queue.js'
 import type { Counts } from '../counts.js'
 import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
 import type { Lane } from '../flow/lane.js'
@@ -112,6 +112,12 @@ export interface CallParts {
   readonly isMaintenance?: boolean | undefined
 }
 
+interface QueuedAttempt extends QueuedCall {
+  readonly lane: Lane
+  readonly route: Route
+  readonly peer: PeerRef
+}
+
 /** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
 const readAttemptMs = 2000
 /** An attempt gets at least this long for each request ahead of it. Repeating a queued request would only lengthen the store's queue. */
@@ -127,6 +133,7 @@ const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> = {
   low: { ...noExtras, priority: 'low' },
   high: { ...noExtras, priority: 'high' },
 }
+const ofLaterStep: RequestExtras = { ...noExtras, continues: true }
 /** Errors that mean only that this replica cannot serve the read now. They say nothing about the route. */
 const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
   'ReadIndexNotReady',
@@ -178,7 +185,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   /** The lane of the last attempt. */
   #lane: Lane | undefined
   /** Set while the call is queued in a lane. */
-  #queued: { readonly lane: Lane; readonly entry: QueueEntry; readonly storeId: StoreId } | undefined
+  #queued: QueuedAttempt | undefined
   /** Set while other requests of the same transaction or batch wait for this one. */
   #asFirst: FirstCall | undefined
   /** The store that refused the last attempt for overload. */
@@ -228,19 +235,29 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   #approach(route: Route): void {
-    const { pool, cache, finder } = this.#parts
-    this.#replica = this.#replicaOf(route)
-    const peer = this.#replica ?? route.leader ?? route.target(storeId => pool.isSuspect(storeId))
+    const { pool, cache } = this.#parts
+    const { readFrom = 'leader' } = this.#settings
+    this.#replica = readFrom === 'leader' ? undefined : this.#replicaOf(route, readFrom)
+    const peer = this.#replica ?? route.leader ?? this.#guessLeader(route)
     if (peer === undefined) {
       cache.invalidate(route)
       return this.#wait('regionMiss', 'the region has no voters')
     }
     const channel = pool.ready(peer.storeId)
-    if (channel !== undefined) return this.#send(channel, route, peer)
+    if (channel !== undefined) this.#send(channel, route, peer)
+    else this.#connect(route, peer)
+  }
+
+  #guessLeader(route: Route): PeerRef | undefined {
+    return route.target(storeId => this.#parts.pool.isSuspect(storeId))
+  }
+
+  #connect(route: Route, peer: PeerRef): void {
     this.#arm()
-    pool.connect(peer.storeId, connected => {
+    this.#parts.pool.connect(peer.storeId, connected => {
       if (this.#isFinished) return
       if (connected !== undefined) return this.#send(connected, route, peer)
+      const { pool, finder } = this.#parts
       if (pool.isClosed) return this.#fail(new ClosedError())
       // One store may only be behind the others in its settings or grants.
       const refusals = route.region.peers.map(({ storeId }) => pool.certificateRefusalOf(storeId))
@@ -255,9 +272,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
   }
 
   /** Chooses the peer for a replica read. Returns undefined to use the leader, as every second attempt does. */
-  #replicaOf(route: Route): PeerRef | undefined {
-    const { readFrom = 'leader' } = this.#settings
-    if (readFrom === 'leader') return undefined
+  #replicaOf(route: Route, readFrom: ReadSource): PeerRef | undefined {
     this.#skipsReplicas = !this.#skipsReplicas
     if (!this.#skipsReplicas) return undefined
     const { env, pool, finder } = this.#parts
@@ -351,9 +366,10 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
     channel.send(this.#name, request, { timeoutMs, limitMs, signal, upload: flight }, result => {
       this.#isSent = false
-      if (result.answered && result.result.ok) responseTime?.observe(this.#nowMs - nowMs)
+      const endMs = this.#nowMs
+      if (result.answered && result.result.ok) this.#settings.responseTime?.observe(endMs - nowMs)
       if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
-      flight?.observe(result, this.#nowMs)
+      flight?.observe(result, endMs)
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()
       flight?.leave()
@@ -371,7 +387,8 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
     const mayQueue = lane !== undefined && (lane.isLimited || lane.inFlight >= lane.size.least)
     const continues = mayQueue && rank === Rank.continuing && this.#settings.progress?.stage === 'served'
-    return continues ? { ...(extras ?? noExtras), continues } : extras
+    if (!continues) return extras
+    return extras === undefined ? ofLaterStep : { ...extras, continues }
   }
 
   /**
@@ -394,25 +411,33 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     const { progress, kind } = this.#settings
     const { storeId } = peer
     const isNew = progress?.stage === 'new'
-    const resume = (isInTime: boolean): void => {
-      this.#queued = undefined
-      if (!isInTime) return this.#refuse(storeId)
-      if (lane.isLimited) this.#refusedBy = storeId
-      this.#resume(route, peer)
-    }
-    const entry = lane.enqueue({
+    const queued: QueuedAttempt = {
       rank,
       limitMs: givenMsOf(this.#settings),
       deadlineMs: this.#deadlineMs,
       writes: kind !== 'read',
       stage: progress === undefined ? 'only' : isNew ? 'first' : 'later',
-      resume,
-    })
+      owner: this,
+      previous: undefined,
+      next: undefined,
+      lane,
+      route,
+      peer,
+    }
+    const isQueued = lane.enqueue(queued)
     if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
-    if (entry === undefined) return this.#refuse(storeId)
-    this.#queued = { lane, entry, storeId }
+    if (!isQueued) return this.#refuse(storeId)
+    this.#queued = queued
     this.#obstacle = lane.isLimited ? queueIsLong : `too many requests to store ${storeId} are in flight`
     this.#arm()
+  }
+
+  onTurn(isInTime: boolean): void {
+    const { lane, route, peer } = this.#queued!
+    this.#queued = undefined
+    if (!isInTime) return this.#refuse(peer.storeId)
+    if (lane.isLimited) this.#refusedBy = peer.storeId
+    this.#resume(route, peer)
   }
 
   /** Fails the call soon. If it has waited and its deadline comes sooner, it fails then, with the same error. */
@@ -595,8 +620,10 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
     if (this.#isArmed) return
     this.#isArmed = true
     this.#parts.deadlines.add(this)
-    const { signal } = this.#settings
-    if (signal === undefined) return
+    if (this.#settings.signal !== undefined) this.#watchSignal(this.#settings.signal)
+  }
+
+  #watchSignal(signal: AbortSignal): void {
     this.#onAbort = () => {
       if (!this.#isSent && !this.#isFinished) this.#abort()
     }
@@ -621,7 +648,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   #expire(): void {
     if (this.#queued?.lane.isLimited === true) {
-      this.#refusedBy = this.#queued.storeId
+      this.#refusedBy = this.#queued.peer.storeId
       this.#obstacle = queueIsLong
     }
     if (this.#refusedBy !== undefined) this.#lane?.onExpired(givenMsOf(this.#settings))
@@ -641,7 +668,7 @@ export class RegionCall<N extends RpcName> implements WaitingCall {
 
   #finish(outcome: Outcome<N>): void {
     this.#isFinished = true
-    this.#queued?.lane.withdraw(this.#queued.entry)
+    this.#queued?.lane.withdraw(this.#queued)
     this.#queued = undefined
     if (this.#isArmed) this.#parts.deadlines.delete(this)
     this.#pause?.cancel()

@@ -19,6 +19,8 @@ export interface Place {
 interface Search {
   readonly place: Place
   readonly done: (route: Route | undefined, error: unknown) => void
+  /** Set if the cache has the route when the search's turn comes. */
+  cached: Route | undefined
 }
 
 /** The most concurrent requests to PD. A queued search checks the cache again before it sends one. */
@@ -31,6 +33,8 @@ export class RouteFinder {
   readonly #pd: PdClient
   readonly #cache: RegionCache
   readonly #waiting = new Fifo<Search>()
+  /** Searches that the cache has served. One microtask ends them all, because a whole burst may have waited for one route. */
+  readonly #served: Search[] = []
   readonly #refreshing = new Set<RegionId>()
   readonly #local: (place: Place) => Promise<RegionRoute | undefined>
   readonly #counts: Counts
@@ -60,7 +64,7 @@ export class RouteFinder {
    */
   load(place: Place, done: Search['done'], isLocalFirst = false): void {
     if (isLocalFirst) return this.#loadLocally(place, done)
-    this.#waiting.push({ place, done })
+    this.#waiting.push({ place, done, cached: undefined })
     this.#lookUp()
   }
 
@@ -131,21 +135,25 @@ export class RouteFinder {
     while (this.#inFlight < lookupsMax) {
       const search = this.#waiting.shift()
       if (search === undefined) return
-      const { place, done } = search
-      const known = this.find(place)
-      this.#inFlight++
-      if (known !== undefined) {
-        Promise.resolve().then(() => this.#complete(() => done(known, undefined)), this.#broken)
-        continue
-      }
-      const response = place.isBefore ? this.#pd.getPreviousRegion(place.key) : this.#pd.getRegion(place.key)
-      response
-        .then(
-          route => this.#complete(() => done(this.#take(place, route), undefined)),
-          error => this.#complete(() => done(undefined, error)),
-        )
-        .catch(this.#broken)
+      search.cached = this.find(search.place)
+      if (search.cached === undefined) this.#fetch(search)
+      else if (this.#served.push(search) === 1) void Promise.resolve().then(this.#deliver)
     }
+  }
+
+  readonly #deliver = (): void => {
+    for (const { done, cached } of this.#served.splice(0)) done(cached, undefined)
+  }
+
+  #fetch({ place, done }: Search): void {
+    this.#inFlight++
+    const response = place.isBefore ? this.#pd.getPreviousRegion(place.key) : this.#pd.getRegion(place.key)
+    response
+      .then(
+        route => this.#complete(() => done(this.#take(place, route), undefined)),
+        error => this.#complete(() => done(undefined, error)),
+      )
+      .catch(this.#broken)
   }
 
   #complete(run: () => void): void {

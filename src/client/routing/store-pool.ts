@@ -68,7 +68,7 @@ interface Link {
   pdRoundTripMs: number
   pingedAtMs: number
   /** Callbacks that wait for the current dial; undefined if there is none. */
-  waiting: ((isUp: boolean) => void)[] | undefined
+  waiting: ((channel: RpcChannel | undefined) => void)[] | undefined
 }
 
 /** One channel per store. Addresses are fetched from PD at the start, and again when a store is unknown or has moved. */
@@ -155,27 +155,27 @@ export class StorePool {
    */
   connect(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void {
     const link = this.#links.get(storeId)
-    if (link === undefined) {
-      this.refresh().then(
-        () => (this.#links.has(storeId) ? this.connect(storeId, done) : done(undefined)),
-        () => done(undefined),
-      )
-      return
-    }
-    const finish = (isUp: boolean): void =>
-      done(isUp && !this.#isClosed ? (link.detour?.channel ?? link.channel) : undefined)
-    if (link.waiting !== undefined) {
-      link.waiting.push(finish)
-      return
-    }
-    const waiting = (link.waiting = [finish])
+    if (link === undefined) this.#connectToNew(storeId, done)
+    else if (link.waiting !== undefined) link.waiting.push(done)
+    else this.#dial(storeId, link, [done])
+  }
+
+  #connectToNew(storeId: StoreId, done: (channel: RpcChannel | undefined) => void): void {
+    this.refresh().then(
+      () => (this.#links.has(storeId) ? this.connect(storeId, done) : done(undefined)),
+      () => done(undefined),
+    )
+  }
+
+  #dial(storeId: StoreId, link: Link, waiting: NonNullable<Link['waiting']>): void {
+    link.waiting = waiting
     this.#ping(link, link.channel, isUp => {
       // The waiting calls may have been served through a tunnel meanwhile.
       if (link.waiting !== waiting) return
       if (isUp) return this.#reached(link)
       link.waiting = undefined
       this.lost(storeId)
-      for (const next of waiting) next(false)
+      for (const next of waiting) next(undefined)
     })
   }
 
@@ -206,7 +206,7 @@ export class StorePool {
     link.waiting = undefined
     link.suspectUntilMs = 0
     link.wasLost = false
-    for (const next of waiting) next(true)
+    for (const next of waiting) next(this.#isClosed ? undefined : (link.detour?.channel ?? link.channel))
   }
 
   /** Searches for a tunnel to a store through the other stores. */
