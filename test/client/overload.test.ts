@@ -108,6 +108,32 @@ for (const reportedShare of [1, 0.5]) {
   })
 }
 
+for (const reports of ['write', undefined] as const) {
+  t.test(
+    `a flood of seven times the capacity leaves no write undetermined (reports: ${reports ?? 'none'})`,
+    async t => {
+      const cluster = clusterOf(5, reports)
+      const { raw } = cluster.client()
+      const outcomes = cluster.offer(1_400, 0, 1_000, () => raw.put('k', 'v'))
+      await cluster.advance(5_000)
+      t.ok(failures(outcomes).length > 500, `${failures(outcomes).length} failed`)
+      t.equal(outcomes.filter(({ error }) => error?.isUndetermined === true).length, 0)
+    },
+  )
+}
+
+t.test('one slow sync does not slow the next burst', async t => {
+  const cluster = new QueueingCluster()
+  const [store, { raw }] = [cluster.stores[0], cluster.client(10_000)]
+  const isInSlowSync = (): boolean => store.received.length > 10 && store.received.length <= 100
+  Object.assign(store, { delayMs: () => (isInSlowSync() ? 400 : 150), reports: 'write' })
+  const burst = (length: number) => cluster.env.settle(Promise.all(Array.from({ length }, () => raw.put('k', 'v'))))
+  await burst(100)
+  const fromMs = cluster.env.nowMs
+  await burst(1_000)
+  t.equal(cluster.env.nowMs - fromMs, 150)
+})
+
 t.test('transactions keep the store useful if only their writes queue', async t => {
   const cluster = clusterOf(0, 'write')
   const client = cluster.client()
