@@ -1,4 +1,5 @@
 import t from 'tap'
+import type { KarstClient } from '../../src/client/client.js'
 import { CallDeadlines } from '../../src/client/routing/call-deadlines.js'
 import type { WaitingCall } from '../../src/client/routing/call-deadlines.js'
 import { TestEnv } from '../world.js'
@@ -61,3 +62,32 @@ t.test('a burst of calls that wait for their route sets a few timers', async t =
   t.ok(cluster.env.timers < 20, `${cluster.env.timers} timers`)
   await cluster.env.settle(gets)
 })
+
+const endings = {
+  TimeoutError: { atMs: 300, end: (): void => undefined },
+  AbortedError: { atMs: 100, end: (_: KarstClient, controller: AbortController): void => controller.abort() },
+  ClosedError: { atMs: 100, end: (client: KarstClient): void => client.close() },
+}
+
+for (const [name, { atMs, end }] of Object.entries(endings)) {
+  t.test(`a burst that waits for its route ends with ${name}, and leaves no timer`, async t => {
+    const cluster = new QueueingCluster()
+    const [{ env }, client, controller] = [cluster, cluster.client(), new AbortController()]
+    await env.settle(client.warmUp())
+    cluster.pd.delayMs = () => 500
+    const [startMs, outcomes] = [env.nowMs, new Set<string>()]
+    const gets = Array.from({ length: 100 }, () =>
+      client.raw
+        .get('k', { timeoutMs: name === 'TimeoutError' ? atMs : 60_000, signal: controller.signal })
+        .catch((error: Error) => outcomes.add(`${error.name} at ${env.nowMs - startMs}`)),
+    )
+    await env.advance(100)
+    end(client, controller)
+    await env.settle(Promise.all(gets))
+    t.strictSame([...outcomes], [`${name} at ${atMs}`])
+    // Closing stops the timers of the PD client, but not one that an ended call has left.
+    client.close()
+    await env.advance(10_000)
+    t.equal(env.timers, 0)
+  })
+}
