@@ -49,6 +49,20 @@ t.test('a large prewrite that waits for a lock soon gives up its bytes', async t
   t.equal(lane.inFlight, 0)
 })
 
+t.test("a transaction's further lock requests wait until the channel has sent the earlier ones", async t => {
+  const cluster = new QueueingCluster()
+  const [store, txn] = [cluster.stores[0], cluster.client(10_000).begin({ pessimistic: true })]
+  await cluster.env.settle(txn.lock(['0']))
+  Object.assign(store, { uploadMs: 500, delayMs: () => 1_000 })
+  const locked = txn.lock(longKeys)
+  await cluster.advance(450)
+  const whileUploading = store.countOf('KvPessimisticLock')
+  await cluster.advance(150)
+  const onceSent = store.countOf('KvPessimisticLock')
+  t.ok(whileUploading < onceSent, `${whileUploading} requests, and then ${onceSent}`)
+  await cluster.env.settle(locked)
+})
+
 /** A large write that waits for a lock at the other end of a slow link. It counts for so many bytes that it fills its lane. */
 async function contendedUpload(): Promise<{ pair: Pair; put: (bytes: number) => void; arrived: number[]; lane: Lane }> {
   const arrived: number[] = []

@@ -32,6 +32,8 @@ export class QueueingServer {
   /** The time that the server works on a request, and a further delay that does not occupy it. */
   costMs: (name: RpcName) => number = () => 0
   delayMs: (name: RpcName) => number = () => 1
+  /** For how long the channel reports that it still holds a request. */
+  uploadMs = 0
   refuses: (name: RpcName) => boolean = () => false
   /** What its responses report that they have waited for. Default: nothing, like a server before 0.7.0. */
   reports: WaitCause | undefined
@@ -72,6 +74,13 @@ export class QueueingCluster {
       done: (result: CallResult<N>) => void,
     ): void => {
       server.received.push({ name, request })
+      const { upload } = options
+      if (upload !== undefined && server.uploadMs > 0) {
+        upload.isUploading = true
+        env.setTimer(server.uploadMs, () => {
+          upload.isUploading = false
+        })
+      }
       const isRefused = server.refuses(name)
       if (!isRefused) server.freeAtMs = Math.max(server.freeAtMs, env.nowMs) + server.costMs(name)
       const tookMs = isRefused || server.overtakes(name) ? 1 : server.freeAtMs - env.nowMs + server.delayMs(name)
@@ -118,7 +127,10 @@ export class QueueingCluster {
       return { errors: [], rows: PackedRows.of([]), commitTs: [], keysRead: (request as Requests['KvGet']).keys.length }
     if (name === 'KvPrewrite')
       return { errors: [], minCommitTs: (request as Requests['KvPrewrite']).minCommitTs, onePcCommitTs: 0n }
-    if (name === 'KvPessimisticLock') return { errors: [], locked: [{ value: utf8('v'), exists: true }] }
+    if (name === 'KvPessimisticLock') {
+      const { keys } = request as Requests['KvPessimisticLock']
+      return { errors: [], locked: keys.map(() => ({ value: utf8('v'), exists: true })) }
+    }
     return { errors: [] }
   }
 
