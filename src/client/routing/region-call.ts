@@ -32,10 +32,11 @@ import {
   UnsupportedError,
 } from '../errors.js'
 import type { KarstError } from '../errors.js'
-import type { QueueEntry } from '../flow/call-queue.js'
+import type { QueuedCall } from '../flow/call-queue.js'
 import type { Counts } from '../counts.js'
 import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
 import type { Lane } from '../flow/lane.js'
+import type { CallDeadlines, WaitingCall } from './call-deadlines.js'
 import type { LocalStores } from './local-stores.js'
 import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
 import type { FirstCall } from '../progress.js'
@@ -105,9 +106,16 @@ export interface CallParts {
   readonly localStores: LocalStores
   readonly retries: RetryPauses
   readonly refusals: Refusals
+  readonly deadlines: CallDeadlines
   readonly counts: Counts
   readonly tracing?: Tracing | undefined
   readonly isMaintenance?: boolean | undefined
+}
+
+interface QueuedAttempt extends QueuedCall {
+  readonly lane: Lane
+  readonly route: Route
+  readonly peer: PeerRef
 }
 
 /** A read tries another peer after this long without a response, because the leader may be paused or partitioned. */
@@ -125,6 +133,7 @@ const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> = {
   low: { ...noExtras, priority: 'low' },
   high: { ...noExtras, priority: 'high' },
 }
+const ofLaterStep: RequestExtras = { ...noExtras, continues: true }
 /** Errors that mean only that this replica cannot serve the read now. They say nothing about the route. */
 const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
   'ReadIndexNotReady',
@@ -148,7 +157,7 @@ const refusalText = (storeId: StoreId, reason: string): string => `ServerIsBusy 
  * One request to one region, retried until it succeeds or times out. `#attempt` finds a route and a channel, and sends. Each
  * response leads to `#finish`, or to another `#attempt`, at once or after a back-off.
  */
-export class RegionCall<N extends RpcName> {
+export class RegionCall<N extends RpcName> implements WaitingCall {
   readonly #parts: CallParts
   readonly #name: N
   readonly #place: Place
@@ -176,15 +185,15 @@ export class RegionCall<N extends RpcName> {
   /** The lane of the last attempt. */
   #lane: Lane | undefined
   /** Set while the call is queued in a lane. */
-  #queued: { readonly lane: Lane; readonly entry: QueueEntry; readonly storeId: StoreId } | undefined
+  #queued: QueuedAttempt | undefined
   /** Set while other requests of the same transaction or batch wait for this one. */
   #asFirst: FirstCall | undefined
   /** The store that refused the last attempt for overload. */
   #refusedBy: StoreId | undefined
-  #timer: Timer | undefined
+  /** See `#arm`. */
+  #isArmed = false
   #pause: Timer | undefined
   #onAbort: (() => void) | undefined
-  #onClose: (() => void) | undefined
 
   constructor(
     parts: CallParts,
@@ -226,19 +235,29 @@ export class RegionCall<N extends RpcName> {
   }
 
   #approach(route: Route): void {
-    const { pool, cache, finder } = this.#parts
-    this.#replica = this.#replicaOf(route)
-    const peer = this.#replica ?? route.leader ?? route.target(storeId => pool.isSuspect(storeId))
+    const { pool, cache } = this.#parts
+    const { readFrom = 'leader' } = this.#settings
+    this.#replica = readFrom === 'leader' ? undefined : this.#replicaOf(route, readFrom)
+    const peer = this.#replica ?? route.leader ?? this.#guessLeader(route)
     if (peer === undefined) {
       cache.invalidate(route)
       return this.#wait('regionMiss', 'the region has no voters')
     }
     const channel = pool.ready(peer.storeId)
-    if (channel !== undefined) return this.#send(channel, route, peer)
+    if (channel !== undefined) this.#send(channel, route, peer)
+    else this.#connect(route, peer)
+  }
+
+  #guessLeader(route: Route): PeerRef | undefined {
+    return route.target(storeId => this.#parts.pool.isSuspect(storeId))
+  }
+
+  #connect(route: Route, peer: PeerRef): void {
     this.#arm()
-    pool.connect(peer.storeId, connected => {
+    this.#parts.pool.connect(peer.storeId, connected => {
       if (this.#isFinished) return
       if (connected !== undefined) return this.#send(connected, route, peer)
+      const { pool, finder } = this.#parts
       if (pool.isClosed) return this.#fail(new ClosedError())
       // One store may only be behind the others in its settings or grants.
       const refusals = route.region.peers.map(({ storeId }) => pool.certificateRefusalOf(storeId))
@@ -253,9 +272,7 @@ export class RegionCall<N extends RpcName> {
   }
 
   /** Chooses the peer for a replica read. Returns undefined to use the leader, as every second attempt does. */
-  #replicaOf(route: Route): PeerRef | undefined {
-    const { readFrom = 'leader' } = this.#settings
-    if (readFrom === 'leader') return undefined
+  #replicaOf(route: Route, readFrom: ReadSource): PeerRef | undefined {
     this.#skipsReplicas = !this.#skipsReplicas
     if (!this.#skipsReplicas) return undefined
     const { env, pool, finder } = this.#parts
@@ -305,7 +322,7 @@ export class RegionCall<N extends RpcName> {
       })
     }
     let timeoutMs = this.#settings.timeoutMs
-    if (this.#timer !== undefined || this.#hops > 0) {
+    if (this.#isArmed || this.#hops > 0) {
       timeoutMs = Math.ceil(this.#deadlineMs - nowMs)
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
@@ -347,11 +364,12 @@ export class RegionCall<N extends RpcName> {
     if (progress !== undefined) countRequest(progress, { atMs: nowMs, deadlineMs: this.#deadlineMs, lane })
     const dueAtMs = waitMs === undefined ? undefined : nowMs + timeoutMs
     if (waitMs !== undefined) timeoutMs = limitMs = waitMs
-    channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
+    channel.send(this.#name, request, { timeoutMs, limitMs, signal, upload: flight }, result => {
       this.#isSent = false
-      if (result.answered && result.result.ok) responseTime?.observe(this.#nowMs - nowMs)
+      const endMs = this.#nowMs
+      if (result.answered && result.result.ok) this.#settings.responseTime?.observe(endMs - nowMs)
       if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
-      flight?.observe(result, this.#nowMs)
+      flight?.observe(result, endMs)
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()
       flight?.leave()
@@ -369,7 +387,8 @@ export class RegionCall<N extends RpcName> {
     if (this.#parts.isMaintenance === true) extras = { ...(extras ?? noExtras), isMaintenance: true }
     const mayQueue = lane !== undefined && (lane.isLimited || lane.inFlight >= lane.size.least)
     const continues = mayQueue && rank === Rank.continuing && this.#settings.progress?.stage === 'served'
-    return continues ? { ...(extras ?? noExtras), continues } : extras
+    if (!continues) return extras
+    return extras === undefined ? ofLaterStep : { ...extras, continues }
   }
 
   /**
@@ -392,25 +411,33 @@ export class RegionCall<N extends RpcName> {
     const { progress, kind } = this.#settings
     const { storeId } = peer
     const isNew = progress?.stage === 'new'
-    const resume = (isInTime: boolean): void => {
-      this.#queued = undefined
-      if (!isInTime) return this.#refuse(storeId)
-      if (lane.isLimited) this.#refusedBy = storeId
-      this.#resume(route, peer)
-    }
-    const entry = lane.enqueue({
+    const queued: QueuedAttempt = {
       rank,
       limitMs: givenMsOf(this.#settings),
       deadlineMs: this.#deadlineMs,
       writes: kind !== 'read',
       stage: progress === undefined ? 'only' : isNew ? 'first' : 'later',
-      resume,
-    })
+      owner: this,
+      previous: undefined,
+      next: undefined,
+      lane,
+      route,
+      peer,
+    }
+    const isQueued = lane.enqueue(queued)
     if (isNew) progress.first = this.#asFirst ??= { storeId, deadlineMs: this.#deadlineMs, followers: [] }
-    if (entry === undefined) return this.#refuse(storeId)
-    this.#queued = { lane, entry, storeId }
+    if (!isQueued) return this.#refuse(storeId)
+    this.#queued = queued
     this.#obstacle = lane.isLimited ? queueIsLong : `too many requests to store ${storeId} are in flight`
     this.#arm()
+  }
+
+  onTurn(isInTime: boolean): void {
+    const { lane, route, peer } = this.#queued!
+    this.#queued = undefined
+    if (!isInTime) return this.#refuse(peer.storeId)
+    if (lane.isLimited) this.#refusedBy = peer.storeId
+    this.#resume(route, peer)
   }
 
   /** Fails the call soon. If it has waited and its deadline comes sooner, it fails then, with the same error. */
@@ -420,7 +447,7 @@ export class RegionCall<N extends RpcName> {
     const fail = (): void => {
       if (!this.#isFinished) this.#overloaded(storeId, queueIsLong)
     }
-    this.#parts.refusals.add(fail, this.#timer === undefined)
+    this.#parts.refusals.add(fail, !this.#isArmed)
   }
 
   /** Waits until the first request of the same transaction or batch is sent, and fails with it unless this call has more time. */
@@ -462,8 +489,10 @@ export class RegionCall<N extends RpcName> {
 
   /** Postpones the deadline by the time that has passed since `dueAtMs`. */
   #discountSince(dueAtMs: number): void {
-    this.#deadlineMs += Math.max(0, this.#parts.env.clock.monotonicMs() - dueAtMs)
-    if (this.#timer !== undefined) this.#watchDeadline()
+    const { deadlines } = this.#parts
+    if (this.#isArmed) deadlines.delete(this)
+    this.#deadlineMs += Math.max(0, this.#nowMs - dueAtMs)
+    if (this.#isArmed) deadlines.add(this)
   }
 
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
@@ -588,26 +617,29 @@ export class RegionCall<N extends RpcName> {
 
   /** From the first wait on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
   #arm(): void {
-    if (this.#timer !== undefined) return
-    this.#watchDeadline()
-    this.#onClose = () => {
-      if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
-    }
-    this.#parts.pool.onClose.add(this.#onClose)
-    const { signal } = this.#settings
-    if (signal === undefined) return
+    if (this.#isArmed) return
+    this.#isArmed = true
+    this.#parts.deadlines.add(this)
+    if (this.#settings.signal !== undefined) this.#watchSignal(this.#settings.signal)
+  }
+
+  #watchSignal(signal: AbortSignal): void {
     this.#onAbort = () => {
       if (!this.#isSent && !this.#isFinished) this.#abort()
     }
     this.#parts.aborts.add(signal, this.#onAbort)
   }
 
-  #watchDeadline(): void {
-    const { env } = this.#parts
-    this.#timer?.cancel()
-    this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
-      if (!this.#isSent && !this.#isFinished) this.#expire()
-    })
+  get deadlineMs(): number {
+    return this.#deadlineMs
+  }
+
+  onDeadline(): void {
+    if (!this.#isSent && !this.#isFinished) this.#expire()
+  }
+
+  onClientClosed(): void {
+    if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
   }
 
   #abort(): void {
@@ -616,7 +648,7 @@ export class RegionCall<N extends RpcName> {
 
   #expire(): void {
     if (this.#queued?.lane.isLimited === true) {
-      this.#refusedBy = this.#queued.storeId
+      this.#refusedBy = this.#queued.peer.storeId
       this.#obstacle = queueIsLong
     }
     if (this.#refusedBy !== undefined) this.#lane?.onExpired(givenMsOf(this.#settings))
@@ -636,11 +668,10 @@ export class RegionCall<N extends RpcName> {
 
   #finish(outcome: Outcome<N>): void {
     this.#isFinished = true
-    this.#queued?.lane.withdraw(this.#queued.entry)
+    this.#queued?.lane.withdraw(this.#queued)
     this.#queued = undefined
-    this.#timer?.cancel()
+    if (this.#isArmed) this.#parts.deadlines.delete(this)
     this.#pause?.cancel()
-    if (this.#onClose) this.#parts.pool.onClose.delete(this.#onClose)
     if (this.#onAbort) this.#parts.aborts.remove(this.#settings.signal!, this.#onAbort)
     if (this.#asFirst !== undefined)
       this.#releaseFollowers(outcome.kind === 'failed' && outcome.error instanceof OverloadedError)
