@@ -90,7 +90,7 @@ const table = {
   ListLockWaits: { kind: 117, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: page, keys: {} },
   SurveyLocks: { kind: 120, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
-    writes: false, response: unreserved, keys: {} },
+    writes: false, response: unreserved, keys: { spans: 'nested' } },
   GetSafeTs: { kind: 121, server: ['store'], role: 'read-only', from: 'anybody', work: 'control', priority: 'exempt',
     writes: false, response: small, keys: { start: 'engineStart', end: 'engineEnd' } },
   ReportWaits: { kind: 116, server: ['store'], role: 'admin', from: 'stores', work: 'control', priority: 'exempt',

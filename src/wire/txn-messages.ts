@@ -137,7 +137,12 @@ export interface TxnRequests {
     readonly span?: { readonly start: Uint8Array; readonly end: Uint8Array }
   }
   /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
-  SurveyLocks: { readonly maxTs: Ts }
+  SurveyLocks: {
+    readonly maxTs: Ts
+    /** Only the regions that touch these spans: the start and end of each, ascending and disjoint. Absent: all keys. */
+    readonly spans?: readonly Uint8Array[] | undefined
+    readonly wantsDigests?: boolean | undefined
+  }
   /** Between stores: the log index that a replica must have applied to serve these reads. */
   KvReadIndex: InRegion & ObtainsTs & { readonly reads: readonly ReplicaRead[] }
   /**
@@ -176,8 +181,8 @@ export interface TxnRequests {
 }
 
 export interface TxnResponses {
-  /** The start and end of each range, in engine keys. */
-  SurveyLocks: { readonly clean: readonly Uint8Array[] }
+  /** The start and end of each range, in engine keys; or, if requested, a digest of them for each span (meta/cover-digest.ts). */
+  SurveyLocks: { readonly clean: readonly Uint8Array[]; readonly digests?: Uint8Array | undefined }
   /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
   KvGet: WithKeyErrors &
     WithReadTs &

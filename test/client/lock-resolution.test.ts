@@ -202,6 +202,17 @@ test('GC removes the unexpired pessimistic lock of a finished transaction, and s
   t.equal(await gc.clear(await wire.now(), 10_000), undefined)
 })
 
+test('GC finds the locks of every part of the keys, also on both sides of a border within a region', async t => {
+  const borders = [emptyBytes, ...['parts/a', 'parts/q', 'parts/z'].map(engineKey), emptyBytes]
+  const parts = borders.slice(1).map((end, at) => ({ start: borders[at]!, end, regions: 5_000 }))
+  const startTs = await wire.now()
+  await prewrite('parts/', startTs, 'bps')
+  await commit('parts/p', startTs)
+  t.same(await lockedKeys('parts/'), ['parts/b', 'parts/s'])
+  t.equal(await cleaner().clear(await wire.now(), 10_000, parts), undefined)
+  t.same(await lockedKeys('parts/'), [])
+})
+
 test('GC does not skip the rest of a region because of a commit in flight', async t => {
   const startTs = await wire.now()
   await prewrite('flight/', startTs, 'ps')

@@ -216,7 +216,10 @@ export const txnRequests: { readonly [N in keyof TxnRequests]: readonly TxnReque
     { context, start: emptyBytes, end: key },
     { context, start: key, end: emptyBytes },
   ],
-  SurveyLocks: [{ maxTs: ts(2n ** 60n) }],
+  SurveyLocks: [
+    { maxTs: ts(2n ** 60n), wantsDigests: false },
+    { maxTs: ts(1n), spans: [utf8('a'), emptyBytes], wantsDigests: true },
+  ],
   KvWatch: [
     {
       context,
@@ -305,7 +308,10 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
   KvFlush: [noErrors],
   KvBufferGet: [{ rows, keysRead: 3 }],
   KvDeleteRange: [{}],
-  SurveyLocks: [{ clean: [utf8('a'), utf8('m'), utf8('x'), emptyBytes] }, { clean: [] }],
+  SurveyLocks: [
+    { clean: [utf8('a'), utf8('m'), utf8('x'), emptyBytes] },
+    { clean: [], digests: utf8('0123456789abcdef') },
+  ],
   KvWatch: [
     {
       changes: rows,

@@ -2,10 +2,10 @@ import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { allKeys, isBeforeEnd } from '../../common/keys/key-range.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
-import type { Responses } from '../../wire/messages.js'
+import type { Requests, Responses } from '../../wire/messages.js'
 import type { ClientParts } from '../client.js'
 import { outcomeError } from '../raw-scan.js'
 import { openRouter } from '../routing/router.js'
@@ -16,13 +16,25 @@ import { TxnCalls } from './calls.js'
 import type { Deadline } from './calls.js'
 import { lockOf, txnErrorOf } from './errors.js'
 import { LockResolver } from './lock-resolver.js'
+import { LockSurvey } from './lock-survey.js'
+import type { KeyPart } from './lock-survey.js'
 
 const surveyMsMax = 10_000
 const locksPerPage = 256
 
+/** The progress of one call of `clear`. */
+interface Sweep {
+  readonly maxTs: Ts
+  readonly deadline: Deadline
+  readonly backoff: ReturnType<TxnCalls['backoff']>
+  /** The keys below it are done; undefined if all are. */
+  at: Uint8Array | undefined
+  oldest: LockInfo | undefined
+}
+
 /**
- * Resolves leftover locks across all keys, for GC. Each store first reports the ranges that have no old locks, and only the
- * remaining regions are scanned.
+ * Resolves leftover locks across all keys, for GC. The stores first report which keys have no old locks (lock-survey.ts), and only
+ * the remaining regions are scanned.
  */
 export class LockCleaner {
   readonly #pool: StorePool
@@ -48,50 +60,59 @@ export class LockCleaner {
 
   /**
    * Afterwards no transaction can commit at or below `maxTs`, and of those that started by then, only live ones still have locks.
+   * @param parts  divide all keys, in ascending order. With a single part, the stores list a range for each region.
    * @returns a lock of the oldest such transaction
    * @throws KarstError, PdUnavailableError if a store or PD did not respond
    */
-  async clear(maxTs: Ts, timeoutMs: number): Promise<LockInfo | undefined> {
-    const deadline = this.#calls.deadline(timeoutMs)
-    const clean = (await this.#survey(maxTs)).sort((left, right) => compareBytes(right.start, left.start))
-    const backoff = this.#calls.backoff()
-    let oldest: LockInfo | undefined
-    for (let at: Uint8Array | undefined = emptyBytes; at !== undefined; ) {
-      const from: Uint8Array = at
-      const skipped = takeStretchAt(clean, from)
-      if (skipped !== undefined) at = skipped.end.length === 0 ? undefined : skipped.end
-      else {
-        const { page, next } = await this.#page(from, maxTs, deadline)
-        const inFlight = page.errors.map(inMemory)
-        for (const lock of await this.#resolver.clearAll(page.locks, deadline, this.#mayDiscard)) {
-          if (oldest === undefined || lock.lockVersion < oldest.lockVersion) oldest = lock
-        }
-        // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.
-        if (inFlight.length === 0) at = next
-        else
-          await this.#calls.pause(
-            backoff.nextMs('lock'),
-            deadline,
-            `transaction ${inFlight[0]!.lockVersion} is still being written`,
-          )
-      }
+  async clear(
+    maxTs: Ts,
+    timeoutMs: number,
+    parts: readonly KeyPart[] = [{ ...allKeys, regions: 1 }],
+  ): Promise<LockInfo | undefined> {
+    const [deadline, backoff] = [this.#calls.deadline(timeoutMs), this.#calls.backoff()]
+    const sweep: Sweep = { maxTs, deadline, backoff, at: emptyBytes, oldest: undefined }
+    const stores = (await this.#parts.pd.getStores()).flatMap(one => (one.state === 'tombstone' ? [] : one.storeId))
+    const survey = new LockSurvey({ env: this.#parts.env, send: this.#sendSurvey }, stores, maxTs)
+    for (const batch of await survey.doubtful(parts)) {
+      const clean = await survey.cleanIn(batch)
+      for (const part of batch) await this.#clearPart(sweep, part, clean)
     }
-    return oldest
+    return sweep.oldest
   }
 
-  /** The ranges that stores report as free of old locks. The regions of a store that does not respond are scanned instead. */
-  async #survey(maxTs: Ts): Promise<KeyRange[]> {
-    const stores = (await this.#parts.pd.getStores()).filter(store => store.state !== 'tombstone')
-    const responses = await Promise.all(
-      stores.map(async ({ storeId }) => {
-        const channel = await this.#connected(storeId)
-        const response = await channel?.call('SurveyLocks', { maxTs }, { timeoutMs: surveyMsMax })
-        return response?.answered === true && response.result.ok ? response.result.value.clean : []
-      }),
-    )
-    return responses.flatMap(keys =>
-      Array.from({ length: keys.length >>> 1 }, (_, i) => ({ start: keys[2 * i]!, end: keys[2 * i + 1]! })),
-    )
+  /** Scans the regions of a part that are in none of the clean ranges. */
+  async #clearPart(sweep: Sweep, { start, end }: KeyRange, clean: KeyRange[]): Promise<void> {
+    const { maxTs, deadline, backoff } = sweep
+    if (sweep.at !== undefined && compareBytes(sweep.at, start) < 0) sweep.at = start
+    while (sweep.at !== undefined && isBeforeEnd(sweep.at, end)) {
+      const skipped = takeStretchAt(clean, sweep.at)
+      if (skipped !== undefined) {
+        sweep.at = skipped.end.length === 0 ? undefined : skipped.end
+        continue
+      }
+      const { page, next } = await this.#page(sweep.at, maxTs, deadline)
+      const [inFlight] = page.errors.map(inMemory)
+      for (const lock of await this.#resolver.clearAll(page.locks, deadline, this.#mayDiscard)) {
+        if (sweep.oldest === undefined || lock.lockVersion < sweep.oldest.lockVersion) sweep.oldest = lock
+      }
+      // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.
+      if (inFlight === undefined) sweep.at = next
+      else
+        await this.#calls.pause(
+          backoff.nextMs('lock'),
+          deadline,
+          `transaction ${inFlight.lockVersion} is still being written`,
+        )
+    }
+  }
+
+  readonly #sendSurvey = async (
+    storeId: StoreId,
+    request: Requests['SurveyLocks'],
+  ): Promise<Responses['SurveyLocks'] | undefined> => {
+    const channel = await this.#connected(storeId)
+    const response = await channel?.call('SurveyLocks', request, { timeoutMs: surveyMsMax })
+    return response?.answered === true && response.result.ok ? response.result.value : undefined
   }
 
   #connected(storeId: StoreId): Promise<RpcChannel | undefined> {

@@ -79,7 +79,7 @@ export class GcRequests {
     const cleaner = (this.#cleaner = this.#openCleaner())
     while (this.#waiting.length > 0) {
       const target = this.#waiting.reduce((highest, { safePoint }) => laterTs(highest, safePoint), tsZero)
-      const { safePoint: cleared, obstacle } = await clearLocks(cleaner, target)
+      const { safePoint: cleared, obstacle } = await clearLocks(this.#node, cleaner, target)
       if (cleared !== undefined) this.#swept = laterTs(this.#swept, cleared)
       // A sweep can outlast a request's timeout. The retries that arrived meanwhile are answered by the same sweep.
       const covered = this.#waiting.filter(({ safePoint }) => safePoint <= target)

@@ -4,6 +4,11 @@ import type { Ts } from '../../common/ids.js'
 import { keyText } from '../../client/errors.js'
 import { userKey } from '../../client/txn/errors.js'
 import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
+import type { KeyPart } from '../../client/txn/lock-survey.js'
+import { knob, knobValue } from '../../common/knobs.js'
+import type { Knobs } from '../../common/knobs.js'
+import { afterAllKeys, keyBytes } from '../../pd/core/key-text.js'
+import type { RegionTree } from '../../pd/core/regions/region-tree.js'
 import type { PdNode } from '../../pd/pd-node.js'
 
 export interface GcWorkerPorts {
@@ -18,6 +23,11 @@ const roundsPerLifeTime = 10
 const roundMsMin = 100
 const roundMsMax = 60_000
 const clearMsMax = 120_000
+/** The stores send one digest for each part of the keys. A cluster with fewer regions than two parts lists its ranges. */
+const partRegionsMin = knob('gc.survey.part-regions', { usual: 256, least: 1 })
+const partsMax = 256
+/** Every store receives the borders of all parts, so long keys make for fewer parts. */
+const borderBytesMax = 64 << 10
 
 export const gcRoundMs = (lifeTimeMs: number): number =>
   Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLifeTime))
@@ -66,7 +76,7 @@ export class GcWorker {
     if (node.leadership === undefined) this.#rest()
     if (target === undefined) return
     this.#cleaner ??= openCleaner()
-    const { safePoint, obstacle } = await clearLocks(this.#cleaner, target)
+    const { safePoint, obstacle } = await clearLocks(node, this.#cleaner, target)
     if (safePoint === undefined) env.log('warn', 'pd.gc-waits', { reason: obstacle })
     const gc = node.leadership?.gc
     if (gc === undefined) return
@@ -88,10 +98,24 @@ export interface Cleared {
   readonly obstacle: string
 }
 
+/** Divides all keys into parts with about equally many regions. A tree that is incomplete or out of date only makes them uneven. */
+export function keyPartsOf(tree: RegionTree | undefined, knobs?: Knobs): readonly KeyPart[] {
+  const wanted = Math.min(partsMax, Math.floor((tree?.size ?? 0) / knobValue(partRegionsMin, knobs)))
+  if (tree === undefined || wanted < 2) return [{ start: keyBytes(''), end: keyBytes(''), regions: 1 }]
+  let runs = tree.sample('', afterAllKeys, wanted)
+  const bytes = runs.reduce((sum, { first }) => sum + first.start.length, 0)
+  if (bytes > borderBytesMax) runs = tree.sample('', afterAllKeys, Math.ceil((wanted * borderBytesMax) / bytes))
+  return runs.map(({ first, count }, at) => ({
+    start: keyBytes(at === 0 ? '' : first.start),
+    end: keyBytes(runs[at + 1]?.first.start ?? ''),
+    regions: count,
+  }))
+}
+
 /** Resolves the locks of all keyspaces up to `target`. Every move of the safe point comes after this. Never rejects. */
-export async function clearLocks(cleaner: LockCleaner, target: Ts): Promise<Cleared> {
+export async function clearLocks(node: PdNode, cleaner: LockCleaner, target: Ts): Promise<Cleared> {
   try {
-    const lock = await cleaner.clear(target, clearMsMax)
+    const lock = await cleaner.clear(target, clearMsMax, keyPartsOf(node.leadership?.routes.tree, node.env.knobs))
     if (lock === undefined) return { safePoint: target, obstacle: '' }
     const seconds = Math.round((physicalOf(target) - physicalOf(lock.lockVersion)) / 1_000)
     const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))

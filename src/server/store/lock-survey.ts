@@ -2,7 +2,10 @@ import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { peerId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
-import { ok } from '../../common/result.js'
+import { allKeys, isBeforeEnd } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { err, ok } from '../../common/result.js'
+import { CoverDigests, rangesOf, spansAt } from '../../meta/cover-digest.js'
 import type { StoreApi } from '../../store/api.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -11,6 +14,12 @@ import type { RpcHandler } from '../../transport/api.js'
 const regionsPerTurn = 32
 /** The longest time that one region may delay the response. */
 const timeoutMs = 5_000
+const spansMax = 1_024
+
+const rangeOf = ({ startKey, endKey }: Region): KeyRange => ({ start: startKey, end: endKey })
+
+const areAscending = (spans: readonly KeyRange[]): boolean =>
+  spans.every(({ start, end }, at) => isBeforeEnd(start, end) && (at === 0 || !isBeforeEnd(start, spans[at - 1]!.end)))
 
 /**
  * Reports the ranges led by this store in which no transaction that began at or before `maxTs` has a lock, and none can still
@@ -19,16 +28,26 @@ const timeoutMs = 5_000
  */
 export const surveyLocks =
   (store: StoreApi, env: Env, txns: Txns): RpcHandler<'SurveyLocks'> =>
-  ({ maxTs }, respond, rpc) => {
+  ({ maxTs, spans: borders, wantsDigests }, respond, rpc) => {
+    const spans = borders === undefined ? [allKeys] : rangesOf(borders)
+    if (spans.length > spansMax)
+      return respond(err({ kind: 'LimitExceeded', limit: 'spansMax', actual: spans.length, max: spansMax }))
+    if ((borders?.length ?? 0) % 2 === 1 || !areAscending(spans))
+      return respond(err({ kind: 'InvalidArgument', reason: 'spans must be ascending, disjoint pairs of keys' }))
     const led = store
       .peers(0)
-      .filter(({ role }) => role === 'leader')
+      .filter(({ role, region }) => role === 'leader' && spansAt(spans, rangeOf(region)).length > 0)
       .map(({ region }) => region)
     const clean: Region[] = []
+    const digests = wantsDigests === true ? new CoverDigests(spans, maxTs) : undefined
+    const finish = (): void => {
+      respond(ok(digests === undefined ? { clean: stretchesOf(clean) } : { clean: [], digests: digests.bytes }))
+    }
     let left = led.length
     const end = (region: Region, isClean: boolean): void => {
-      if (isClean) clean.push(region)
-      if (--left === 0) respond(ok({ clean: stretchesOf(clean) }))
+      if (isClean && digests !== undefined) digests.add(rangeOf(region))
+      else if (isClean) clean.push(region)
+      if (--left === 0) finish()
     }
     const requestSurvey = (region: Region): void => {
       const { regionId, epoch, startKey, endKey } = region
@@ -54,7 +73,7 @@ export const surveyLocks =
       for (const region of led.splice(0, regionsPerTurn)) surveyLocally(region)
       if (led.length > 0) env.defer(turn)
     }
-    if (left === 0) respond(ok({ clean: [] }))
+    if (left === 0) finish()
     else turn()
   }
 

@@ -5319,6 +5319,10 @@ export function readListLockWaitsResponse(r: BodyReader, t: number): Responses['
 export function writeSurveyLocksRequest(w: FrameWriter, v: Requests['SurveyLocks']): number {
   const t = w.table(layouts.surveyLocksRequestLayout)
   w.setBig(t + 4, v.maxTs)
+  if (v.spans === undefined) w.absent(t, 6)
+  else blocks.writeKeys(w, t + 12, v.spans)
+  if (v.wantsDigests === undefined) w.absent(t, 8)
+  else w.setU8(t + 16, v.wantsDigests ? 1 : 0)
   return t
 }
 
@@ -5326,6 +5330,8 @@ export function readSurveyLocksRequest(r: BodyReader, t: number): Requests['Surv
   const vt = r.vtable(t)
   return {
     maxTs: r.fieldBig(t, vt, 4) as never,
+    spans: blocks.readKeys(r, r.target(t, vt, 6)),
+    wantsDigests: r.fieldU8(t, vt, 8) !== 0,
   }
 }
 
@@ -5333,6 +5339,8 @@ export function writeSurveyLocksResponse(w: FrameWriter, v: Responses['SurveyLoc
   const t = w.table(layouts.surveyLocksResponseLayout)
   w.absent(t, 4)
   blocks.writeKeys(w, t + 8, v.clean)
+  if (v.digests === undefined) w.absent(t, 8)
+  else w.bytes(t + 12, v.digests)
   return t
 }
 
@@ -5340,6 +5348,7 @@ export function readSurveyLocksResponse(r: BodyReader, t: number): Responses['Su
   const vt = r.vtable(t)
   return {
     clean: blocks.readKeys(r, r.target(t, vt, 6))!,
+    digests: r.bytesOrNone(t, vt, 8),
   }
 }
 

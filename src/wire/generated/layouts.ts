@@ -2782,17 +2782,20 @@ export const listLockWaitsResponseLayout: Layout = {
 }
 
 export const surveyLocksRequestLayout: Layout = {
-  name: 'SurveyLocksRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  name: 'SurveyLocksRequest', isResponse: false, tableBytes: 20, vtable: [10, 20, 4, 12, 16],
   fields: [
     { path: 'maxTs', slot: 4, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'spans', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'wantsDigests', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const surveyLocksResponseLayout: Layout = {
-  name: 'SurveyLocksResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'SurveyLocksResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'clean', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'digests', slot: 8, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -1337,9 +1337,12 @@ export interface ListLockWaitsResponse {
 }
 export interface SurveyLocksRequest {
   readonly maxTs: bigint
+  readonly spans?: readonly Uint8Array[] | undefined
+  readonly wantsDigests?: boolean | undefined
 }
 export interface SurveyLocksResponse {
   readonly clean: readonly Uint8Array[]
+  readonly digests?: Uint8Array | undefined
 }
 export interface KvReadIndexRequest {
   readonly context: RequestContext
