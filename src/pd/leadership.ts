@@ -131,6 +131,7 @@ export class Leadership {
       settings: () => state().scheduling,
       leadsNot: store => this.coordinator.leaderBar(store),
       isBarred: store => this.coordinator.cluster.conditions.of(store).replicaBar !== undefined,
+      isLed: region => this.health.leaderOf(region) !== undefined,
       onHeartbeat: (before, after) => {
         this.flows.onRegionHeartbeat(before, after)
         this.coordinator.onHeartbeat(before, after)
@@ -150,7 +151,7 @@ export class Leadership {
     })
     this.groups = new ResourceGroups({ config, state, nowMs: () => this.#nowMs })
     this.health = this.#newHealth()
-    this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)
+    this.silent = new SilentRegions(tree, this.scheduler, env.knobs)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
       env,
@@ -274,6 +275,7 @@ export class Leadership {
     this.ids.onTick(nowMs)
     this.placement.reconfigure()
     this.health.onTick()
+    this.scheduler.onTick(nowMs)
     this.silent.onTick(nowMs, this.#circumstances)
     this.heat.onTick()
     this.coordinator.onTick()

@@ -6,8 +6,9 @@ import type { RegionRecord } from './regions/region-record.js'
 import type { ReplicaConfig } from './replica-checker.js'
 import type { StoreView } from './stores/store-view.js'
 
-/** The patrol revisits a region that is still waiting within this time. */
+/** How long a waiting region holds back less urgent ones, and after what time the checker looks whether one is still waiting. */
 const rememberedMs = 2_500
+const confirmedMs = 500
 
 /** How many of the required voters lack a working replica. A replica on a store that is being drained still counts as working. */
 export function missingVoters(
@@ -35,6 +36,11 @@ export class RepairPriority {
 
   waits(missing: number, nowMs: number): void {
     this.#waitedAtMs.set(missing, nowMs)
+  }
+
+  /** Whether a region that lacks this many voters was found waiting just now. */
+  isConfirmed(missing: number, nowMs: number): boolean {
+    return nowMs - (this.#waitedAtMs.get(missing) ?? -Infinity) < confirmedMs
   }
 
   refusal(missing: number, nowMs: number): string | undefined {

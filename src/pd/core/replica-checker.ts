@@ -50,6 +50,8 @@ export interface CheckContext {
   readonly isBarred?: (store: StoreId) => boolean
   /** The copysets of these stores; undefined if there are none. */
   readonly copysetsIn?: (stores: ReadonlyMap<StoreId, StoreView>) => CopysetMap | undefined
+  /** Called before the stores are scored for a new replica. If it returns false, the region gets no step now. */
+  readonly mayScore?: (() => boolean) | undefined
   /** What the stores report about their connections to each other. */
   readonly links?: Pick<StoreLiveness, 'instability' | 'compareTargets'>
 }
@@ -85,6 +87,7 @@ export type ReplicaStep =
   | { readonly kind: 'none'; readonly reason: string; readonly isSaturated?: true }
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
+const postponed = none('it waits for a free slot')
 /** A learner that makes no progress for this long is mentioned in the reason. */
 const stuckReportMs = 30_000
 /** The most keys at which one operator splits. */
@@ -130,7 +133,7 @@ export function checkReplicas(
   const repair = isWhole(site)
     ? undefined
     : (leaveUseless(site) ?? abandonLearner(site) ?? finishLearner(site) ?? removeSurplus(site) ?? addMissing(site))
-  if (repair !== undefined && repair.kind !== 'none') return repair
+  if (repair !== undefined && (repair.kind !== 'none' || repair === postponed)) return repair
   return (
     moveLeader(site) ??
     repair ??
@@ -213,7 +216,7 @@ function abandonLearner(site: Site): ReplicaStep | undefined {
     const rest = {
       ...site,
       peers: site.peers.filter(other => other !== view),
-      around: { ...around, joiningOn: () => 0 },
+      around: { ...around, joiningOn: () => 0, mayScore: undefined },
     }
     if (addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })?.kind === 'none') continue
     // Count it as a failure if the store is up and only the leader cannot reach it. Otherwise that store would be chosen again.
@@ -331,6 +334,7 @@ function addMissing(site: Site): ReplicaStep | undefined {
   const missing = rules
     .map((rule, at) => ({ rule, at, lacks: rule.count - fit.served[at]!.length }))
     .filter(({ lacks }) => lacks > 0)
+  if (missing.length > 0 && site.around.mayScore?.() === false) return postponed
   const isBusy = serving(site, false).some(view => isLearner(view) && view.isPending && view.isHealthy)
   let obstacle: string | undefined
   for (const { rule, at } of [
@@ -501,6 +505,7 @@ function spread(site: Site): ReplicaStep | undefined {
         ) >= near
       )
         continue
+      if (site.around.mayScore?.() === false) return postponed
       const target = bestStore(
         rules.rules[at]!,
         site,

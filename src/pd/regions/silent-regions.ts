@@ -20,14 +20,11 @@ const operatorsMax = 1_024
 export class SilentRegions {
   readonly #tree: RegionTree
   readonly #scheduler: ReplicaScheduler
-  readonly #isLed: (region: RegionRecord) => boolean
   #after: string | undefined
   readonly #pace: PatrolPace
 
-  /** @param isLed  true if a live store leads the region. Otherwise an operator would use a slot and never run. */
-  constructor(tree: RegionTree, scheduler: ReplicaScheduler, isLed: (region: RegionRecord) => boolean, knobs?: Knobs) {
+  constructor(tree: RegionTree, scheduler: ReplicaScheduler, knobs?: Knobs) {
     this.#pace = new PatrolPace(knobValue(regionsPerTick, knobs))
-    this.#isLed = isLed
     this.#tree = tree
     this.#scheduler = scheduler
   }
@@ -39,8 +36,7 @@ export class SilentRegions {
     const from = this.#after
     this.#after = undefined
     this.#tree.walkAfter(from, region => {
-      // Term 0 means that the region is known only from a split or bootstrap report, and its leader is a guess.
-      if (region.term > 0 && this.#isLed(region)) this.#scheduler.consider(region, views)
+      this.#scheduler.consider(region, views)
       if (--left > 0) return true
       this.#after = region.start
       return false

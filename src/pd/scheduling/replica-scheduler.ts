@@ -28,6 +28,7 @@ import { nodesIn, storeViewOf } from '../core/stores/store-view.js'
 import type { StoreView } from '../core/stores/store-view.js'
 import type { StoreLiveness } from '../core/stores/store-liveness.js'
 import { noSpaceKnown } from '../core/stores/store-space.js'
+import { attemptsMax, otherSteps, WaitingRegions } from '../core/waiting-regions.js'
 
 export interface SchedulerPort {
   readonly env: Env
@@ -47,29 +48,27 @@ export interface SchedulerPort {
   readonly leadsNot: (store: StoreId) => string | undefined
   /** Whether the store's verdict bars new replicas. */
   readonly isBarred: (store: StoreId) => boolean
+  /** True if a live store leads the region. Otherwise an operator would use a slot and never run. */
+  readonly isLed: (region: RegionRecord) => boolean
   /** Called after a heartbeat has updated the tree, and before the region's operator is advanced. */
   readonly onHeartbeat: (before: RegionRecord | undefined, after: RegionRecord) => void
 }
 
-/** The most operators for waiting regions that are added to one response, and the most regions examined for them. */
-const extraOperatorsMax = 128
-const waitingCheckedMax = 512
-
 /**
  * Turns region heartbeats into operators: at most one per region, and at most `replicaScheduleLimit` new replicas at a time.
- * Regions that found no free slot are remembered by their leader's store, and retried on that store's next report.
+ * Regions whose step cannot start wait in queues (core/waiting-regions.ts), which are retried in each tick.
  */
 export class ReplicaScheduler {
   readonly operators: Operators
   readonly learners = new Learners()
   readonly priority = new RepairPriority()
   readonly limits: StoreLimits
-  /** Counts the times a region needed a repair that is possible now or later. */
-  #needsSeen = 0
+  /** How many regions were checked, and for how many of them the stores were scored. */
+  readonly work = { checks: 0, scorings: 0 }
   readonly #port: SchedulerPort
   readonly #lateRegions: Backoffs<RegionId>
   readonly #badStores: Backoffs<StoreId>
-  readonly #waiting = new Map<StoreId, Set<RegionId>>()
+  readonly #waiting = new WaitingRegions()
   #copysets: { readonly views: ReadonlyMap<StoreId, StoreView>; readonly map: CopysetMap } | undefined
 
   constructor(port: SchedulerPort) {
@@ -77,7 +76,9 @@ export class ReplicaScheduler {
     const { operatorBackoffMsMin, operatorBackoffMsMax } = port.config
     this.operators = new Operators(port.config)
     this.operators.onEnd(({ operator }, outcome) => {
-      if (outcome !== 'done') this.learners.givenUp(operator.regionId)
+      if (outcome === 'done') return
+      this.learners.givenUp(operator.regionId)
+      this.#waiting.add(otherSteps, operator.regionId, undefined)
     })
     this.limits = new StoreLimits(store => port.settings().limitOf(store) ?? port.config.storeLimit)
     this.#lateRegions = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
@@ -139,11 +140,12 @@ export class ReplicaScheduler {
       this.#badStores.isPaused(id, this.#nowMs),
       this.#port.liveness.statsOf(id)?.unstableStoreIds?.join(' '),
     ])
-    return [this.#needsSeen, this.operators.size, settings().isPaused, ...stores].join()
+    return [settings().isPaused, ...stores].join()
   }
 
-  #around(region: RegionRecord, nowMs: number): CheckContext {
+  #around(region: RegionRecord, nowMs: number, mayScore?: () => boolean): CheckContext {
     return {
+      mayScore,
       stuckMs: this.learners.stuckMs(region.regionId, nowMs),
       newOn: this.learners.newOn(region.regionId),
       joiningOn: store => this.learners.on(store),
@@ -161,11 +163,9 @@ export class ReplicaScheduler {
     const operators: Operator[] = []
     const views = new Lazy(() => this.storeViews())
     const nowMs = this.#nowMs
-    let from: StoreId | undefined
     for (const heartbeat of beats) {
       const before = tree.byId(heartbeat.region.regionId)
       if (tree.putHeartbeat(heartbeat, nowMs) === 'stale') continue
-      from ??= heartbeat.leader.storeId
       const record = tree.byId(heartbeat.region.regionId)
       if (record === undefined) continue
       this.#port.onHeartbeat(before, record)
@@ -175,13 +175,42 @@ export class ReplicaScheduler {
       const operator = this.operators.of(record.regionId) ?? this.#schedule(record, views, nowMs)
       if (operator !== undefined) operators.push(operator)
     }
-    if (from !== undefined) this.#scheduleWaiting(from, views, nowMs, operators)
     return operators
   }
 
   /** Checks a region that has sent no heartbeat. The region has not changed, but its stores may have. */
   consider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
-    if (this.operators.of(record.regionId) === undefined) this.#schedule(record, views, this.#nowMs)
+    // Term 0 means that the region is known only from a split or bootstrap report, and its leader is a guess.
+    if (record.term > 0 && this.operators.of(record.regionId) === undefined && this.#port.isLed(record))
+      this.#schedule(record, views, this.#nowMs)
+  }
+
+  /** Retries the regions at the front of each queue, as far as slots are free. */
+  onTick(nowMs: number): void {
+    const waiting = this.#waiting
+    const views = new Lazy(() => this.storeViews())
+    waiting.onTick()
+    for (const urgency of waiting.urgencies) {
+      for (
+        let left = Math.min(attemptsMax, waiting.sizeOf(urgency));
+        left > 0 && this.#mayTry(urgency, nowMs);
+        left--
+      ) {
+        const id = waiting.shift(urgency)
+        const record = id === undefined ? undefined : this.#port.tree.byId(id)
+        if (record !== undefined) this.consider(record, views)
+      }
+    }
+  }
+
+  /**
+   * Whether a region of this queue could get an operator now. Without a free slot, one is still tried from time to time: less urgent work
+   * gives way only to regions for which a store can be found.
+   */
+  #mayTry(urgency: number, nowMs: number): boolean {
+    if (urgency === otherSteps) return this.operators.checkerHasSlot
+    if (!this.#waiting.hasAttempt(urgency) || this.priority.refusal(urgency, nowMs) !== undefined) return false
+    return this.#mayAdd || !this.priority.isConfirmed(urgency, nowMs)
   }
 
   /** Revalidates the region's operator before it is sent without a heartbeat. @returns the operator, unless it was cancelled */
@@ -322,24 +351,31 @@ export class ReplicaScheduler {
 
   #schedule(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number): Operator | undefined {
     const { regionId } = record
-    const isLate = this.#lateRegions.isPaused(regionId, nowMs)
-    if (isLate) this.#needsSeen++
-    if (this.#port.settings().isPaused || isLate) return undefined
-    const step = checkReplicas(record, views.value, this.#port.config, this.#around(record, nowMs))
+    if (this.#port.settings().isPaused) return undefined
+    if (this.#lateRegions.isPaused(regionId, nowMs)) return this.#wait(otherSteps, record)
+    const { step, missing, isPostponed } = this.#check(record, views.value, nowMs)
+    if (isPostponed) return this.#wait(missing, record)
     const isSaturated = step.kind === 'none' ? step.isSaturated === true : step.kind === 'addLearner' && !this.#mayAdd
-    if (isSaturated) this.priority.waits(missingVoters(record, views.value, this.#port.config), nowMs)
-    if (isSaturated || step.kind !== 'none') this.#needsSeen++
-    if (step.kind === 'none') return undefined
-    if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
-    // Promoting or removing a learner needs no slot, because it frees one.
-    const hasCapacity =
-      step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasSlot || this.learners.has(regionId)
-    if (!hasCapacity) {
-      this.#remember(record)
+    if (isSaturated) {
+      this.priority.waits(missing, nowMs)
+      return this.#wait(missing, record)
+    }
+    // The store for a learner or for better isolation may be receiving other replicas, which the checker reports only for voters.
+    if (step.kind === 'none' && missing === 0 && this.learners.size > 0) return this.#wait(missing, record)
+    if (step.kind === 'none') {
+      this.#waiting.delete(regionId)
       return undefined
     }
-    const plan = this.#planFor(record, step)
-    if (plan === undefined) return undefined
+    const urgency = step.kind === 'addLearner' ? missing : otherSteps
+    // Promoting or removing a learner needs no slot, because it frees one.
+    const mayStart =
+      step.kind === 'addLearner'
+        ? this.#delay(record, step.storeId, views.value) === undefined
+        : this.operators.checkerHasSlot || this.learners.has(regionId)
+    const plan = mayStart ? this.#planFor(record, step) : undefined
+    if (plan === undefined) return this.#wait(urgency, record)
+    this.#waiting.delete(regionId)
+    if (missing !== otherSteps) this.#waiting.refill(missing)
     const [operator] = plan.steps
     if (step.kind === 'addLearner') {
       this.learners.requested(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
@@ -350,6 +386,40 @@ export class ReplicaScheduler {
     this.operators.add(plan, 'checker', nowMs, step.reason)
     this.#log(plan, 'checker', step.reason)
     return operator
+  }
+
+  #wait(urgency: number, { regionId, leaderStore }: RegionRecord): undefined {
+    this.#waiting.add(urgency, regionId, leaderStore)
+    return undefined
+  }
+
+  /**
+   * Runs the checker, and lets it score the stores only if a new replica could start now.
+   * @returns also the voters that the region lacks, or `otherSteps` if the checker wants no new replica
+   */
+  #check(
+    record: RegionRecord,
+    views: ReadonlyMap<StoreId, StoreView>,
+    nowMs: number,
+  ): { readonly step: ReplicaStep; readonly missing: number; readonly isPostponed: boolean } {
+    const { config } = this.#port
+    let missing = otherSteps
+    let isPostponed = false
+    const mayScore = (): boolean => {
+      if (missing !== otherSteps) return !isPostponed
+      missing = missingVoters(record, views, config)
+      const from = missing === 0 ? leavingStoreOf(record, views) : undefined
+      isPostponed =
+        !this.#mayTry(missing, nowMs) ||
+        (from !== undefined && this.limits.refusal(from.storeId, 'remove', nowMs) !== undefined)
+      if (isPostponed) return false
+      this.#waiting.spend(missing)
+      this.work.scorings++
+      return true
+    }
+    this.work.checks++
+    const step = checkReplicas(record, views, config, this.#around(record, nowMs, mayScore))
+    return { step, missing, isPostponed }
   }
 
   /** Why a new replica must wait despite a free slot. A region that is missing a voter does not wait for the store limit. */
@@ -369,37 +439,6 @@ export class ReplicaScheduler {
     return (
       Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
     )
-  }
-
-  #remember(record: RegionRecord): void {
-    const store = record.leader?.storeId
-    if (store === undefined) return
-    const waiting = this.#waiting.get(store)
-    if (waiting === undefined) this.#waiting.set(store, new Set([record.regionId]))
-    else waiting.add(record.regionId)
-  }
-
-  #scheduleWaiting(
-    store: StoreId,
-    views: Lazy<ReadonlyMap<StoreId, StoreView>>,
-    nowMs: number,
-    operators: Operator[],
-  ): void {
-    const waiting = this.#waiting.get(store)
-    if (waiting === undefined || !this.#mayAdd) return
-    let checked = 0
-    let added = 0
-    for (const regionId of [...waiting]) {
-      if (!this.#mayAdd || added >= extraOperatorsMax || ++checked > waitingCheckedMax) break
-      waiting.delete(regionId)
-      const record = this.#port.tree.byId(regionId)
-      if (record?.leader?.storeId !== store || this.operators.of(regionId) !== undefined) continue
-      const operator = this.#schedule(record, views, nowMs)
-      if (operator === undefined) continue
-      operators.push(operator)
-      added++
-    }
-    if (waiting.size === 0) this.#waiting.delete(store)
   }
 
   #planFor(record: RegionRecord, step: Exclude<ReplicaStep, { kind: 'none' }>): OperatorPlan | undefined {

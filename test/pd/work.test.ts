@@ -1,0 +1,70 @@
+// PD's work follows what changes and what can be scheduled. Each test counts it at two sizes of a cluster.
+import t from 'tap'
+import { regionId, storeId } from '../../src/common/ids.js'
+import type { PdConfig } from '../../src/pd/config.js'
+import { WaitingRegions } from '../../src/pd/core/waiting-regions.js'
+import { evenly } from '../../src/sim/pd-model/model.js'
+import { Model } from './model-kit.js'
+
+const sizes = [1_200, 4_800]
+
+/** Six stores, whose regions PD has checked. */
+function filled(regions: number, config: Partial<PdConfig> = {}): Model {
+  const model = new Model(6, { maxStoreDownMs: 20_000, ...config })
+  model.fill(regions, evenly(model.first))
+  model.run(12_000)
+  return model
+}
+
+/** PD's work during `ms`. */
+function workIn(model: Model, ms: number): { checks: number; scorings: number } {
+  const { work } = model.pd.leadership.scheduler
+  const before = { ...work }
+  model.run(ms)
+  return { checks: work.checks - before.checks, scorings: work.scorings - before.scorings }
+}
+
+for (const [limit, config, scoringsMax] of [
+  ['the cluster', { replicaScheduleLimit: 8 }, 2 * 10],
+  ['every store', { maxPendingPeers: 1 }, 16 * 100],
+] as const) {
+  t.test(`regions of a lost store are not all scored while ${limit} is at its limit`, async t => {
+    for (const regions of sizes) {
+      const model = filled(regions, config)
+      model.groups.snapshotBytesPerSecond = 1 << 20
+      model.kill(model.first[0])
+      model.run(25_000)
+      const { scorings } = workIn(model, 10_000)
+      t.ok(scorings > 0 && scorings <= scoringsMax, `${scorings} scorings for ${regions} regions`)
+      t.equal(
+        model.pd.leadership.scheduler.learners.size,
+        'replicaScheduleLimit' in config ? 8 : 5,
+        'every slot is taken',
+      )
+      t.match(model.pd.leadership.scheduler.priority.refusal(0, model.time.now), /lack 1/, 'and balancers wait')
+    }
+  })
+}
+
+t.test('waiting regions take turns by store, and the most urgent queue comes first', async t => {
+  const waiting = new WaitingRegions()
+  for (const id of [1, 2, 3, 4, 5, 6]) waiting.add(1, regionId(id), storeId(id <= 4 ? 1 : 2))
+  waiting.add(2, regionId(2), storeId(1))
+  t.strictSame(waiting.urgencies, [2, 1])
+  t.strictSame(
+    Array.from({ length: 6 }, () => waiting.shift(1)),
+    [1, 5, 3, 6, 4, undefined],
+  )
+})
+
+t.test('a repair scores the stores about once for each replica', async t => {
+  for (const regions of [300, 1_200]) {
+    const model = filled(regions, { replicaScheduleLimit: 16 })
+    const [lost] = model.first
+    const replicas = lost.regions
+    model.kill(lost)
+    model.until('the store is empty', () => lost.regions === 0, 120_000)
+    const { scorings } = model.pd.leadership.scheduler.work
+    t.ok(scorings < 2 * replicas, `${scorings} scorings for ${replicas} replicas`)
+  }
+})
