@@ -1,4 +1,4 @@
-import type { StoreId } from '../common/ids.js'
+import type { RegionId, StoreId } from '../common/ids.js'
 import { keepsVote } from '../common/cluster/region.js'
 import type { PeerRef } from '../common/cluster/region.js'
 import { parseRestoreRecord, restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
@@ -10,10 +10,9 @@ import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import { findingsOf, firstProblems, problemOf, withEncryptionCompared } from './core/findings.js'
 import type { Finding } from './core/findings.js'
-import { PatrolPace } from './core/patrol-pace.js'
 import { regionViolations, rulesOf } from './core/placement.js'
 import { problemsMax, RegionCensus } from './core/regions/region-census.js'
-import type { RegionCounts, RegionVerdict } from './core/regions/region-census.js'
+import type { RegionCounts, RegionVerdict, VerdictOf } from './core/regions/region-census.js'
 import type { RegionRecord } from './core/regions/region-record.js'
 import type { RegionTree } from './core/regions/region-tree.js'
 import { matchedVoters } from './core/rules/unmatched.js'
@@ -32,7 +31,6 @@ export interface HealthPort {
   readonly state: () => ClusterState
   readonly stores: () => ReadonlyMap<StoreId, StoreView>
   readonly nowMs: () => number
-  readonly circumstances: () => string
   /** Describes the placement rules that no store matches, if any. */
   readonly unmatchedRules: () => string | undefined
   /** Names the limits of resource groups that are not enforced, if any. */
@@ -42,8 +40,8 @@ export interface HealthPort {
   readonly gcProblems: () => readonly KnownProblem[]
 }
 
-/** Regions counted in one step, which takes a few milliseconds. */
-const regionsPerStep = 4_096
+/** A cluster of up to this many regions is counted afresh for each request. */
+const recountedRegionsMax = 1_024
 /** A region counts as leaderless after this many heartbeat intervals without a report from its leader. */
 const heartbeatsMissedMax = 3
 /** The region heartbeat interval that is assumed for a store that does not report its own. */
@@ -52,49 +50,84 @@ const regionHeartbeatMsDefault = 10_000
 /** Cluster health as PD's leader derives it from heartbeats: region leaders, store liveness and current problems. */
 export class Health {
   readonly #port: HealthPort
-  readonly #census = new RegionCensus()
-  readonly #pace = new PatrolPace(regionsPerStep)
+  readonly #census: RegionCensus
+  #countedAtMs = 0
   /** Set by the coordinator of log backup, which builds on PD. */
   logBackupProblems: () => readonly KnownProblem[] = () => []
 
   constructor(port: HealthPort) {
-    this.#port = port
+    const { tree, state } = (this.#port = port)
+    this.#census = new RegionCensus({
+      regionOf: id => tree.byId(id),
+      regions: () => tree.size,
+      holes: () => (tree.size > 0 || state().isBootstrapped ? tree.holes : 0),
+    })
   }
 
   get counts(): Readonly<RegionCounts> {
     return this.#census.counts
   }
   get countedMsAgo(): number {
-    return Math.max(0, Math.round(this.#port.nowMs() - this.#census.countedAtMs))
+    return Math.max(0, Math.round(this.#port.nowMs() - this.#countedAtMs))
   }
 
-  onTick(): void {
-    const { tree, nowMs, circumstances } = this.#port
-    const regions = this.#pace.step(nowMs(), tree.size, this.#census.isUnderWay, circumstances)
-    if (regions > 0) this.#count(regions)
+  /** Records that the totals include every change up to this time. */
+  countedAsOf(atMs: number): void {
+    this.#countedAtMs = Math.max(this.#countedAtMs, atMs)
   }
 
-  #count(regions = regionsPerStep): void {
+  isTroubled(id: RegionId): boolean {
+    return this.#census.has(id)
+  }
+
+  /** Brings a region's part of the totals up to date. It may no longer exist. */
+  recount(id: RegionId, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
+    this.#census.update(id, this.#verdictOf(id, stores))
+  }
+
+  #verdictOf(id: RegionId, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): RegionVerdict | undefined {
+    const region = this.#port.tree.byId(id)
+    return region && this.#classify(region, stores)
+  }
+
+  #verdicts(): VerdictOf {
     const stores = new Lazy(this.#port.stores)
-    this.#census.step(
-      this.#port.tree,
-      regions,
-      this.#port.state().isBootstrapped,
-      region => this.#classify(region, stores),
-      this.#port.nowMs(),
-    )
+    return id => this.#verdictOf(id, stores)
+  }
+
+  #recountIfSmall(): void {
+    const { tree, stores, nowMs } = this.#port
+    if (tree.size > recountedRegionsMax) return
+    const views = new Lazy(stores)
+    tree.walk(({ regionId }) => {
+      this.recount(regionId, views)
+      return true
+    })
+    this.countedAsOf(nowMs())
+  }
+
+  /** For how many intervals a store that is up has not confirmed the regions that it leads, once that can make them leaderless; else 0. */
+  missedDigests(store: StoreId): number {
+    const { tree, liveness, nowMs } = this.#port
+    const agoMs = nowMs() - Math.max(liveness.sinceMs, tree.confirmedAtMs(store))
+    const isOverdue = agoMs >= this.#contactMsMax(store) && tree.countsOf(store).leaders > 0 && this.#isThere(store)
+    return isOverdue ? Math.floor(agoMs / regionHeartbeatMsDefault) : 0
   }
 
   /** The region's leader; undefined if none is known, its store is a tombstone or disconnected, or its last report is too old. */
   leaderOf(region: RegionRecord): PeerRef | undefined {
     const leader = region.leader
     if (leader === undefined || !this.#isThere(leader.storeId)) return undefined
-    const intervalMs = this.#port.liveness.statsOf(leader.storeId)?.regionHeartbeatMs ?? 0
-    const msMax = Math.max(
+    const agoMs = this.#port.nowMs() - this.#port.tree.contactAtMs(region)
+    return agoMs < this.#contactMsMax(leader.storeId) ? leader : undefined
+  }
+
+  #contactMsMax(store: StoreId): number {
+    const intervalMs = this.#port.liveness.statsOf(store)?.regionHeartbeatMs ?? 0
+    return Math.max(
       this.#port.config.storeDisconnectMs,
       heartbeatsMissedMax * (intervalMs === 0 ? regionHeartbeatMsDefault : intervalMs),
     )
-    return this.#port.nowMs() - this.#port.tree.contactAtMs(region) < msMax ? leader : undefined
   }
 
   #isThere(storeId: StoreId): boolean {
@@ -135,22 +168,19 @@ export class Health {
   // --- reports -----------------------------------------------------------------------------------------------------
 
   placement(): PlacementReport {
-    if (this.#port.tree.size <= regionsPerStep) this.#count()
-    const {
-      counts: { regions, holes, misplaced },
-      violations,
-    } = this.#census
+    this.#recountIfSmall()
+    const violations = this.#census.violations(this.#verdicts())
+    const { regions, holes, misplaced } = this.#census.counts
     return { regions, holes, countedMsAgo: this.countedMsAgo, violations, violationCount: misplaced }
   }
 
   /** The response to GetHealth. It leaves out paused scheduling, which `karst ctl status` of every release adds by itself. */
   describe(): ClusterHealth {
-    // A cluster that fits in one step is counted afresh.
-    if (this.#port.tree.size <= regionsPerStep) this.#count()
+    this.#recountIfSmall()
     return this.#report(problem => problem !== schedulingPaused)
   }
 
-  /** Uses the last region census without counting again, for frequent callers. */
+  /** Counts only the listed regions again, for frequent callers. */
   asCounted(): ClusterHealth {
     return this.#report(() => true)
   }
@@ -165,9 +195,9 @@ export class Health {
   #report(isWanted: (problem: KnownProblem) => boolean): ClusterHealth {
     const stores = this.stores()
     const first = this.#problemsBesideCensus(stores).filter(isWanted)
-    const { counts, problems } = this.#census
+    const problems = this.#census.problems(this.#verdicts())
     return {
-      ...counts,
+      ...this.#census.counts,
       countedMsAgo: this.countedMsAgo,
       stores,
       problems: firstProblems([...first, ...problems], problemsMax),

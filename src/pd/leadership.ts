@@ -36,7 +36,8 @@ import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import { markNewCluster, ResourceGroups } from './resource-groups.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
-import { SilentRegions } from './regions/silent-regions.js'
+import { RegionPatrol } from './regions/region-patrol.js'
+import { Slices } from './slices.js'
 import { historyBreaksOf } from './core/history-breaks.js'
 import { IdService } from './id-service.js'
 import { TsoGapKeeper } from './tso-gap-keeper.js'
@@ -76,7 +77,7 @@ export class Leadership {
   readonly liveness: StoreLiveness
   readonly flows = new Flows(store => this.liveness.of(store, this.#nowMs) === 'up')
   readonly scheduler: ReplicaScheduler
-  readonly silent: SilentRegions
+  readonly slices: Slices
   readonly labels: RegionLabels
   readonly merger: RegionMerger
   readonly coordinator: Coordinator
@@ -95,6 +96,7 @@ export class Leadership {
   readonly #port: LeadershipPort
   /** The member's configuration, overridden by run-time settings. */
   readonly config: PdConfig
+  readonly #patrol: RegionPatrol
   readonly #repair: BoundaryRepair
   #patrolAtMs: number
 
@@ -151,7 +153,8 @@ export class Leadership {
     })
     this.groups = new ResourceGroups({ config, state, nowMs: () => this.#nowMs })
     this.health = this.#newHealth()
-    this.silent = new SilentRegions(tree, this.scheduler, env.knobs)
+    this.slices = new Slices(env)
+    this.#patrol = new RegionPatrol(env, this, () => state().changes)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
       env,
@@ -202,7 +205,6 @@ export class Leadership {
       state,
       stores: () => this.scheduler.storeViews(),
       nowMs: () => this.#nowMs,
-      circumstances: this.#circumstances,
       unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
       unenforcedLimits: () => this.groups.unenforced(),
       verdicts: () => this.coordinator.cluster.conditions.refresh(),
@@ -263,6 +265,7 @@ export class Leadership {
   }
 
   end(): void {
+    this.slices.end()
     this.guard.end()
     this.timestamps.end()
     this.ids.end()
@@ -274,9 +277,8 @@ export class Leadership {
     const nowMs = this.#nowMs
     this.ids.onTick(nowMs)
     this.placement.reconfigure()
-    this.health.onTick()
     this.scheduler.onTick(nowMs)
-    this.silent.onTick(nowMs, this.#circumstances)
+    this.#patrol.onTick(nowMs)
     this.heat.onTick()
     this.coordinator.onTick()
     this.dispatch.onTick(nowMs)
@@ -290,10 +292,6 @@ export class Leadership {
     this.#forgetStores()
     this.#tombstoneEmptyStores()
   }
-
-  /** A fingerprint of everything that region checks depend on (core/patrol-pace.ts). */
-  readonly #circumstances = (): string =>
-    [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
 
   /** Why a feature that is not enabled cannot be enabled now. */
   obstacleTo(feature: Feature): RequestError | undefined {
@@ -411,7 +409,7 @@ export class Leadership {
     const operators = this.scheduler.onHeartbeats(beats)
     const knowsAll = led !== undefined && this.tree.confirm(led.storeId, led, this.#nowMs)
     if (led !== undefined) this.coordinator.onDigest(led.storeId, knowsAll)
-    const all = knowsAll ? [...operators, ...this.silent.operatorsFor(led.storeId, beats)] : operators
+    const all = knowsAll ? [...operators, ...this.dispatch.operatorsFor(led.storeId, beats)] : operators
     this.dispatch.sent(all)
     return { operators: all, knowsAll }
   }

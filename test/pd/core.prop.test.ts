@@ -215,6 +215,10 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
           (i === 0 || one.region.startKey.length > 0),
       ) && naive.regions.at(-1)?.region.endKey.length === 0
     t.equal(tree.coversAllKeys(), isWhole)
+    const gaps = naive.regions.filter(
+      (one, i) => !equalBytes(one.region.startKey, naive.regions[i - 1]?.region.endKey ?? utf8('')),
+    )
+    t.equal(tree.holes, gaps.length + Number(naive.regions.at(-1)?.region.endKey.length !== 0))
   }
   t.ok(Math.min(accepted, stale) > (2_000 * seeds) / 30, `${accepted} accepted, ${stale} stale`)
 })

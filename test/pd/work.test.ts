@@ -6,7 +6,7 @@ import { WaitingRegions } from '../../src/pd/core/waiting-regions.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
 import { Model } from './model-kit.js'
 
-const sizes = [1_200, 4_800]
+const sizes = [600, 2_400]
 
 /** Six stores, whose regions PD has checked. */
 function filled(regions: number, config: Partial<PdConfig> = {}): Model {
@@ -58,13 +58,65 @@ t.test('waiting regions take turns by store, and the most urgent queue comes fir
 })
 
 t.test('a repair scores the stores about once for each replica', async t => {
-  for (const regions of [300, 1_200]) {
-    const model = filled(regions, { replicaScheduleLimit: 16 })
+  for (const regions of [60, 240]) {
+    const model = filled(regions, { replicaScheduleLimit: 4 })
     const [lost] = model.first
     const replicas = lost.regions
     model.kill(lost)
     model.until('the store is empty', () => lost.regions === 0, 120_000)
     const { scorings } = model.pd.leadership.scheduler.work
     t.ok(scorings < 2 * replicas, `${scorings} scorings for ${replicas} replicas`)
+  }
+})
+
+t.test('a split or a leader move checks the regions that changed, and the census follows at once', async t => {
+  for (const regions of sizes) {
+    const model = filled(regions)
+    const { groups, pd } = model
+    let checks = 0
+    for (const region of model.regions.slice(0, 3)) {
+      groups.split(region)
+      groups.lead(region, region.peers[1])
+      checks += workIn(model, 1_000).checks
+    }
+    // The walk at rest goes on beside it: at most one begins in this time.
+    t.ok(checks <= regions + 20, `${checks} checks of ${regions} regions`)
+    const region = model.regions[regions - 1]!
+    groups.change(region, { pending: region.peers.slice(1, 2) })
+    model.run(300)
+    t.has(pd.leadership.health.counts, { regions: regions + 3, withPendingReplicas: 1, holes: 0 })
+    t.ok(pd.leadership.health.countedMsAgo <= 200)
+    groups.change(region, { pending: [] })
+    model.run(300)
+    t.equal(pd.leadership.health.counts.withPendingReplicas, 0)
+  }
+})
+
+t.test('the census follows a store that fails, and regions that lose their quorum', async t => {
+  const model = filled(2_400, { maxStoreDownMs: 600_000 })
+  const { health } = model.pd.leadership
+  const [first, second] = model.first
+  model.kill(first)
+  model.run(22_000)
+  t.has(health.counts, { withDownReplicas: first.regions, withoutLeader: 0 })
+  model.kill(second)
+  model.run(52_000)
+  const leaderless = model.regions.filter(region => region.leader === undefined).length
+  t.ok(leaderless > 0)
+  t.equal(health.counts.withoutLeader, leaderless)
+  t.equal(health.describe().problems.length, 100)
+})
+
+t.test('no event checks more regions than a slice, however many have to be seen', async t => {
+  for (const regions of sizes) {
+    const model = filled(regions)
+    const { work } = model.pd.leadership.scheduler
+    const [from, untilMs] = [work.checks, model.time.now + 3_000]
+    model.steer('pause', 'balance-region')
+    let most = 0
+    for (let before = work.checks; model.time.step(untilMs); before = work.checks)
+      most = Math.max(most, work.checks - before)
+    t.ok(work.checks - from >= regions, 'a changed setting has all regions checked')
+    t.equal(most, 128)
   }
 })

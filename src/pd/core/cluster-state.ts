@@ -246,7 +246,7 @@ export class ClusterState {
   }
 
   apply(command: PdCommand | EtcdProposal): CommandResult {
-    if (!['tsoWindow', 'gcSafePoint', 'gcBarrier', 'recordEvents'].includes(command.kind)) this.#changes++
+    if (!['allocIds', 'tsoWindow', 'gcSafePoint', 'gcBarrier', 'recordEvents'].includes(command.kind)) this.#changes++
     switch (command.kind) {
       case 'initCluster':
         if (this.#clusterId === 0n) this.#clusterId = command.clusterId

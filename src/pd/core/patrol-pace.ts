@@ -18,6 +18,11 @@ export class PatrolPace {
 
   constructor(readonly regionsPerStep: number) {}
 
+  /** Whether a change has been seen that no finished patrol has covered yet. */
+  isHurried(isUnderWay: boolean): boolean {
+    return this.#hasChanged || (this.#isUrgent && isUnderWay)
+  }
+
   /**
    * Call it once per tick.
    * @param circumstances  returns a fingerprint of the patrol's inputs; called once a second

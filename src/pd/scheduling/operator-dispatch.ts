@@ -1,5 +1,5 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import type { Operator, Responses } from '../../wire/messages.js'
+import type { Operator, RegionBeat, Responses } from '../../wire/messages.js'
 import { isBegun } from '../core/operators/operator-steps.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
 import { Lazy } from './replica-scheduler.js'
@@ -81,6 +81,21 @@ export class OperatorDispatch {
     }
     this.sent(operators)
     return { operators, pollMs: this.pollMs }
+  }
+
+  /** The operators for a store whose digest has matched. @param but  regions whose operators are already in the response */
+  operatorsFor(store: StoreId, but: readonly RegionBeat[]): readonly Operator[] {
+    const { tree, scheduler } = this.#port
+    const reported = new Set<RegionId>(but.map(heartbeat => heartbeat.region.regionId))
+    const views = new Lazy(() => scheduler.storeViews())
+    const operators: Operator[] = []
+    for (const pending of scheduler.operators.all()) {
+      const region = tree.byId(pending.operator.regionId)
+      if (region?.leaderStore !== store || reported.has(region.regionId)) continue
+      const operator = scheduler.operatorFor(region, views)
+      if (operator !== undefined && operators.push(operator) === operatorsMax) break
+    }
+    return operators
   }
 
   /** Records steps that were sent in a poll or heartbeat response. */

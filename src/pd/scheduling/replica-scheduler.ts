@@ -130,9 +130,9 @@ export class ReplicaScheduler {
   }
 
   /** A fingerprint of the checker's inputs, apart from the regions and the replicated state. */
-  circumstances(): string {
+  circumstances(views: ReadonlyMap<StoreId, StoreView>): string {
     const { leadsNot, settings } = this.#port
-    const stores = [...this.storeViews()].map(([id, { standing, isBusy }]) => [
+    const stores = [...views].map(([id, { standing, isBusy }]) => [
       standing.liveness,
       isBusy,
       standing.isShortOfSpace,

@@ -1,30 +1,29 @@
 /** How `karst ctl status` groups the problems that PD's region census finds. */
 import assert from 'node:assert/strict'
 import t from 'tap'
+import type { RegionId } from '../../../src/common/ids.js'
 import { withSubjects } from '../../../src/common/old-messages.js'
 import { problemLines } from '../../../src/health/problem-lines.js'
 import { RegionCensus } from '../../../src/pd/core/regions/region-census.js'
 import type { RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
-import type { RegionTree } from '../../../src/pd/core/regions/region-tree.js'
 
 const healthy = { hasLeader: true, voters: 3, votersWanted: 3, violations: [], learners: 0, pendingStores: [] }
 const stopped = { kind: 'store-no-answer', subject: 3, text: 'store 3 does not respond at h3:20160' }
 
 /** The lines for regions 1 to `count`. */
 function linesOf(count: number, troubleOf: (regionId: number) => Partial<RegionVerdict>, onStore3 = count): string[] {
-  const walkAfter = (_after: unknown, visit: (region: object) => boolean): void => {
-    for (let id = 1; id <= count; id++) visit({ regionId: id, start: id === 1 ? '' : `${id}`, end: `${id + 1}` })
-  }
-  const census = new RegionCensus()
-  const verdictOf = ({ regionId }: { regionId: number }): RegionVerdict => ({
+  const regionOf = (regionId: RegionId) => ({ regionId, start: String(1_000 + regionId) })
+  const census = new RegionCensus({ regionOf, regions: () => count, holes: () => 0 })
+  const verdictOf = (regionId: number): RegionVerdict => ({
     ...healthy,
     downStores: [],
     lastLeaderStore: 3,
     leaderText: `store 3 was the last, ${regionId} s ago`,
     ...troubleOf(regionId),
   })
-  census.step({ walkAfter } as unknown as RegionTree, count, false, verdictOf, 0)
-  const { problems, problemCount, counts: health } = census
+  for (let id = count; id > 0; id--) census.update(id as RegionId, verdictOf(id))
+  const problems = census.problems(verdictOf)
+  const { problemCount, counts: health } = census
   // No release has named the store of a lagging replica in its text.
   for (const { text, storeIds } of problems.filter(({ kind }) => kind !== 'region-pending-replicas'))
     assert.deepEqual(withSubjects({ text }).storeIds, storeIds, 'the tools of old releases find the stores in the text')

@@ -30,16 +30,26 @@ export class RegionTree {
   #holes = new RegionHoles()
   #byId = new Map<RegionId, RegionRecord>()
   #counts = new Map<StoreId, Counts>()
+  /** The places where a region ends at the start of another, or at an end of the key space. */
+  #joints = 0
   byStore = new StoreRegions()
 
   /** Called for each accepted record, with the region's previous one. */
   onPut: ((record: RegionRecord, before: RegionRecord | undefined) => void) | undefined
+
+  /** Called for each region that is put or removed. @param isRoutine  the record `standsAs` its previous one */
+  onChange: ((id: RegionId, isRoutine: boolean) => void) | undefined
 
   /** Increases when a region changes in anything but its size. */
   changes = 0
 
   get size(): number {
     return this.#byId.size
+  }
+
+  /** The number of key ranges that belong to no known region. */
+  get holes(): number {
+    return this.size + 1 - this.#joints
   }
 
   /** Applies a leader's heartbeat. `stale`: the tree has a newer epoch, or the same epoch with a higher Raft term. */
@@ -81,11 +91,14 @@ export class RegionTree {
       for (const other of dropped) this.#drop(other)
       this.#holes.replace(dropped, record)
       this.byStore.add(record)
+      this.#joints += this.#jointsOf(record)
       this.#byStart.put(record)
     }
     this.#byId.set(record.regionId, record)
     this.#count(record, 1)
-    if (known === undefined || !record.standsAs(known)) this.changes++
+    const isRoutine = known !== undefined && record.standsAs(known)
+    if (!isRoutine) this.changes++
+    this.onChange?.(record.regionId, isRoutine)
     this.onPut?.(record, known)
     return 'accepted'
   }
@@ -96,6 +109,7 @@ export class RegionTree {
     this.#holes = other.#holes
     this.#byId = other.#byId
     this.#counts = other.#counts
+    this.#joints = other.#joints
     this.byStore = other.byStore
     this.changes++
   }
@@ -112,6 +126,14 @@ export class RegionTree {
     this.#byId.delete(record.regionId)
     this.#count(record, -1)
     this.byStore.remove(record)
+    this.#joints -= this.#jointsOf(record)
+    this.onChange?.(record.regionId, false)
+  }
+
+  #jointsOf({ start, end }: RegionRecord): number {
+    const isJoinedLeft = start === '' || this.#byStart.lower(start)?.end === start
+    const isJoinedRight = end === '' || this.#byStart.floor(end)?.start === end
+    return Number(isJoinedLeft) + Number(isJoinedRight)
   }
 
   #count(record: RegionRecord, by: 1 | -1): void {
@@ -147,9 +169,14 @@ export class RegionTree {
     )
   }
 
+  /** When a digest of the store last matched; -Infinity if none has. */
+  confirmedAtMs(store: StoreId): number {
+    return this.#counts.get(store)?.knownAtMs ?? -Infinity
+  }
+
   /** Whether a digest of the store has ever matched. */
   isConfirmed(store: StoreId): boolean {
-    return (this.#counts.get(store)?.knownAtMs ?? -Infinity) > -Infinity
+    return this.confirmedAtMs(store) > -Infinity
   }
 
   countsOf(store: StoreId): StoreCounts {
@@ -208,14 +235,7 @@ export class RegionTree {
 
   /** Whether every key belongs to a known region. Only then can PD conclude that a store has no replicas. */
   coversAllKeys(): boolean {
-    let next = ''
-    let isWhole = this.size > 0
-    this.#byStart.walk(record => {
-      isWhole = record.start === next
-      next = record.end
-      return isWhole
-    })
-    return isWhole && next === ''
+    return this.holes === 0
   }
 
   walk(visit: (record: RegionRecord) => boolean): void {
