@@ -360,8 +360,16 @@ class RemotePdClient implements PdClient {
     tsoBoundMs = 0,
     position?: PdPosition,
     registryRevision?: number,
+    storesDigest?: number,
   ): Promise<Responses['StoreHeartbeat']> {
-    return await this.#call('StoreHeartbeat', { stats, incarnation, tsoBoundMs, position, registryRevision })
+    return await this.#call('StoreHeartbeat', {
+      stats,
+      incarnation,
+      tsoBoundMs,
+      position,
+      registryRevision,
+      storesDigest,
+    })
   }
 
   async regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']> {

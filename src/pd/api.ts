@@ -155,6 +155,7 @@ export interface PdClient {
     tsoBoundMs?: number,
     position?: PdPosition,
     registryRevision?: number,
+    storesDigest?: number,
   ): Promise<Responses['StoreHeartbeat']>
   /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>

@@ -11,6 +11,7 @@ import type { PdCommand } from './core/commands.js'
 import type { RegionRecord } from './core/regions/region-record.js'
 import { pdExport, pdIngest } from './backup-handlers.js'
 import { historyMarkOf } from './core/history-breaks.js'
+import { StoreList } from './core/stores/store-list.js'
 import { logicalMax } from './core/tso.js'
 import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
@@ -73,6 +74,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 export class PdServer {
   readonly #node: MemberNode
   readonly #membership: Membership
+  readonly #storeList = new StoreList()
   readonly handlers
 
   constructor(node: MemberNode, origin: PdOrigin, greetings: Greetings) {
@@ -420,12 +422,14 @@ export class PdServer {
 
   #storeResponse(
     { liveness, dispatch, gc, placement, coordinator, tsoGaps, groups }: Leadership,
-    { stats: { storeId: to }, registryRevision = 0 }: Requests['StoreHeartbeat'],
+    { stats: { storeId: to }, registryRevision = 0, storesDigest }: Requests['StoreHeartbeat'],
   ): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
+    const listed = this.#storeList.of(this.#node.state)
     const { features, tsoBoundMs, position, hostParents, historySinceMs, registry } = this.#node.state
     return {
-      stores: this.liveStores(),
+      stores: storesDigest === listed.digest ? [] : listed.stores,
+      storesDigest: listed.digest,
       fullStoreIds: full,
       lowStoreIds: low,
       features,
@@ -441,9 +445,7 @@ export class PdServer {
       tsoGapsMs: boundsOfGaps(tsoGaps.gaps),
       resourceControl: groups.forStores,
       slowScore: coordinator.cluster.conditions.of(to).slowScore,
-      barredStoreIds: this.liveStores()
-        .map(store => store.storeId)
-        .filter(id => coordinator.leaderBar(id) !== undefined),
+      barredStoreIds: coordinator.cluster.conditions.barredFromLeading,
     }
   }
 
@@ -469,7 +471,7 @@ export class PdServer {
 
   /** All stores except tombstones. */
   liveStores(): readonly StoreMeta[] {
-    return [...this.#node.state.stores.values()].filter(store => store.state !== 'tombstone')
+    return this.#storeList.of(this.#node.state).stores
   }
 }
 

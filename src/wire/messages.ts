@@ -379,6 +379,8 @@ interface NarrowedRequests
     readonly tsoBoundMs: number
     readonly position?: PdPosition | undefined
     readonly registryRevision?: number | undefined
+    /** Of the last response, whose list of stores the store has kept. Absent: it needs the list. */
+    readonly storesDigest?: number | undefined
   }
   /** `led` is set when, with these beats, the store has reported all regions that it leads. */
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
@@ -467,6 +469,8 @@ interface NarrowedResponses
   /** Full stores have too little free space for another write. Low stores are close to that. */
   StoreHeartbeat: {
     readonly stores: readonly StoreMeta[]
+    /** A checksum of the list of stores. If the request had the same, `stores` is empty. */
+    readonly storesDigest?: number | undefined
     readonly fullStoreIds: readonly StoreId[]
     readonly lowStoreIds: readonly StoreId[]
     /** The features enabled in the cluster (wire/features.ts). */

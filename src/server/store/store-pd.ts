@@ -82,6 +82,8 @@ export class StorePdAdapter implements StorePd {
   #tsoBound: { readonly boundMs: number; readonly atMs: number } | undefined
   #known = new Set<StoreId>()
   #storeIds: readonly StoreId[] = []
+  /** The last list of stores, which PD sends again only when it has changed. */
+  #listed: Pick<Responses['StoreHeartbeat'], 'stores' | 'storesDigest'> = { stores: [] }
   #bornAtMs: number | undefined
   #isReporting = false
   /** The callers of `refresh` that wait for the next heartbeat. */
@@ -244,8 +246,10 @@ export class StorePdAdapter implements StorePd {
         this.#tsoBound?.boundMs ?? 0,
         position,
         this.#options.registryRevision?.(),
+        this.#listed.storesDigest,
       ),
-      response => {
+      received => {
+        const response = received && this.#withStores(received)
         this.#isReporting = false
         if (response !== undefined) {
           if (raftLog !== undefined && response.position !== undefined) savePdPosition(raftLog, response.position)
@@ -266,6 +270,13 @@ export class StorePdAdapter implements StorePd {
         if (newer !== undefined) this.storeHeartbeat(newer)
       },
     )
+  }
+
+  #withStores(response: Responses['StoreHeartbeat']): Responses['StoreHeartbeat'] {
+    const { stores, storesDigest } = response
+    if (storesDigest === undefined || storesDigest !== this.#listed.storesDigest)
+      this.#listed = { stores, storesDigest }
+    return { ...response, stores: this.#listed.stores }
   }
 
   /** Hibernating regions send no heartbeats for PD to answer with an operator, so the store polls while PD has operators. */

@@ -2509,7 +2509,7 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 68, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 72, writePdPosition(w, v.position))
-  w.setU8(t + 104, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 108, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 76, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
@@ -2517,13 +2517,13 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   if (v.hostParents === undefined) w.absent(t, 28)
   else w.strings(t + 84, v.hostParents)
   if (v.hasLogTask === undefined) w.absent(t, 30)
-  else w.setU8(t + 105, v.hasLogTask ? 1 : 0)
+  else w.setU8(t + 109, v.hasLogTask ? 1 : 0)
   if (v.historySinceMs === undefined) w.absent(t, 32)
   else w.setU64(t + 28, v.historySinceMs)
   if (v.tsoGapsMs === undefined) w.absent(t, 34)
   else w.u64s(t + 88, v.tsoGapsMs)
   if (v.hasEndedLogTask === undefined) w.absent(t, 36)
-  else w.setU8(t + 106, v.hasEndedLogTask ? 1 : 0)
+  else w.setU8(t + 110, v.hasEndedLogTask ? 1 : 0)
   if (v.slowScore === undefined) w.absent(t, 38)
   else w.setU32(t + 92, v.slowScore)
   if (v.rewoundMs === undefined) w.absent(t, 40)
@@ -2534,6 +2534,8 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   else w.link(t + 100, writeResourceControl(w, v.resourceControl))
   if (v.recoveredMs === undefined) w.absent(t, 46)
   else w.setU64(t + 44, v.recoveredMs)
+  if (v.storesDigest === undefined) w.absent(t, 48)
+  else w.setU32(t + 104, v.storesDigest)
   return t
 }
 
@@ -2561,6 +2563,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     registry: r.bytesOrNone(t, vt, 42),
     resourceControl: r.tableOrNone(t, vt, 44, readResourceControl),
     recoveredMs: r.fieldU64OrNone(t, vt, 46) as never,
+    storesDigest: r.fieldU32OrNone(t, vt, 48),
   }
 }
 
@@ -2592,6 +2595,8 @@ export function writeStoreHeartbeatRequest(w: FrameWriter, v: Requests['StoreHea
   else w.link(t + 32, writePdPosition(w, v.position))
   if (v.registryRevision === undefined) w.absent(t, 12)
   else w.setU64(t + 20, v.registryRevision)
+  if (v.storesDigest === undefined) w.absent(t, 14)
+  else w.setU32(t + 36, v.storesDigest)
   return t
 }
 
@@ -2603,6 +2608,7 @@ export function readStoreHeartbeatRequest(r: BodyReader, t: number): Requests['S
     tsoBoundMs: r.fieldU64(t, vt, 8) as never,
     position: r.tableOrNone(t, vt, 10, readPdPosition),
     registryRevision: r.fieldU64OrNone(t, vt, 12) as never,
+    storesDigest: r.fieldU32OrNone(t, vt, 14),
   }
 }
 

@@ -1417,7 +1417,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 108, vtable: [48, 108, 52, 56, 60, 64, 4, 12, 20, 68, 72, 104, 76, 80, 84, 105, 28, 88, 106, 92, 36, 96, 100, 44],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 112, vtable: [50, 112, 52, 56, 60, 64, 4, 12, 20, 68, 72, 108, 76, 80, 84, 109, 28, 88, 110, 92, 36, 96, 100, 44, 104],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1441,6 +1441,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'registry', slot: 42, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'resourceControl', slot: 44, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => resourceControlLayout },
     { path: 'recoveredMs', slot: 46, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storesDigest', slot: 48, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1454,13 +1455,14 @@ export const pollOperatorsResponseLayout: Layout = {
 }
 
 export const storeHeartbeatRequestLayout: Layout = {
-  name: 'StoreHeartbeatRequest', isResponse: false, tableBytes: 36, vtable: [14, 36, 28, 4, 12, 32, 20],
+  name: 'StoreHeartbeatRequest', isResponse: false, tableBytes: 40, vtable: [16, 40, 28, 4, 12, 32, 20, 36],
   fields: [
     { path: 'stats', slot: 4, bytes: 4, kind: FieldKind.Table, required: true, names: undefined, struct: undefined, table: () => storeStatsLayout },
     { path: 'incarnation', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'tsoBoundMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'position', slot: 10, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => pdPositionLayout },
     { path: 'registryRevision', slot: 12, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storesDigest', slot: 14, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

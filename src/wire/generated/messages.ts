@@ -770,6 +770,7 @@ export interface StoreHeartbeatResponse {
   readonly registry?: Uint8Array | undefined
   readonly resourceControl?: ResourceControl | undefined
   readonly recoveredMs?: number | undefined
+  readonly storesDigest?: number | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -781,6 +782,7 @@ export interface StoreHeartbeatRequest {
   readonly tsoBoundMs: number
   readonly position?: NonNullable<Requests['PutStore']['position']> | undefined
   readonly registryRevision?: number | undefined
+  readonly storesDigest?: number | undefined
 }
 export interface RegionHeartbeatRequest {
   readonly beats: readonly (RegionBeat)[]

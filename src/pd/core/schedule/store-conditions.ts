@@ -53,6 +53,7 @@ export class StoreConditions {
   /** What mattered in each store's last heartbeat. */
   readonly #signatures = new Map<StoreId, string>()
   #cached: { verdicts: ReadonlyMap<StoreId, StoreVerdict>; atMs: number; changes: number } | undefined
+  readonly #barred = new WeakMap<ReadonlyMap<StoreId, StoreVerdict>, readonly StoreId[]>()
 
   constructor(port: ConditionsPort) {
     this.#port = port
@@ -115,6 +116,18 @@ export class StoreConditions {
       verdict,
       voters.map(peer => this.of(peer.storeId)),
     )
+  }
+
+  /** The stores that should receive no leaders, except tombstones. Every store heartbeat asks for them. */
+  get barredFromLeading(): readonly StoreId[] {
+    const [verdicts, { stores }] = [this.#verdicts, this.#port.state()]
+    const barred =
+      this.#barred.get(verdicts) ??
+      [...verdicts].flatMap(([id, { leaderBar }]) =>
+        leaderBar === undefined || stores.get(id)?.state === 'tombstone' ? [] : id,
+      )
+    this.#barred.set(verdicts, barred)
+    return barred
   }
 
   get stopping(): readonly StoreId[] {
