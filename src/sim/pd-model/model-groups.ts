@@ -2,6 +2,7 @@ import { peerId, regionId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { sameEpoch } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
+import { routinePerReport } from '../../store/heartbeat/region-heartbeats.js'
 import type { Operator, RegionBeat } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 import type { Scheduler } from '../scheduler.js'
@@ -33,6 +34,8 @@ export class ModelGroups {
   /** Receives the operators that split a region by load. */
   onLoadSplit: (region: ModelRegion, shares: readonly number[]) => void = () => {}
   readonly #time: Scheduler
+  /** When each region was last reported, and with how many down replicas. */
+  readonly #reported = new WeakMap<ModelRegion, { readonly atMs: number; readonly down: number }>()
   readonly #takeId: () => number
   readonly #onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void
 
@@ -129,15 +132,38 @@ export class ModelGroups {
     return left
   }
 
+  #silentMs(peer: PeerRef): number {
+    return this.#time.now - (this.storeOf(peer).diedAtMs ?? Infinity)
+  }
+
+  #downOf({ peers }: ModelRegion): readonly PeerRef[] {
+    return peers.filter(peer => this.#silentMs(peer) > peerDownMs)
+  }
+
+  /** Adds the regions to `store.changed` that a periodic report includes, as store/heartbeat/region-heartbeats.ts chooses them. */
+  planReport(store: ModelStore): void {
+    const isAnyDead = [...this.stores.values()].some(one => !one.isAlive)
+    const routine: { readonly region: ModelRegion; readonly atMs: number }[] = []
+    for (const region of store.led) {
+      const down = isAnyDead ? this.#downOf(region).length : 0
+      const reported = this.#reported.get(region) ?? { atMs: 0, down: 0 }
+      if (region.pending.length > 0 || down !== reported.down) store.changed.add(region)
+      else if (down > 0 || region.writes > 0) routine.push({ region, atMs: reported.atMs })
+    }
+    for (const { region } of routine.sort((left, right) => left.atMs - right.atMs).slice(0, routinePerReport))
+      store.changed.add(region)
+  }
+
   heartbeatOf(region: ModelRegion): RegionBeat {
-    const silentMs = (peer: PeerRef): number => this.#time.now - (this.storeOf(peer).diedAtMs ?? Infinity)
-    const down = region.peers.filter(peer => silentMs(peer) > peerDownMs)
+    const down = this.#downOf(region)
+    if (down.length > 0 || region.writes > 0) this.#reported.set(region, { atMs: this.#time.now, down: down.length })
+    else this.#reported.delete(region)
     return {
       region: shapeOf(region),
       leader: region.leader!,
       term: region.term,
       pendingPeers: region.pending,
-      downPeers: down.map(peer => ({ peer, downSeconds: Math.floor(silentMs(peer) / 1_000) })),
+      downPeers: down.map(peer => ({ peer, downSeconds: Math.floor(this.#silentMs(peer) / 1_000) })),
       approximateBytes: region.bytes,
       approximateKeys: Math.floor(region.bytes / 1_024),
       unknownOperator: false,

@@ -133,7 +133,7 @@ export class PdModel {
       })
       const stores = [...this.groups.stores.values()].filter(store => store.isAlive && !store.isMute)
       for (const store of stores) if (this.time.now >= store.heartbeatAtMs) this.#heartbeat(store)
-      for (const store of stores) this.#talk(store, stores.length < this.groups.stores.size)
+      for (const store of stores) this.#talk(store)
       this.#tick()
     })
   }
@@ -154,7 +154,7 @@ export class PdModel {
     store.pollAtMs = Math.min(store.pollAtMs, now + (leadership.dispatch.pollMs || Infinity))
   }
 
-  #talk(store: ModelStore, isAnyAway: boolean): void {
+  #talk(store: ModelStore): void {
     const {
       pd: { leadership },
       time: { now },
@@ -162,10 +162,7 @@ export class PdModel {
     } = this
     if (now >= store.reportAtMs) {
       store.reportAtMs = now + reportMs
-      for (const region of store.led) {
-        if (region.pending.length > 0 || (isAnyAway && region.peers.some(peer => !groups.storeOf(peer).isAlive)))
-          store.changed.add(region)
-      }
+      groups.planReport(store)
       if (!this.#report(store, store.digest())) for (const region of store.led) store.changed.add(region)
     } else if (store.changed.size > 0) {
       this.#report(store, undefined)

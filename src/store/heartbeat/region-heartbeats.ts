@@ -1,6 +1,7 @@
 import type { LogIndex } from '../../common/ids.js'
 import { markOf } from '../../meta/led-regions.js'
 import type { LedSummary } from '../../meta/led-regions.js'
+import { damagedDownSeconds } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
@@ -26,6 +27,27 @@ const busyShare = 30
 const sizeShare = 8
 /** Regions that are resent to a new PD leader with each report, even if the digest matches. */
 export const resentPerReport = 64
+/** Regions with routine news that are sent with each report. Those that have waited longest come first. */
+export const routinePerReport = 64
+/** Writes change the size of a small region by any share, so they count only from 1/n of the split size on. */
+const writtenSizeShare = 256
+
+/**
+ * How a region differs from its last heartbeat. Routine news can wait: a size that has hardly changed, or that the same replicas are still
+ * down or lagging.
+ */
+type News = 'none' | 'routine' | 'important'
+
+const areSamePeers = (left: readonly PeerRef[], right: readonly PeerRef[]): boolean =>
+  left.length === right.length && left.every(({ peerId }, at) => peerId === right[at]!.peerId)
+
+const areSameDown = (left: RegionBeat['downPeers'], right: RegionBeat['downPeers']): boolean =>
+  left.length === right.length &&
+  left.every(({ peer, downSeconds }, at) => {
+    const other = right[at]!
+    const isDamaged = downSeconds === damagedDownSeconds
+    return peer.peerId === other.peer.peerId && isDamaged === (other.downSeconds === damagedDownSeconds)
+  })
 
 interface HeartbeatEvents {
   /** The bytes sent so far of a snapshot to this peer. */
@@ -81,8 +103,14 @@ export class RegionHeartbeats {
   report(): void {
     this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
-    for (const peer of this.#shared.peers.values())
-      if (peer.isLeader && this.#ifUnchanged(peer, now) === undefined) this.#due.add(peer)
+    const routine: { readonly peer: Peer; readonly atMs: number }[] = []
+    for (const peer of this.#shared.peers.values()) {
+      const news = peer.isLeader ? this.#newsOf(peer, now) : 'none'
+      if (news === 'important') this.#due.add(peer)
+      else if (news === 'routine') routine.push({ peer, atMs: this.#reported.get(peer)!.atMs })
+    }
+    for (const { peer } of routine.sort((left, right) => left.atMs - right.atMs).slice(0, routinePerReport))
+      this.#due.add(peer)
     this.#hasReported = true
     this.#retellSome()
   }
@@ -108,9 +136,9 @@ export class RegionHeartbeats {
     if (!this.#isSendScheduled) this.#send()
   }
 
-  /** Measures the next few regions again, because compactions change the size of regions that get no writes. */
+  /** Measures the next few regions again, because writes and compactions change their sizes. */
   #measureSome(): void {
-    const { engine, peers } = this.#shared
+    const { engine, peers, config } = this.#shared
     const { diskBytes } = engine.stats()
     this.#lap ??= peers.values()
     for (let left = this.#limits.measuredPerReport; left > 0; ) {
@@ -120,16 +148,15 @@ export class RegionHeartbeats {
         return
       }
       const reported = peer.isLeader ? this.#reported.get(peer) : undefined
-      if (
-        reported === undefined ||
-        reported.measuredAt === diskBytes ||
-        reported.visibleIndex !== peer.state?.visibleIndex
-      )
-        continue
+      const isWritten = reported?.visibleIndex !== peer.state?.visibleIndex
+      if (reported === undefined || (reported.measuredAt === diskBytes && !isWritten)) continue
       left--
       const { region, approximateBytes } = reported.heartbeat
-      reported.measuredAt =
-        Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
+      const bytesMin = Math.max(
+        approximateBytes / sizeShare,
+        isWritten ? config.regionSplitBytes / writtenSizeShare : 0,
+      )
+      reported.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) > bytesMin ? 'resized' : diskBytes
     }
   }
 
@@ -140,23 +167,19 @@ export class RegionHeartbeats {
     if (!this.#isSendScheduled) this.#send()
   }
 
-  /** @returns the region's last heartbeat if it is still up to date */
-  #ifUnchanged(peer: Peer, now: number): RegionBeat | undefined {
+  #newsOf(peer: Peer, now: number): News {
     const reported = this.#reported.get(peer)
-    if (
-      reported === undefined ||
-      reported.measuredAt === 'resized' ||
-      reported.visibleIndex !== peer.state?.visibleIndex
-    )
-      return undefined
+    if (reported === undefined || reported.measuredAt === 'resized') return 'important'
     const { region, term, downPeers, pendingPeers, unknownOperator } = reported.heartbeat
-    if (region !== peer.region || term !== peer.node.term) return undefined
-    // Always send heartbeats for a region with down, pending or non-voting peers, because PD tracks their progress.
-    const isWatched = downPeers.length > 0 || pendingPeers.length > 0 || region.peers.some(one => one.role !== 'voter')
+    if (region !== peer.region || term !== peer.node.term) return 'important'
+    if (unknownOperator || peer.hasUnknownOperator) return 'important'
+    // PD tracks the progress of non-voting peers. A busy region may outgrow its size before it is measured again.
     const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
-    return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now)
-      ? undefined
-      : reported.heartbeat
+    if (isBusy || region.peers.some(one => one.role !== 'voter')) return 'important'
+    const isWritten = reported.visibleIndex !== peer.state?.visibleIndex
+    if (!isWritten && downPeers.length + pendingPeers.length === 0 && !hasDownPeers(peer, now)) return 'none'
+    const isSame = areSameDown(downPeers, downPeersOf(peer, now)) && areSamePeers(pendingPeers, pendingPeersOf(peer))
+    return isSame ? 'routine' : 'important'
   }
 
   readonly #led = (): LedSummary => {
@@ -203,8 +226,7 @@ export class RegionHeartbeats {
     // A leader that has not applied an entry of its own term may report an outdated region.
     if (!peer.isLiveLeader || region === undefined || state?.visibleTerm !== peer.node.term) return undefined
     const now = this.#shared.env.clock.monotonicMs()
-    const known = this.#ifUnchanged(peer, now)
-    if (known !== undefined) return known
+    if (this.#newsOf(peer, now) === 'none') return this.#reported.get(peer)?.heartbeat
     const pendingPeers = pendingPeersOf(peer)
     const unknownOperator = peer.hasUnknownOperator
     peer.onReportedToPd(pendingPeers.length > 0)

@@ -1,7 +1,11 @@
 // What PD hears of regions: each change at once, and of those in which nothing happens a digest.
 import t from 'tap'
-import { resentPerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
+import { regionId } from '../../../src/common/ids.js'
+import { resentPerReport, routinePerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
 import { StoreCluster } from '../kit.js'
+import { LeasedStores } from '../liveness/kit.js'
+import { names } from '../situation-kit.js'
 
 const intervalMs = 1_000
 
@@ -82,4 +86,58 @@ t.test('a replica that is down is reported until it is back', t => {
   t.same(downOf(), [])
   t.same(cluster.fatal, [])
   t.end()
+})
+
+/** Writes to every region before each of several reports. @returns the regions of each report */
+function reportsAfterWrites(cluster: StoreCluster, keys: readonly string[], reports: number): number[][] {
+  const { reportedRegions, world } = cluster
+  world.runFor(2 * intervalMs)
+  // Begin right after a report.
+  reportedRegions.length = 0
+  cluster.mustPut(keys[0]!, 'first')
+  while (reportedRegions.length === 0) world.runFor(10)
+  return Array.from({ length: reports }, () => {
+    const fromMs = world.nowMs
+    reportedRegions.length = 0
+    for (const key of keys) cluster.mustPut(key, 'v')
+    world.runFor(fromMs + intervalMs - world.nowMs)
+    return [...reportedRegions]
+  })
+}
+
+t.test('regions with few writes are reported in turn, however many there are', async t => {
+  for (const count of [70, 140]) {
+    const [cluster, keys] = [new StoreCluster(1), names('k', count)]
+    cluster.bootstrap(1)
+    cluster.elect().store!.splitRegion(cluster.context(cluster.region()), keys.map(utf8), () => {})
+    const reports = reportsAfterWrites(cluster, keys, 3)
+    t.strictSame(
+      reports.map(ids => ids.length),
+      Array(3).fill(routinePerReport),
+    )
+    t.equal(new Set(reports.flat()).size, count, 'each has had its turn')
+  }
+})
+
+t.test('with store leases too; a new size and a replica that is down do not wait for their turn', async t => {
+  const keys = names('k', 70)
+  const stores = new LeasedStores(keys)
+  const { reportedRegions, world } = stores
+  const [reported] = reportsAfterWrites(stores, keys, 1)
+  t.equal(reported!.length, routinePerReport)
+  const beatOf = (key: string) => stores.beats.get(regionId(stores.at(key)))!
+  const last = keys.find(key => stores.at(key) === reported!.at(-1))!
+  for (const key of keys) stores.mustPut(key, key === last ? 'v'.repeat(1_200_000) : 'v')
+  world.runFor(intervalMs)
+  t.ok(beatOf(last).approximateBytes > 1 << 20)
+
+  stores.kill(stores.on(3))
+  const withDown = (): number => keys.filter(key => beatOf(key).downPeers.length > 0).length
+  while (withDown() === 0) world.runFor(intervalMs)
+  world.runFor(intervalMs)
+  t.equal(withDown(), keys.length)
+  reportedRegions.length = 0
+  world.runFor(intervalMs)
+  t.equal(reportedRegions.length, routinePerReport, 'that it stays down is routine')
+  t.same(stores.fatal, [])
 })
