@@ -2,22 +2,24 @@ import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
-import { allKeys } from '../../common/keys/key-range.js'
+import { knob, knobValue } from '../../common/knobs.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { droppedStepTs, lastStepTs, stepsAfter } from '../../meta/registry-journal.js'
 import type { Registry } from '../../meta/registry.js'
 import { EtcdError } from '../../pd/api.js'
+import type { Slices } from '../../pd/slices.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { mayBeBase } from '../format/continuous.js'
-import { coveredTs } from '../spans.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
+import { SpanSweep } from './span-sweep.js'
 import type { EndCause, TaskRecord } from './task-record.js'
 
 export interface AdvancerPorts {
   readonly env: Env
   readonly gc: Gc
+  readonly slices: Pick<Slices, 'run'>
   /** The stores that are not tombstones. */
   readonly storeIds: () => readonly number[]
   /** Whether the advancer's leadership lasts. */
@@ -38,6 +40,13 @@ interface Report {
   flushIntervalMs?: number | undefined
 }
 
+/** A checkpoint, and the heads of the reports that it was computed from. */
+interface Reached {
+  readonly ts: Ts
+  readonly heads: Readonly<Record<string, string>>
+}
+
+const spansPerSlice = knob('logbackup.spans-per-slice', { usual: 4_096, least: 1 })
 /** The number of stores that copy the checkpoint to the storage. */
 const checkpointWriters = 2
 /** A store that has been silent for this long is not chosen for that. */
@@ -71,6 +80,8 @@ export class Advancer {
   #saving: Promise<void> | undefined
   #fence: Promise<void> | undefined
   #hasNews = false
+  /** A checkpoint that is being computed in slices, or waits for the next report to save it. */
+  #sweep: { reached: Reached | undefined } | undefined
   #dueAtMs = Number.NEGATIVE_INFINITY
   /** When a checkpoint that had stalled last moved. */
   #resumedAtMs = Number.NEGATIVE_INFINITY
@@ -199,22 +210,17 @@ export class Advancer {
 
   async #advance(): Promise<void> {
     const { env, gc } = this.#ports
-    while (this.#hasNews && env.clock.monotonicMs() >= this.#dueAtMs && this.#mayWrite() && this.#mayPublish()) {
-      this.#hasNews = false
+    while (this.#mayWrite() && this.#mayPublish()) {
+      const reached = this.#nextCheckpoint()
       const { checkpointTs, fromTs, heads, bases, baseTs } = this.task.progress
-      const reports = [...this.#reports]
-      const all = reports.flatMap(([, { spans }]) => spans)
-      this.#dueAtMs = env.clock.monotonicMs() + Math.floor(all.length / spansPerMs)
-      const reachedTs = coveredTs(all, allKeys)
-      if (reachedTs <= laterTs(checkpointTs, this.#startTs) || reachedTs === tsMax) break
+      if (reached === undefined || reached.ts <= laterTs(checkpointTs, this.#startTs) || reached.ts === tsMax) break
       if (checkpointTs !== tsZero && this.#ageMs(checkpointTs) > this.#lagMsMax)
         this.#resumedAtMs = env.clock.monotonicMs()
-      const newHeads = reports.flatMap(([storeId, { head }]) => (head === '' ? [] : [[storeId, head] as const]))
       await this.task
         .saveProgress({
-          checkpointTs: reachedTs,
+          checkpointTs: reached.ts,
           fromTs: fromTs === tsZero ? gc.status().now : fromTs,
-          heads: { ...heads, ...Object.fromEntries(newHeads) },
+          heads: { ...heads, ...reached.heads },
           bases,
           baseTs,
         })
@@ -227,6 +233,32 @@ export class Advancer {
     if (heldTs === this.#heldTs || !this.#mayWrite()) return
     this.#heldTs = heldTs
     await holdGc(gc, this.task.name, heldTs, this.#startTs)
+  }
+
+  /** @returns undefined if no report is new, or while the spans of a large cluster are merged in the background */
+  #nextCheckpoint(): Reached | undefined {
+    const { env, slices } = this.#ports
+    if (this.#sweep !== undefined) {
+      const { reached } = this.#sweep
+      if (reached !== undefined) this.#sweep = undefined
+      return reached
+    }
+    if (!this.#hasNews || env.clock.monotonicMs() < this.#dueAtMs) return undefined
+    this.#hasNews = false
+    const reports = [...this.#reports]
+    const count = reports.reduce((sum, [, { spans }]) => sum + spans.length, 0)
+    this.#dueAtMs = env.clock.monotonicMs() + Math.floor(count / spansPerMs)
+    const heads = Object.fromEntries(reports.flatMap(([id, { head }]) => (head === '' ? [] : [[id, head] as const])))
+    const sweep = new SpanSweep(reports.map(([, { spans }]) => spans))
+    const step = (): Reached | undefined => {
+      const ts = sweep.step(knobValue(spansPerSlice, env.knobs))
+      return ts === undefined ? undefined : { ts, heads }
+    }
+    const first = step()
+    if (first !== undefined) return first
+    const pending: { reached: Reached | undefined } = (this.#sweep = { reached: undefined })
+    slices.run(() => (pending.reached = step()) === undefined)
+    return undefined
   }
 
   /** A store records range destructions only once it knows of the task, so `fromTs` must be later than that. */

@@ -213,7 +213,10 @@ export class LogCoordinator {
       }
       this.#current = {
         leadership,
-        advancer: new Advancer({ env, gc: leadership.gc, storeIds, isLeading, registry }, task),
+        advancer: new Advancer(
+          { env, gc: leadership.gc, slices: leadership.slices, storeIds, isLeading, registry },
+          task,
+        ),
       }
     }
     return this.#current?.advancer

@@ -62,6 +62,7 @@ const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', rea
 export class RegionMerger {
   readonly #limits: KnobValues<typeof knobs>
   readonly #port: MergerPort
+  /** In order of time. */
   readonly #splitAtMs = new Map<RegionId, number>()
   readonly #triedAtMs = new Map<RegionId, number>()
   readonly #begunAtMs: number
@@ -75,7 +76,10 @@ export class RegionMerger {
 
   onSplit(regions: readonly Region[]): void {
     const nowMs = this.#port.env.clock.monotonicMs()
-    for (const { regionId } of regions) this.#splitAtMs.set(regionId, nowMs)
+    for (const { regionId } of regions) {
+      this.#splitAtMs.delete(regionId)
+      this.#splitAtMs.set(regionId, nowMs)
+    }
   }
 
   /** Why a manual merge is refused. */
@@ -176,8 +180,10 @@ export class RegionMerger {
     const { operators, tree, config } = this.#port
     operators.settleMerges(id => tree.byId(id) !== undefined)
     const merging = this.#reconsider()
-    for (const [id, atMs] of this.#splitAtMs)
-      if (nowMs - atMs >= config.splitMergeIntervalMs) this.#splitAtMs.delete(id)
+    for (const [id, atMs] of this.#splitAtMs) {
+      if (nowMs - atMs < config.splitMergeIntervalMs) break
+      this.#splitAtMs.delete(id)
+    }
     for (const [id, atMs] of this.#triedAtMs) if (nowMs - atMs >= tryAgainMs) this.#triedAtMs.delete(id)
     const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
     const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()

@@ -548,13 +548,8 @@ export class ReplicaScheduler {
   /** Why the store cannot be made a tombstone without force. */
   tombstoneRefusal(storeId: StoreId): string | undefined {
     const { tree, config } = this.#port
-    const there: RegionRecord[] = []
-    if (tree.countsOf(storeId).regions > 0) {
-      tree.walk(record => {
-        for (let at = 0; at < record.peerCount; at++) if (record.storeAt(at) === storeId) there.push(record)
-        return true
-      })
-    }
+    const there = [...tree.byStore.on(storeId)].flatMap(id => tree.byId(id) ?? [])
+    there.sort((left, right) => (left.start < right.start ? -1 : 1))
     const text = tombstoneWarning(storeId, tombstoneImpact(storeId, there, this.storeViews(), config))
     if (text !== undefined || tree.coversAllKeys()) return text
     return `not all regions have reported yet, so PD does not know what store ${storeId} holds; wait, or use --force`
