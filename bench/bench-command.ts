@@ -62,7 +62,7 @@ const specials: readonly Special[] = [
   },
   {
     name: 'pd',
-    about: 'three PD members with a million regions: heartbeat rate, memory, leader failover',
+    about: 'PD with 500,000 modelled regions: GC, backup, splits, a lost host, idle stores, failover',
     run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of),
   },
   {

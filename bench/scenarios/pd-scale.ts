@@ -1,90 +1,82 @@
-/** Three real members of PD that hear of very many regions over their sockets; then their leader is killed. */
+/** Three real PD members with default settings under the work of a very large cluster (bench/README.md, "PD"). */
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { PdClient } from '../../src/pd/api.js'
-import { defaultClusterSecretFile, readClusterSecret } from '../../src/security/cluster-secret.js'
-import { openConnection } from '../../src/client/connect/connection.js'
-import { noLog } from '../../src/runtime/process/logging.js'
-import { openNodeEnv } from '../../src/server/process/node-env.js'
-import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
-import { firstSuccess } from './failover.js'
-import { figureOf } from '../systems/karst-cluster.js'
+import { programPath } from '#package'
+import { physicalOf } from '../../src/common/ids.js'
+import { apiPrefix } from '../../src/dashboard/api.js'
+import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
+import { PdUnavailableError } from '../../src/pd/api.js'
+import { keyOf } from '../../src/sim/pd-model/model-region.js'
+import type { NodeProcess } from '../../src/verify/process-cluster.js'
+import { BenchError } from '../harness/figures.js'
 import { describe, machineFacts } from '../harness/machine.js'
-import { modelledBeat, ModelledStore, type ModelledCluster } from '../systems/modelled-stores.js'
 import type { BenchOptions } from '../harness/options.js'
-import { cpuSeconds, inParallel, pause, residentBytes, temporaryFolder, until } from '../harness/processes.js'
-import type { RunContext } from '../harness/run-context.js'
+import { cpuSeconds, inParallel, pause, residentBytes, startProcess, until } from '../harness/processes.js'
+import { withDefaults, type RunContext } from '../harness/run-context.js'
 import { printSection } from '../harness/section.js'
+import { figureOf } from '../systems/karst-cluster.js'
+import { firstSuccess } from './failover.js'
+import { leaderOf, measured, withPdRig, type PdRig, type Row } from './pd-rig.js'
 
-const storeCounts = { min: 3, max: 100, regionsEach: 100 }
+const hosts = 12
+const storesPerHost = { usual: 9, idle: 40 }
+/** With fewer regions, each host has one store, and four when idle. */
+const fullRegionsMin = 10_000
+const idleRegionsMax = 48_000
+/** A store sends frequent heartbeats for 5 s after its start. */
+const youngMs = 6_000
 const routesAsked = 100
+const pages = ['overview', 'series?seconds=600', 'heat?measure=writes&seconds=600', 'regions']
+const everyMs = { timestamp: 10, split: 200, dashboard: 1_000, status: 15_000 }
 
-type Row = readonly [what: string, measured: string]
-
-export async function runPdScale(options: BenchOptions, context: RunContext): Promise<void> {
+export async function runPdScale(given: BenchOptions, context: RunContext): Promise<void> {
+  const options = withDefaults(given, { regions: 500_000, seconds: 70 }, context)
+  const { regions } = options
   const facts = describe(machineFacts(resolve(options.dir)))
   const folder = join(resolve(options.dir), `karst-${process.pid}`)
-  const processes = await ProcessCluster.start({ folder, stores: 0, members: 3, pdFlags: ['--set', 'gc.life-time=0s'] })
-  const { pdAddresses } = processes
-  const [data, node] = [temporaryFolder(folder), openNodeEnv({ name: 'stores', log: noLog })]
-  const { pd, close } = openConnection({ name: 'bench', log: noLog, pdAddresses, timeoutMs: 60_000 })
-  const stores: ModelledStore[] = []
-  try {
-    await pd.tso(1)
-    const regions = context.isGiven('regions') ? options.regions : 1_000_000
-    const storeCount = Math.min(
-      Math.max(Math.ceil(regions / storeCounts.regionsEach), storeCounts.min),
-      storeCounts.max,
-    )
-    const cluster = {
-      env: node.env,
-      secret: readClusterSecret(defaultClusterSecretFile(folder)),
-      pdAddresses,
-      stores: storeCount,
-      regions,
-    }
-    for (let index = 0; index < storeCount; index++) stores.push(new ModelledStore(cluster, index))
-    for (const store of stores) await store.join()
-    const rows = [...(await hearAll(processes, pd, stores, regions)), ...(await killLeader(processes, pd, cluster))]
-    const heads = [`${regions} regions on ${storeCount} stores`, 'measured']
-    printSection(
-      { heads, rows, left: new Set(heads.slice(0, 1)), notes: [], figures: Object.fromEntries(rows) },
-      facts,
-      options,
-      context,
-    )
-  } finally {
-    for (const one of [...stores, { close }, node]) one.close()
-    await processes.close()
-    data.remove()
-  }
-}
-
-/** Waits through an election, since PD's leader moves when it is short of CPU. */
-async function leaderOf({ members }: ProcessCluster, pd: PdClient): Promise<NodeProcess> {
-  let leader: NodeProcess | undefined
-  await until('a member of PD leads', async () => {
-    const urls = (await pd.getMembers()).find(member => member.isLeader)?.clientUrls ?? []
-    leader = members.find(member => urls.some(url => url.endsWith(member.address)))
-    return leader !== undefined
+  const perHost = regions >= fullRegionsMin ? storesPerHost : { usual: 1, idle: 4 }
+  const phaseMs = 1_000 * options.seconds
+  const busy = await withPdRig(folder, { hosts, storesPerHost: perHost.usual, regions }, async rig => [
+    ...(await hearAll(rig, regions)),
+    ...(await underLoad(rig, phaseMs)),
+    ['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')] as const,
+    ...(await killLeader(rig)),
+  ])
+  const idleShape = { hosts, storesPerHost: perHost.idle, regions: Math.min(regions, idleRegionsMax) }
+  const idle = await withPdRig(`${folder}-idle`, idleShape, async rig => {
+    for (const store of rig.cluster.stores) await rig.cluster.reportAll(store)
+    rig.cluster.startReports()
+    await pause(youngMs)
+    await counted(rig)
+    return await measured(rig, `${hosts * perHost.idle} idle stores`, () => pause(phaseMs / 3))
   })
-  return leader!
+  const rows = [...busy, ...idle]
+  const heads = [`${regions} regions on ${hosts * perHost.usual} stores`, 'measured']
+  printSection(
+    { heads, rows, left: new Set(heads.slice(0, 1)), notes: [], figures: Object.fromEntries(rows) },
+    facts,
+    options,
+    context,
+  )
 }
 
-async function hearAll(
-  processes: ProcessCluster,
-  pd: PdClient,
-  stores: readonly ModelledStore[],
-  regions: number,
-): Promise<Row[]> {
-  const leader = await leaderOf(processes, pd)
+/** Waits until PD has checked all regions that it has heard of. */
+const counted = ({ pd }: PdRig): Promise<void> =>
+  until('PD has counted all regions', async () => (await pd.getHealth()).countedMsAgo < 2_000)
+
+async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
+  const { processes, cluster } = rig
+  const leader = await leaderOf(rig)
   const pid = leader.child!.pid!
   const rate = async (): Promise<string> => {
     const before = cpuSeconds(pid)
-    await inParallel(stores.length, 8, at => stores[at]!.tellAll())
+    await inParallel(cluster.stores.length, 8, at => cluster.reportAll(cluster.stores[at]!))
     return (regions / (cpuSeconds(pid) - before)).toFixed(0)
   }
-  const hasMoved = async (): Promise<boolean> => (await leaderOf(processes, pd)) !== leader
+  const hasMoved = async (): Promise<boolean> => (await leaderOf(rig)) !== leader
   const first = await rate()
+  cluster.startReports()
   for (const member of processes.members.filter(one => one !== leader)) {
     const hasAll = async (): Promise<boolean> => (await figureOf(member, 'pd_region_sync_regions')) === regions
     // A member that has become the leader copies no regions.
@@ -92,18 +84,98 @@ async function hearAll(
   }
   const again = await rate()
   const invalid = (await hasMoved()) ? "not measured: PD's leader moved" : undefined
-  await pause(3_000)
+  await counted(rig)
   return [
     ["new regions a second of the leader's processor time, while two members copy them", invalid ?? first],
     ['heartbeats of known ones', invalid ?? again],
-    ['peak RSS of the members, MiB', processes.members.map(peakMib).join(', ')],
+  ]
+}
+
+/** Runs `run` beside clients, splits, a dashboard and `karst ctl status`. */
+async function withVisitors(rig: PdRig, run: () => Promise<void>): Promise<void> {
+  const { pd, cluster } = rig
+  const regions = [...cluster.groups.regions.values()]
+  const { statusAddress } = await leaderOf(rig)
+  let isOver = false
+  const repeat = async (ms: number, work: () => Promise<unknown>): Promise<void> => {
+    while (!isOver) {
+      // The phase reports elections, during which a request may time out.
+      await work().catch((error: unknown) => {
+        if (!(error instanceof PdUnavailableError)) throw error
+      })
+      for (let leftMs = ms; leftMs > 0 && !isOver; leftMs -= 200) await pause(Math.min(leftMs, 200))
+    }
+  }
+  const view = async (page: string): Promise<void> => {
+    const response = await fetch(`http://${statusAddress}${apiPrefix}${page}`)
+    const text = await response.text()
+    // A member responds with 503 during an election, which the phase reports.
+    if (!response.ok && response.status !== 503) throw new BenchError(`the dashboard's ${page} failed: ${text}`)
+  }
+  try {
+    await Promise.all([
+      repeat(everyMs.timestamp, () => pd.tso(1)),
+      repeat(everyMs.split, () => cluster.split(regions[Math.floor(Math.random() * regions.length)]!)),
+      repeat(everyMs.dashboard, () => Promise.all(pages.map(view))),
+      repeat(everyMs.status, () => ctlStatus(rig)),
+      run().then(() => {
+        isOver = true
+      }),
+    ])
+  } finally {
+    isOver = true
+  }
+}
+
+async function ctlStatus({ processes: { folder, pdAddresses } }: PdRig): Promise<void> {
+  const log = join(folder, 'status.log')
+  const args = [programPath, 'ctl', 'status', '--pd', pdAddresses.join()]
+  const [code] = (await once(startProcess(process.execPath, args, log, { HOME: folder }), 'exit')) as [number | null]
+  // It exits with 1 if the cluster has a problem, such as a lost host.
+  if (code !== 0 && code !== 1)
+    throw new BenchError(`karst ctl status failed: ${readFileSync(log, 'utf8').slice(-1_000)}`)
+}
+
+async function underLoad(rig: PdRig, phaseMs: number): Promise<Row[]> {
+  const { pd, cluster } = rig
+  for (const region of cluster.groups.regions.values()) region.writes = 1
+  const startTs = await pd.tso(1)
+  await pd.controlLogBackup({ action: 'start', info: encodeContinuousTask({ noop: {} }, startTs, 'log'), startTs })
+  const ageOf = async (ts: typeof startTs | undefined): Promise<string> =>
+    ts === undefined || ts === 0n ? 'none yet' : ((physicalOf(await pd.tso(1)) - physicalOf(ts)) / 1_000).toFixed(0)
+  const written = await measured(rig, 'all regions written to', () => withVisitors(rig, () => pause(phaseMs)))
+  const lost = cluster.hosts.at(-1)!
+  const replicas = (): number => lost.reduce((sum, { model }) => sum + model.regions, 0)
+  const before = replicas()
+  const repair = await measured(rig, 'a host is lost and repaired', () =>
+    withVisitors(rig, async () => {
+      cluster.lose(lost)
+      await pause(phaseMs / 3)
+      for (const { meta } of lost) await pd.putStore({ ...meta, state: 'offline' })
+      await pause((2 * phaseMs) / 3)
+      await until('a replica is repaired', () => Promise.resolve(replicas() < before))
+    }),
+  )
+  return [
+    ...written,
+    ...repair,
+    ['replicas repaired', `${before - replicas()} of ${before}`],
+    ['lock surveys that a store has served', String(cluster.stores[0]!.surveys)],
+    ["the GC safe point's age, s", await ageOf((await pd.getGcStatus()).safePoint)],
+    ["the backup checkpoint's age, s", await ageOf((await pd.controlLogBackup({})).task?.checkpointTs)],
   ]
 }
 
 const peakMib = ({ child }: NodeProcess): number => Math.floor(residentBytes(child!.pid!, 'VmHWM') / 2 ** 20)
 
-async function killLeader(processes: ProcessCluster, pd: PdClient, cluster: ModelledCluster): Promise<Row[]> {
-  const leader = await leaderOf(processes, pd)
+async function killLeader(rig: PdRig): Promise<Row[]> {
+  const { processes, pd, cluster } = rig
+  const regions = [...cluster.groups.regions.values()]
+  const asked = Array.from(
+    { length: routesAsked },
+    (_, at) => regions[Math.floor((at * regions.length) / routesAsked)]!,
+  )
+  const leader = await leaderOf(rig)
   const killedAtMs = performance.now()
   const since = (): string => (performance.now() - killedAtMs).toFixed(0)
   await processes.kill(leader)
@@ -111,11 +183,8 @@ async function killLeader(processes: ProcessCluster, pd: PdClient, cluster: Mode
     await pd.tso(1)
   })
   const timestamp = since()
-  const asked = Array.from({ length: routesAsked }, (_, at) =>
-    modelledBeat(cluster, Math.floor((at * cluster.regions) / routesAsked)),
-  )
   const found = await Promise.all(
-    asked.map(async beat => (await pd.getRegion(beat.region.startKey))?.leader?.peerId === beat.leader.peerId),
+    asked.map(async region => (await pd.getRegion(keyOf(region.start)))?.leader?.peerId === region.leader?.peerId),
   )
   const routes = since()
   await until('the stores have confirmed their regions', async () => (await pd.getScheduling()).unknown === '')

@@ -114,9 +114,9 @@ t.test('timing is turned off and on by reloads; PD takes modelled stores', { tim
     code: 0,
     said: /put +4 +karst .*\nput +4 +untimed /,
   })
-  t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--dir', dir), {
+  t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--seconds', '1', '--dir', dir), {
     code: 0,
-    said: /to scheduling +\d+/,
+    said: /replicas repaired +[1-9].*to scheduling +\d+.*idle stores/s,
   })
 })
 

@@ -40,7 +40,7 @@ import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { Hello, RegionRoute } from '../../src/wire/messages.js'
 import { fixtureKnobs } from '../knobs.js'
 
-const secret = clusterSecretOf('the secret of a scripted cluster')
+export const secret = clusterSecretOf('the secret of a scripted cluster')
 const never = new AbortController().signal
 
 export const engineKey = (key: string, mode = 'r'): Uint8Array => encodeBytes(utf8(`${mode}\0\0\0${key}`))
@@ -385,8 +385,9 @@ export class Cluster implements SimWorld {
     })
   }
 
-  async split(...keys: readonly string[]): Promise<void> {
-    for (const key of keys.map(one => engineKey(one))) {
+  /** @param keys  raw keys of keyspace 0, or engine keys */
+  async split(...keys: readonly (string | Uint8Array)[]): Promise<void> {
+    for (const key of keys.map(one => (typeof one === 'string' ? engineKey(one) : one))) {
       await this.until('a split', async () => {
         const { region, leader } = (await this.pd.getRegion(key)) ?? {}
         if (region === undefined || leader === undefined) return false

@@ -15,6 +15,9 @@ const noPeers: readonly PeerRef[] = []
 /** A leader reports a replica as down after this long. */
 const peerDownMs = 10_000
 
+/** Simulated time, or real time in a benchmark. */
+type ModelTime = Pick<Scheduler, 'now'> & { after(delayMs: number, run: () => void): unknown }
+
 export interface ModelMove {
   readonly atMs: number
   readonly regionId: RegionId
@@ -33,14 +36,14 @@ export class ModelGroups {
   snapshotBytesPerSecond = 100 << 20
   /** Receives the operators that split a region by load. */
   onLoadSplit: (region: ModelRegion, shares: readonly number[]) => void = () => {}
-  readonly #time: Scheduler
+  readonly #time: ModelTime
   /** When each region was last reported, and with how many down replicas. */
   readonly #reported = new WeakMap<ModelRegion, { readonly atMs: number; readonly down: number }>()
   readonly #takeId: () => number
   readonly #onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void
 
   constructor(
-    time: Scheduler,
+    time: ModelTime,
     takeId: () => number,
     onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void,
   ) {

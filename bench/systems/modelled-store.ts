@@ -1,0 +1,266 @@
+import { createPdClient } from '../../src/client/pd-client.js'
+import { ignore } from '../../src/common/assert.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import type { Env } from '../../src/common/env.js'
+import { composeTs } from '../../src/common/ids.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
+import { ok } from '../../src/common/result.js'
+import type { PdClient } from '../../src/pd/api.js'
+import { surveyLocks } from '../../src/server/store/lock-survey.js'
+import { StorePdAdapter } from '../../src/server/store/store-pd.js'
+import type { ModelGroups } from '../../src/sim/pd-model/model-groups.js'
+import { keyOf, shapeOf } from '../../src/sim/pd-model/model-region.js'
+import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
+import { reportMs } from '../../src/sim/pd-model/model-store.js'
+import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
+import type { StoreApi } from '../../src/store/api.js'
+import { defaultStoreConfig } from '../../src/store/config.js'
+import { resentPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
+import type { RpcHandlers } from '../../src/transport/api.js'
+import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
+import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
+import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
+import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
+import type { Txns } from '../../src/txn/txn-service.js'
+import { ownFeatures, spoken } from '../../src/wire/features.js'
+import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
+import type { Hello, Responses, StoreMeta, StoreStats } from '../../src/wire/messages.js'
+
+export interface ModelledPlace {
+  readonly env: Env
+  readonly secret: ClusterSecret
+  readonly pdAddresses: readonly string[]
+}
+
+/** As in src/logbackup/store: the intervals of a continuous backup's flushes, and of its requests to PD. */
+const flushMs = 2_000
+const syncMs = 1_000
+const tickMs = 200
+const eagerMs = 700
+/** As in src/transport/peers/peer-paths.ts. */
+const linksMax = 256
+/** The incarnation of every modelled store. */
+export const incarnation = 1
+
+const nothing = (): void => {}
+
+/** A store without Raft and rows. It talks to a real PD through the client, the adapter and the lock survey of a real one. */
+export class ModelledStore {
+  readonly pd: PdClient
+  readonly #place: ModelledPlace
+  readonly #groups: ModelGroups
+  readonly #adapter: StorePdAdapter
+  readonly #hello: () => Hello
+  /** The keys of the led regions, which every flush sends. */
+  readonly #spans = new WeakMap<ModelRegion, Omit<CheckpointSpan, 'ts'> & { readonly version: number }>()
+  #server: RpcServer | undefined
+  #log: Responses['SyncLogBackup'] | undefined
+  #hasLogTask = false
+  #isSyncing = false
+  #flush = { number: 0, atMs: 0, doneAtMs: 0 }
+  #syncedAtMs = 0
+  #isClosed = false
+  /** The lock surveys that it has served. */
+  surveys = 0
+
+  constructor(
+    place: ModelledPlace,
+    groups: ModelGroups,
+    readonly model: ModelStore,
+    clusterId: bigint,
+  ) {
+    const { env, secret, pdAddresses } = (this.#place = place)
+    const { storeId } = model
+    this.#groups = groups
+    const hello = (this.#hello = (): Hello => ({
+      ...spoken,
+      features: ownFeatures,
+      clusterId,
+      role: 'store',
+      nodeId: storeId,
+    }))
+    this.pd = createPdClient({
+      env,
+      addresses: pdAddresses,
+      channelFor: address => openChannel({ env, address, hello, secret }),
+      onLeaderFound: () => {
+        this.#adapter.onLeaderFound()
+        if (model.reportAtMs === 0) return
+        for (const region of [...model.led].slice(0, resentPerReport)) model.changed.add(region)
+        this.#send(true)
+      },
+    })
+    this.#adapter = new StorePdAdapter({
+      env,
+      pd: this.pd,
+      storeId,
+      incarnation,
+      takeTraffic: () => model.takeTraffic(env.clock.monotonicMs()),
+      links: () => this.#links(),
+      onResponse: ({ hasLogTask }) => {
+        this.#hasLogTask = hasLogTask === true
+      },
+      onStores: nothing,
+      onShortOfSpace: nothing,
+      onSafePoint: nothing,
+      onFeatures: nothing,
+      onNewStore: nothing,
+      onRefused: error => {
+        throw error
+      },
+    })
+  }
+
+  get meta(): StoreMeta {
+    const { storeId, labels } = this.model
+    return {
+      storeId,
+      address: this.#server!.address,
+      statusAddress: '',
+      labels,
+      version: '',
+      state: 'up',
+      startedAtWallMs: 0,
+    }
+  }
+
+  async listen(address: string): Promise<void> {
+    const { env, secret } = this.#place
+    this.#server = await listenRpc({ env, address, hello: this.#hello, secret, handlers: this.#handlers() })
+  }
+
+  /** Starts its heartbeats. @param phase  from 0 to 1, so that stores are not in step */
+  start(phase: number): void {
+    this.#every(defaultStoreConfig.storeHeartbeatMs, phase, () => {
+      this.#adapter.storeHeartbeat(this.#stats())
+    })
+    this.#every(tickMs, phase, () => {
+      // A real store flushes when its resolved timestamp, which advances once a second, has passed a multiple of the interval.
+      if (this.#hasLogTask && !this.#isSyncing) void this.#syncLog(phase * syncMs)
+    })
+  }
+
+  /** Starts its periodic reports. Call it once PD has its regions. */
+  startReports(phase: number): void {
+    this.model.reportAtMs = 1
+    this.#every(reportMs, phase, () => {
+      this.#groups.planReport(this.model)
+      this.#send(true)
+    })
+  }
+
+  sendChanges(): void {
+    if (this.model.changed.size > 0 && !this.#isClosed) this.#send(false)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#adapter.close()
+    this.pd.close()
+    this.#server?.close()
+  }
+
+  #send(withDigest: boolean): void {
+    const { model } = this
+    const beats = [...model.changed].map(region => this.#groups.heartbeatOf(region))
+    model.changed.clear()
+    this.#adapter.regionHeartbeat(
+      beats,
+      (operators, isKnown) => {
+        for (const step of operators) if (step.kind !== 'other') this.#groups.carryOut(model, step)
+        if (isKnown === false) for (const region of model.led) model.changed.add(region)
+      },
+      withDigest ? () => model.digest() : undefined,
+    )
+  }
+
+  #stats(): StoreStats {
+    const stats = this.model.stats(() => 1)
+    const lists = { unstableStoreIds: [], inconsistentReplicas: [], conditions: [], stalledReplicaCount: 0 }
+    // As for a real store, only a real clock tells how busy the event loop is.
+    const busyPercent = this.#place.env.clock.activeMs === undefined ? undefined : 10
+    return { ...stats, ...lists, load: stats.load && { ...stats.load, busyPercent } }
+  }
+
+  #links(): StoreStats['links'] {
+    const others = [...this.#groups.stores.values()].filter(one => one !== this.model).slice(0, linksMax)
+    const traffic = { rttMs: 1, sentBytes: 1, receivedBytes: 1, savedBytes: 0 }
+    return others.map(({ storeId, isAlive }) => ({ storeId, ...traffic, isConnected: isAlive }))
+  }
+
+  /** No region has a lock. */
+  #handlers(): RpcHandlers {
+    const { env } = this.#place
+    const noLocks = ok({ errors: [], locks: [], resume: undefined })
+    const store = { peers: () => [...this.model.led].map(region => ({ role: 'leader', region: shapeOf(region) })) }
+    const isFree: Txns['isFree'] = (_region, _maxTs, done) => done(true)
+    const survey = surveyLocks(store as unknown as StoreApi, env, { isFree } as Txns)
+    const { storeId } = this.model
+    return {
+      SurveyLocks: (...request) => {
+        this.surveys++
+        survey(...request)
+      },
+      KvScanLock: (_request, respond) => respond(noLocks),
+      Ping: ({ sentAtMs }, respond) => respond(ok({ sentAtMs, wallMs: env.clock.wallMs() })),
+      ListLockWaits: (_request, respond) => respond(ok({ queues: [] })),
+      StoreVitals: (_request, respond) =>
+        respond(ok({ storeId, uptimeMs: env.clock.monotonicMs(), slowThresholdMs: 0, requests: [], slow: [] })),
+    }
+  }
+
+  async #syncLog(delayMs: number): Promise<void> {
+    const { clock } = this.#place.env
+    const [task, nowMs] = [this.#log?.task, clock.wallMs()]
+    const atMs = flushMs * Math.floor((nowMs - delayMs) / flushMs)
+    const isNews = task !== undefined && atMs > this.#flush.atMs
+    if (isNews) this.#flush = { number: this.#flush.number + 1, atMs, doneAtMs: nowMs }
+    const isEager = this.#log?.writesCheckpoint === true && nowMs - this.#flush.doneAtMs < eagerMs
+    if (!isNews && !isEager && nowMs - this.#syncedAtMs < syncMs) return
+    this.#syncedAtMs = nowMs
+    const { number } = this.#flush
+    this.#isSyncing = true
+    try {
+      this.#log = await this.pd.syncLogBackup({
+        incarnation,
+        revision: task?.revision ?? 0n,
+        startTs: tsZero,
+        ...(isNews
+          ? { flush: number, spans: this.#spansAt(atMs), head: `${number}.meta` }
+          : { flush: 0, spans: [], head: '' }),
+        storedTs: this.#log?.writesCheckpoint === true ? (task?.checkpointTs ?? tsZero) : tsZero,
+        storedRegistryTs: tsZero,
+        wantedTs: tsZero,
+        problem: '',
+        failure: emptyBytes,
+        flushIntervalMs: flushMs,
+      })
+    } catch (error) {
+      ignore(error, 'the next flush is reported instead')
+    } finally {
+      this.#isSyncing = false
+    }
+  }
+
+  #spansAt(atMs: number): CheckpointSpan[] {
+    const ts = composeTs(atMs, 0)
+    const led = [...this.model.led].sort((left, right) => left.start - right.start)
+    return led.map(region => {
+      let keys = this.#spans.get(region)
+      if (keys?.version !== region.version)
+        this.#spans.set(
+          region,
+          (keys = { start: keyOf(region.start), end: keyOf(region.end), version: region.version }),
+        )
+      return { start: keys.start, end: keys.end, ts }
+    })
+  }
+
+  #every(ms: number, phase: number, run: () => void): void {
+    if (this.#isClosed) return
+    run()
+    this.#place.env.setTimer(ms * phase, () => {
+      this.#every(ms, 1, run)
+    })
+  }
+}
