@@ -19,6 +19,7 @@ import type { MemberChanges } from './group/member-changes.js'
 import { Membership } from './group/membership.js'
 import { votersOf } from './member-node.js'
 import type { MemberNode } from './member-node.js'
+import { inTurns } from './regions/heartbeat-queue.js'
 import { scheduleHandlers } from './scheduling/schedule-handlers.js'
 
 /** The most ids that one request may allocate. */
@@ -325,11 +326,14 @@ export class PdServer {
   #regionHandlers() {
     const { config } = this.#node
     return handlersOf({
-      RegionHeartbeat: this.#asVerifiedLeader<'RegionHeartbeat'>((leadership, request, respond) => {
-        const response = leadership.regionHeartbeat(request)
-        const isInherited = request.led !== undefined && leadership.routes.onDigest(request.led, response.knowsAll)
-        respond(ok({ operators: response.operators, knowsAll: response.knowsAll || isInherited }))
-      }),
+      RegionHeartbeat: inTurns(
+        this.#node.env,
+        this.#asVerifiedLeader<'RegionHeartbeat'>((leadership, request, respond) => {
+          const response = leadership.regionHeartbeat(request)
+          const isInherited = request.led !== undefined && leadership.routes.onDigest(request.led, response.knowsAll)
+          respond(ok({ operators: response.operators, knowsAll: response.knowsAll || isInherited }))
+        }),
+      ),
       AskSplit: this.#asVerifiedLeader<'AskSplit'>((leadership, { region, count }, respond) => {
         const refusal =
           outside(count, 'splitCountMax', config.splitCountMax) ??

@@ -1,6 +1,9 @@
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
+import { inTurns } from '../../src/pd/regions/heartbeat-queue.js'
 import { Slices } from '../../src/pd/slices.js'
+import type { RpcHandlerContext } from '../../src/transport/api.js'
+import { beat } from './samples.js'
 
 t.test('jobs take turns, each slice is followed by three times its length, and none runs after the end', async t => {
   let nowMs = 0
@@ -26,4 +29,22 @@ t.test('jobs take turns, each slice is followed by three times its length, and n
   slices.run(job('c', 1, 1))
   t.strictSame(ran, ['a at 0', 'a at 40', 'b at 80', 'b at 85'])
   t.equal(timer, undefined)
+})
+
+t.test('however many stores report at once, an iteration serves one large request, and the order stays', async t => {
+  for (const stores of [3, 30]) {
+    const deferred: (() => void)[] = []
+    const turns: number[][] = [[]]
+    const handler = inTurns({ defer: (run: () => void) => deferred.push(run) } as unknown as Env, ({ beats }) => {
+      turns.at(-1)!.push(beats.length)
+    })
+    const large = Array.from({ length: stores }, (_, at) => 100 + at)
+    for (const length of [1, 2, ...large, 3, 4])
+      handler({ beats: Array.from({ length }, () => beat()) }, () => {}, {} as RpcHandlerContext)
+    for (const run of deferred) {
+      turns.push([])
+      run()
+    }
+    t.strictSame(turns, [[1, 2, 100], ...large.slice(1).map(length => [length]), [3, 4]])
+  }
 })
