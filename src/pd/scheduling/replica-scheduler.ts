@@ -436,9 +436,14 @@ export class ReplicaScheduler {
 
   /** Learners added by schedulers have a separate limit. */
   get #mayAdd(): boolean {
-    return (
-      Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
-    )
+    const beyond = this.learners.size - this.#port.config.replicaScheduleLimit
+    if (beyond < 0) return true
+    if (beyond >= this.operators.countOf('scheduler')) return false
+    // A scheduler's leader transfer has no learner, so it frees no slot.
+    const moves = this.operators
+      .all()
+      .filter(one => one.source === 'scheduler' && this.learners.has(one.operator.regionId))
+    return beyond < moves.length && this.#port.config.replicaScheduleLimit > 0
   }
 
   #planFor(record: RegionRecord, step: Exclude<ReplicaStep, { kind: 'none' }>): OperatorPlan | undefined {
