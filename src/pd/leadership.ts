@@ -36,7 +36,8 @@ import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import { markNewCluster, ResourceGroups } from './resource-groups.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
-import { SilentRegions } from './regions/silent-regions.js'
+import { RegionPatrol } from './regions/region-patrol.js'
+import { Slices } from './slices.js'
 import { historyBreaksOf } from './core/history-breaks.js'
 import { IdService } from './id-service.js'
 import { TsoGapKeeper } from './tso-gap-keeper.js'
@@ -76,7 +77,7 @@ export class Leadership {
   readonly liveness: StoreLiveness
   readonly flows = new Flows(store => this.liveness.of(store, this.#nowMs) === 'up')
   readonly scheduler: ReplicaScheduler
-  readonly silent: SilentRegions
+  readonly slices: Slices
   readonly labels: RegionLabels
   readonly merger: RegionMerger
   readonly coordinator: Coordinator
@@ -95,6 +96,7 @@ export class Leadership {
   readonly #port: LeadershipPort
   /** The member's configuration, overridden by run-time settings. */
   readonly config: PdConfig
+  readonly #patrol: RegionPatrol
   readonly #repair: BoundaryRepair
   #patrolAtMs: number
 
@@ -131,6 +133,7 @@ export class Leadership {
       settings: () => state().scheduling,
       leadsNot: store => this.coordinator.leaderBar(store),
       isBarred: store => this.coordinator.cluster.conditions.of(store).replicaBar !== undefined,
+      isLed: region => this.health.leaderOf(region) !== undefined,
       onHeartbeat: (before, after) => {
         this.flows.onRegionHeartbeat(before, after)
         this.coordinator.onHeartbeat(before, after)
@@ -150,7 +153,8 @@ export class Leadership {
     })
     this.groups = new ResourceGroups({ config, state, nowMs: () => this.#nowMs })
     this.health = this.#newHealth()
-    this.silent = new SilentRegions(tree, this.scheduler, one => this.health.leaderOf(one) !== undefined, env.knobs)
+    this.slices = new Slices(env)
+    this.#patrol = new RegionPatrol(env, this, () => state().changes)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
       env,
@@ -201,7 +205,6 @@ export class Leadership {
       state,
       stores: () => this.scheduler.storeViews(),
       nowMs: () => this.#nowMs,
-      circumstances: this.#circumstances,
       unmatchedRules: () => this.placement.unmatched(() => this.scheduler.storeViews()),
       unenforcedLimits: () => this.groups.unenforced(),
       verdicts: () => this.coordinator.cluster.conditions.refresh(),
@@ -262,6 +265,7 @@ export class Leadership {
   }
 
   end(): void {
+    this.slices.end()
     this.guard.end()
     this.timestamps.end()
     this.ids.end()
@@ -273,8 +277,8 @@ export class Leadership {
     const nowMs = this.#nowMs
     this.ids.onTick(nowMs)
     this.placement.reconfigure()
-    this.health.onTick()
-    this.silent.onTick(nowMs, this.#circumstances)
+    this.scheduler.onTick(nowMs)
+    this.#patrol.onTick(nowMs)
     this.heat.onTick()
     this.coordinator.onTick()
     this.dispatch.onTick(nowMs)
@@ -288,10 +292,6 @@ export class Leadership {
     this.#forgetStores()
     this.#tombstoneEmptyStores()
   }
-
-  /** A fingerprint of everything that region checks depend on (core/patrol-pace.ts). */
-  readonly #circumstances = (): string =>
-    [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
 
   /** Why a feature that is not enabled cannot be enabled now. */
   obstacleTo(feature: Feature): RequestError | undefined {
@@ -409,7 +409,7 @@ export class Leadership {
     const operators = this.scheduler.onHeartbeats(beats)
     const knowsAll = led !== undefined && this.tree.confirm(led.storeId, led, this.#nowMs)
     if (led !== undefined) this.coordinator.onDigest(led.storeId, knowsAll)
-    const all = knowsAll ? [...operators, ...this.silent.operatorsFor(led.storeId, beats)] : operators
+    const all = knowsAll ? [...operators, ...this.dispatch.operatorsFor(led.storeId, beats)] : operators
     this.dispatch.sent(all)
     return { operators: all, knowsAll }
   }

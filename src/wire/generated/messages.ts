@@ -770,6 +770,7 @@ export interface StoreHeartbeatResponse {
   readonly registry?: Uint8Array | undefined
   readonly resourceControl?: ResourceControl | undefined
   readonly recoveredMs?: number | undefined
+  readonly storesDigest?: number | undefined
 }
 export interface PollOperatorsResponse {
   readonly operators: readonly (ReceivedOperator)[]
@@ -781,6 +782,7 @@ export interface StoreHeartbeatRequest {
   readonly tsoBoundMs: number
   readonly position?: NonNullable<Requests['PutStore']['position']> | undefined
   readonly registryRevision?: number | undefined
+  readonly storesDigest?: number | undefined
 }
 export interface RegionHeartbeatRequest {
   readonly beats: readonly (RegionBeat)[]
@@ -1338,9 +1340,12 @@ export interface ListLockWaitsResponse {
 }
 export interface SurveyLocksRequest {
   readonly maxTs: bigint
+  readonly spans?: readonly Uint8Array[] | undefined
+  readonly wantsDigests?: boolean | undefined
 }
 export interface SurveyLocksResponse {
   readonly clean: readonly Uint8Array[]
+  readonly digests?: Uint8Array | undefined
 }
 export interface KvReadIndexRequest {
   readonly context: RequestContext
