@@ -452,8 +452,8 @@ const heartbeatFields: readonly Field[] = [
     min: 64 * kib,
     max: 64 * gib,
     doc:
-      'Bandwidth limit for snapshots sent by this store. While it serves clients, snapshots for regions that are not missing a replica ' +
-      'get a tenth of it, or 10 MiB/s if that is more.',
+      'Bandwidth limit for snapshots sent by this store, or by all stores of a node. While a store serves clients, snapshots for ' +
+      'regions that are not missing a replica get a tenth of it, or 10 MiB/s if that is more.',
   },
   {
     key: 'server.concurrent-send-snap-limit',

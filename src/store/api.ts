@@ -11,6 +11,7 @@ import type { RequestTrace } from '../common/metrics/request-trace.js'
 import { err } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/cluster/traffic.js'
+import type { RateBorrower } from '../common/flow/shared-rate.js'
 import type { Cf, Engine, EngineReader, PendingRead, RaftLog, ReadDone, Row, SharedSnapshot } from '../engine/api.js'
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
@@ -399,6 +400,8 @@ export interface StoreDependencies {
   readonly links: RaftLinks
   /** A bulk connection to another store (snapshots), undefined while its address is unknown. */
   readonly bulkChannel: (to: StoreId) => RpcChannel | undefined
+  /** The store's share of its node's snapshot rate. If omitted, `config.snapshotBytesPerSecond` always applies. */
+  readonly snapshotRate?: RateBorrower | undefined
   readonly pd: StorePd
   /** The locations of the other stores. If omitted, all count as near, stable and equally fit to lead. */
   readonly topology?: Topology
@@ -555,6 +558,8 @@ export interface StoreApi extends RegionStore {
   /** The handlers of unsafe recovery. */
   readonly unsafeRecovery: { readonly survey: RpcHandler<'SurveyReplicas'>; readonly carryOut: RpcHandler<'Salvage'> }
   peers(regionId: RegionId | 0): readonly PeerInfo[]
+  /** Up to `countMax` replicas whose region may have a voter that is stuck behind its leader. */
+  lagSuspects(countMax: number): readonly PeerInfo[]
   /** The regions that this store would read under a lease now. It changes nothing: the simulator calls it after each event. */
   leasedRegions(): readonly Region[]
   /** The region of the local replica that contains the greatest key below this one. The empty key means the end of the key space. */

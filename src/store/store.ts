@@ -12,6 +12,7 @@ import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
 import type { RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { validateStoreConfig } from './config.js'
+import { lagSuspects } from './health/lag-suspects.js'
 import { leave } from './leave.js'
 import { peerInfo, storeMetrics, storeStats } from './metrics.js'
 import { StoreParts } from './parts.js'
@@ -255,6 +256,11 @@ class Store implements StoreApi {
     const { peers, log } = this.#shared
     const found = regionId === 0 ? [...peers.values()] : [peers.get(regionId) ?? []].flat()
     return found.map(peer => peerInfo(peer, log))
+  }
+
+  lagSuspects(countMax: number): readonly PeerInfo[] {
+    const suspects = lagSuspects(this.#shared, peer => this.#parts.ingests.snapshots.hasLostEntries(peer), countMax)
+    return suspects.map(peer => peerInfo(peer, this.#shared.log))
   }
 
   leasedRegions(): readonly Region[] {

@@ -1,4 +1,5 @@
 /** Messages between a node and its stores. They use Node's IPC channel, which no other process can reach. */
+import type { RateDemand } from '../common/flow/shared-rate.js'
 import type { Value } from '../config/fields.js'
 import type { ReadyCheck } from '../http/status-http.js'
 
@@ -34,6 +35,7 @@ export type ToStore =
   | StartMessage
   | ({ readonly kind: 'reload' } & StoreSettings)
   | { readonly kind: 'reopenLog' }
+  | { readonly kind: 'snapshotRate'; readonly bytesPerSecond: number }
   | { readonly kind: 'stop'; readonly handOverMs?: number | undefined }
   | { readonly kind: 'get'; readonly page: keyof Pages }
 
@@ -57,7 +59,12 @@ export type ToNode =
   | { readonly kind: 'serving'; readonly store: ServingStore }
   | { readonly kind: 'failed'; readonly failure: StoreFailure }
   | { readonly kind: 'alive' }
+  /** No demand: the store has no more snapshots to send. */
+  | { readonly kind: 'snapshotDemand'; readonly demand?: RateDemand | undefined }
   | { readonly kind: 'page'; readonly page: keyof Pages; readonly body: Pages[keyof Pages] | undefined }
+
+/** The limit of which a store may use what the other stores leave. */
+export const snapshotRateKey = 'server.snap-io-max-bytes-per-sec'
 
 /** A store sends `alive` at this interval, while its event loop and its Raft log make progress. */
 export const aliveMs = 5_000

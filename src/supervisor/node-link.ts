@@ -1,5 +1,6 @@
 /** A store's end of the channel to the node that started it. */
 import { ignore } from '../common/assert.js'
+import { RateBorrower } from '../common/flow/shared-rate.js'
 import { addon, logWaitsMs } from '../engine/native.js'
 import { LiveConfig } from '../config/live.js'
 import { ConfigValues } from '../config/load.js'
@@ -8,7 +9,7 @@ import type { StatusPages } from '../http/status-http.js'
 import type { NodeControls } from '../server/process/run-node.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { StoreNode } from '../server/store/store-node.js'
-import { aliveMs } from './messages.js'
+import { aliveMs, snapshotRateKey } from './messages.js'
 import type { Pages, StartMessage, StoreSettings, ToNode, ToStore } from './messages.js'
 import { storeFailureOf } from './store-failure.js'
 import { checkStoreFolder } from './store-folder.js'
@@ -25,6 +26,12 @@ function send(message: ToNode): void {
 export class NodeLink {
   readonly start: StartMessage
   readonly config: LiveConfig
+  /** A rate that was set online is the limit of this store, not its part of the node's. */
+  readonly snapshotRate: RateBorrower = new RateBorrower(
+    () => performance.now(),
+    demand => send({ kind: 'snapshotDemand', demand }),
+    () => this.config.onlineKeys.includes(snapshotRateKey),
+  )
   #latest: StoreSettings
   /** Messages that came before `attach`. */
   readonly #early: ToStore[]
@@ -100,6 +107,7 @@ export class NodeLink {
   #receive(message: ToStore, controls: NodeControls): void {
     if (message.kind === 'stop') controls.stop('its node', message.handOverMs)
     if (message.kind === 'reopenLog') controls.reopenLog()
+    if (message.kind === 'snapshotRate') this.snapshotRate.onGrant(message.bytesPerSecond)
     if (message.kind === 'get') void this.#sendPage(message.page)
     if (message.kind !== 'reload') return
     this.#latest = message

@@ -6,6 +6,7 @@ import { limitBytesMin, memoryLimitKey } from '../config/tuning-fields.js'
 import { usableCores } from '../runtime/process/cpu-limit.js'
 import { usableMemoryBytes } from '../runtime/process/memory-limit.js'
 import { cacheBytesOf, dedicatedCacheBytes } from '../config/cache-size.js'
+import { snapshotRateKey } from './messages.js'
 
 export interface Resources {
   /** The number of usable cores, which may be fractional under a CPU quota. */
@@ -53,7 +54,7 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'raft-engine.cache-size': upTo(1 / 8),
   'coprocessor.workers': (_initial, share) => Math.min(workersMax, Math.ceil(share.cores)),
   'rocksdb.max-background-jobs': same,
-  'server.snap-io-max-bytes-per-sec': equalPart,
+  [snapshotRateKey]: equalPart,
   'backup.max-bytes-per-sec': equalPart,
   'import.max-bytes-per-sec': equalPart,
   'cdc.incremental-scan-speed-limit': equalPart,
@@ -65,6 +66,12 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'server.unfinished-frame-memory': same,
   'server.raft-queue-memory': same,
   'raftstore.capacity': same,
+}
+
+/** One store's part of the snapshot rate, in bytes per second. */
+export function snapshotRatePart(values: ConfigValues, count: number): number {
+  const { min = 1 } = values.schema.fields.find(({ key }) => key === snapshotRateKey)!
+  return Math.max(min, Math.floor(values.number(snapshotRateKey) / count))
 }
 
 /** One store's part of each divided key, and the default memory limits that are lowered to fit its share. */

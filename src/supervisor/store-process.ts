@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline'
 import { programPath } from '#package'
 import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
+import type { RateDemand } from '../common/flow/shared-rate.js'
 import { defaultMemoryOptions, semiSpaceKey } from '../config/tuning-fields.js'
 import { openLogOutput } from '../runtime/process/log-output.js'
 import { IoProgress } from '../runtime/process/io-progress.js'
@@ -18,6 +19,7 @@ export interface StoreProcessOptions {
   /** Builds the message that configures the store. Called each time that its process starts. */
   readonly startMessage: () => StartMessage
   readonly onServing: (store: ServingStore) => void
+  readonly onSnapshotDemand?: (demand: RateDemand | undefined) => void
   /** Adds what the node can find out about a failure. The store is restarted only afterwards. */
   readonly diagnose?: (failure: StoreFailure) => Promise<StoreFailure>
   /** Called when the process has exited by itself. It is restarted, unless this calls `stop`. */
@@ -188,6 +190,8 @@ export class StoreProcess {
       case 'alive':
         this.#silentMs = 0
         return
+      case 'snapshotDemand':
+        return this.#options.onSnapshotDemand?.(message.demand)
       case 'failed':
         this.#reported ??= message.failure
         return

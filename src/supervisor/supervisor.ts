@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../common/assert.js'
 import type { Env } from '../common/env.js'
+import { RateLender } from '../common/flow/shared-rate.js'
 import type { ClusterSecret } from '../transport/auth/handshake.js'
 import type { LiveConfig } from '../config/live.js'
 import { storesKey } from '../config/node-schema.js'
@@ -28,7 +29,7 @@ import { NodePd } from './node-pd.js'
 import { slotName, withoutStore, withStore } from './record.js'
 import type { StoreRecord } from './record.js'
 import { isCounted } from './resize.js'
-import { automaticCount, dividedValues, ownResources, shareOf } from './resources.js'
+import { automaticCount, dividedValues, ownResources, shareOf, snapshotRatePart } from './resources.js'
 import type { Resources } from './resources.js'
 import { lostText } from './store-folder.js'
 import { StoreProcess } from './store-process.js'
@@ -66,6 +67,10 @@ export class Supervisor implements NodeFace {
   /** The numbers of the stores whose process has exited by itself. */
   readonly #exited = new Set<number>()
   readonly #drainer: Drainer
+  readonly #snapshotRate = new RateLender<number>(
+    () => ({ part: snapshotRatePart(this.config.values, this.#sharers), stores: this.#sharers }),
+    (number, bytesPerSecond) => this.#processes.get(number)?.send({ kind: 'snapshotRate', bytesPerSecond }),
+  )
   /** The problem that was last logged for each data directory. */
   #loggedDisks = new Map<string, string>()
   #checking: Promise<void> | undefined
@@ -358,6 +363,7 @@ export class Supervisor implements NodeFace {
             void layout.note({ ...withStore(layout.record, number, { storeId }), clusterId })
             this.#onChange()
           },
+          onSnapshotDemand: demand => this.#snapshotRate.request(number, demand, performance.now()),
           diagnose: failure => this.#diagnose(store, failure),
           onFailure: ({ code }) => {
             this.#exited.add(number)

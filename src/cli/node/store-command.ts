@@ -109,6 +109,7 @@ async function run(
         failpoints: options.failpoint ?? [],
         config,
         cores: link?.start.cores,
+        snapshotRate: link?.snapshotRate,
         isCrashReported: link?.start.isCrashReported === true,
         onFatal,
         faults: options.inPlayground && faultsOfParent(),

@@ -189,6 +189,7 @@ function openStore(
     detectConditions: () => [...admission.poll(), ...(place.detectConditions?.() ?? [])],
     checksum,
     bulkChannel: to => directory.bulkChannel(to),
+    snapshotRate: place.snapshotRate,
     evaluator: rawEvaluator,
     expiring: rawExpiring,
     ttlClock: clock,

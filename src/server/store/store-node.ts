@@ -1,5 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
+import type { RateBorrower } from '../../common/flow/shared-rate.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { codeOf } from '../../common/old-messages.js'
 import { logCodec } from '../../engine/log-codec.js'
@@ -65,6 +66,8 @@ export interface StoreNodeOptions {
   readonly failpoints?: readonly string[]
   /** The store's share of its node's cores. Default: all that the process may use. */
   readonly cores?: number | undefined
+  /** The store's share of its node's snapshot rate. */
+  readonly snapshotRate?: RateBorrower | undefined
   /** `karst node` has reported the end of the store's previous process to PD. */
   readonly isCrashReported?: boolean
   /** The fault injector, which only a playground sets. */
@@ -372,6 +375,7 @@ export class StoreNode implements StorePageSource {
           )
       },
       diskSpace: disk.space,
+      snapshotRate: this.#options.snapshotRate,
     })
     assembly.latencies.isOn = settings.isTimed
     this.#disk = disk

@@ -37,6 +37,7 @@ export interface StorePlace
   /** The memory for Raft messages that wait to be sent. Absent: the default. */
   readonly raftQueueBytes?: number
   readonly diskSpace?: StoreDependencies['diskSpace']
+  readonly snapshotRate?: StoreDependencies['snapshotRate']
   readonly detectConditions?: StoreDependencies['detectConditions']
   /** Absent: the store takes no part in log backup. */
   readonly logBackup?: LogBackupHost | undefined

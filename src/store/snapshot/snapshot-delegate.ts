@@ -24,7 +24,7 @@ export interface Delegation {
 
 /** The methods of SnapshotSender that the delegate uses. */
 interface Sender {
-  make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable'
+  make(peer: Peer, requestIndex: LogIndex, to: NodeId, hasLeisure: boolean): RaftSnapshot | 'temporarilyUnavailable'
   send(peer: Peer, message: Message, delegation: Delegation): void
   bytesSentTo(peer: Peer, to: NodeId): number
 }
@@ -166,7 +166,7 @@ export class SnapshotDelegate {
             ? `peer ${to.peerId} is no longer a member`
             : undefined)
     if (defect !== undefined) return this.#end(task, declined(defect))
-    const snapshot = this.#sender.make(peer, index, to.peerId)
+    const snapshot = this.#sender.make(peer, index, to.peerId, hasLeisure)
     if (snapshot === 'temporarilyUnavailable')
       return this.#shared.later(retryMs, () => {
         this.#start(task)

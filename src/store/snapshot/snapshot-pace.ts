@@ -1,65 +1,98 @@
+import type { Clock } from '../../common/env.js'
 import type { PeerId } from '../../common/ids.js'
 import { votes } from '../../common/cluster/region.js'
+import type { RateBorrower } from '../../common/flow/shared-rate.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { Peer } from '../peer/peer.js'
+import type { StoreConfig } from '../settings.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'config' | 'env' | 'foreground'>
+export interface PacePorts {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly config: Pick<StoreConfig, 'snapshotBytesPerSecond' | 'snapshotConcurrencyMax'>
+  readonly hasClients: () => boolean
+  /** Absent: the store is not part of a node. */
+  readonly nodeRate: RateBorrower | undefined
+}
 
 /** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
 const background = { share: 1 / 10, bytesMin: 10 << 20 } as const
 /** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
 const writtenBytesMax = 1 << 20
 const votersMin = 3
+/** An urgent snapshot that found no free slot counts as waiting for this long. Raft requests it again with each heartbeat. */
+const waitingMs = 1_000
 
-interface Transfer {
-  readonly peer: Peer
-  readonly to: PeerId
-  /** For a delegated transfer: the leader's verdict, because only it knows the state of the region's replicas. */
-  readonly hasLeisure?: boolean | undefined
+export interface Transfer {
+  /** False if the snapshot is urgent; see `canWait`. */
+  readonly canWait: boolean
 }
 
-/** Rate-limits a store's outgoing Raft snapshots (`snap-io-max-bytes-per-sec`). Repairs get the full rate, and rebalancing a lower one. */
+/** On the leader: whether the region could wait for a slow transfer, because it is fully replicated without it. */
+export function canWait({ env, config }: Pick<StoreShared, 'config' | 'env'>, peer: Peer, to: PeerId): boolean {
+  if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damagedMembers.size > 0)
+    return false
+  const voters = peer.region?.peers.filter(votes) ?? []
+  const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
+  return (
+    voters.length >= votersMin &&
+    voters.every(({ peerId }) => peerId !== to && peer.isAlive(peerId, nowMs, silentMsMax))
+  )
+}
+
+/**
+ * Limits the number and the rate of a store's outgoing Raft snapshots. Repairs get the full rate, and rebalancing a lower one. While a
+ * repair waits for a slot, no other snapshot starts, and those that hold the slots finish at the repair's rate.
+ */
 export class SnapshotPace {
-  readonly #shared: Shared
+  readonly #ports: PacePorts
   readonly #all: TokenBucket
   readonly #leisurely: TokenBucket
+  #repairWaitedAtMs = -Infinity
 
-  constructor(shared: Shared) {
-    const { config } = (this.#shared = shared)
-    this.#all = new TokenBucket(() => config.snapshotBytesPerSecond)
+  constructor(ports: PacePorts) {
+    const { config, nodeRate } = (this.#ports = ports)
+    this.#all = new TokenBucket(() => nodeRate?.bytesPerSecond ?? config.snapshotBytesPerSecond)
     this.#leisurely = new TokenBucket(() =>
       Math.max(background.bytesMin, background.share * config.snapshotBytesPerSecond),
     )
   }
 
+  get #isRepairWaiting(): boolean {
+    return this.#ports.clock.monotonicMs() - this.#repairWaitedAtMs < waitingMs
+  }
+
+  /** Whether another transfer may start. @param running  the number of transfers that hold a slot */
+  admits(transfer: Transfer, running: number): boolean {
+    const { config, clock, nodeRate } = this.#ports
+    const isUrgent = !transfer.canWait
+    const hasSlot = running < config.snapshotConcurrencyMax && (isUrgent || !this.#isRepairWaiting)
+    if (isUrgent && !hasSlot) this.#repairWaitedAtMs = clock.monotonicMs()
+    if (isUrgent || hasSlot) nodeRate?.raise(isUrgent ? 'urgent' : 'normal')
+    return hasSlot
+  }
+
+  /** Renews the store's share of its node's rate. Call it once a second. */
+  poll(running: readonly Transfer[]): void {
+    const isUrgent = this.#isRepairWaiting || running.some(transfer => !transfer.canWait)
+    this.#ports.nodeRate?.renew(isUrgent ? 'urgent' : running.length > 0 ? 'normal' : 'none')
+  }
+
   /** The time until the transfer may read its next chunk. */
   waitMs(transfer: Transfer): number {
-    const nowMs = this.#shared.env.clock.monotonicMs()
+    const nowMs = this.#ports.clock.monotonicMs()
     return Math.ceil(Math.max(this.#all.waitMs(nowMs), this.#hasLeisure(transfer) ? this.#leisurely.waitMs(nowMs) : 0))
   }
 
   take(transfer: Transfer, bytes: number): void {
-    const nowMs = this.#shared.env.clock.monotonicMs()
+    const nowMs = this.#ports.clock.monotonicMs()
     this.#all.take(bytes, nowMs)
+    this.#ports.nodeRate?.onUsed(bytes)
     if (this.#hasLeisure(transfer)) this.#leisurely.take(bytes, nowMs)
   }
 
-  /** A transfer is not urgent if the store has client load that a burst would disturb, and the region is fully replicated. */
+  /** A transfer is slowed if the store has client load that a burst would disturb, and no repair waits for it. */
   #hasLeisure(transfer: Transfer): boolean {
-    return this.#shared.foreground.hasClients && (transfer.hasLeisure ?? this.canWait(transfer))
-  }
-
-  /** On the leader: whether the region could wait for a slow transfer. */
-  canWait({ peer, to }: Transfer): boolean {
-    const { env, config } = this.#shared
-    if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damagedMembers.size > 0)
-      return false
-    const voters = peer.region?.peers.filter(votes) ?? []
-    const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
-    return (
-      voters.length >= votersMin &&
-      voters.every(({ peerId }) => peerId !== to && peer.isAlive(peerId, nowMs, silentMsMax))
-    )
+    return this.#ports.hasClients() && !this.#isRepairWaiting && transfer.canWait
   }
 }

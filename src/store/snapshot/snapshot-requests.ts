@@ -23,6 +23,8 @@ export class SnapshotRequests {
   readonly #requesting = new WeakSet<Peer>()
   /** When each replica noticed that it has lost its log, or last asked because of that. */
   readonly #wipedAtMs = new WeakMap<Peer, number>()
+  /** The commit index of a heartbeat that was beyond the replica's log. A leader commits only what the replica has acknowledged. */
+  readonly #lostIndexes = new WeakMap<Peer, number>()
   /** On a leader: the followers that it has allowed to pause, and until when. */
   readonly #allowed = new WeakMap<Peer, Map<PeerId, number>>()
   sent = 0
@@ -42,9 +44,16 @@ export class SnapshotRequests {
     if (this.#paused.size === 0 && type !== MessageType.Heartbeat) return true
     const peer = this.#shared.peers.get(regionId)
     if (peer?.peerId !== to) return true
-    if (peer.state === undefined && type === MessageType.Heartbeat && commit > peer.node.lastIndex)
-      this.#onLogLost(peer)
+    if (type === MessageType.Heartbeat && commit > peer.node.lastIndex) {
+      this.#lostIndexes.set(peer, commit)
+      if (peer.state === undefined) this.#onLogLost(peer)
+    }
     return type !== MessageType.Append || !this.#isPaused(peer)
+  }
+
+  /** Whether the replica lacks entries that it has acknowledged, as after a restore from a disk snapshot. */
+  hasLostEntries(peer: Peer): boolean {
+    return (this.#lostIndexes.get(peer) ?? 0) > peer.node.lastIndex
   }
 
   poll(): void {

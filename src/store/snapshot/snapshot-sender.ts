@@ -28,7 +28,7 @@ import { SnapshotDelegate } from './snapshot-delegate.js'
 import type { Delegation } from './snapshot-delegate.js'
 import { delegate, delegateFor } from './snapshot-delegation.js'
 import type { StandbyJob } from './snapshot-delegation.js'
-import { SnapshotPace } from './snapshot-pace.js'
+import { canWait, SnapshotPace } from './snapshot-pace.js'
 import {
   applyKey,
   decodeApplyState,
@@ -69,6 +69,9 @@ type Shared = Pick<
 
 const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
 
+/** A transfer that waits for the rate limit checks again after this long, because the limit may have risen. */
+const paceMsMax = 1_000
+
 interface Prepared {
   readonly view: Pin
   readonly region: Region
@@ -95,7 +98,12 @@ export class SnapshotSender {
   constructor(shared: Shared, onEnd: (peer: Peer) => void) {
     this.#shared = shared
     this.#onEnd = onEnd
-    this.#pace = new SnapshotPace(shared)
+    this.#pace = new SnapshotPace({
+      clock: shared.env.clock,
+      config: shared.config,
+      hasClients: () => shared.foreground.hasClients,
+      nodeRate: shared.deps.snapshotRate,
+    })
     this.delegate = new SnapshotDelegate(shared, this)
   }
 
@@ -103,15 +111,18 @@ export class SnapshotSender {
     return this.#prepared.size + this.#jobs.size
   }
 
-  /** Implements RaftStorage.snapshot: pins the region's currently visible state. */
-  make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
+  /**
+   * Implements RaftStorage.snapshot: pins the region's currently visible state.
+   * @param hasLeisure  for a delegated snapshot: the leader's verdict, because only it knows the state of the region's replicas
+   */
+  make(peer: Peer, requestIndex: LogIndex, to: NodeId, hasLeisure?: boolean): RaftSnapshot | 'temporarilyUnavailable' {
     const { state } = peer
-    const { config, pins, env, deps } = this.#shared
-    if (state === undefined || state.visibleIndex < requestIndex || this.count >= config.snapshotConcurrencyMax) {
-      return 'temporarilyUnavailable'
-    }
+    const { pins, env, deps } = this.#shared
+    if (state === undefined || state.visibleIndex < requestIndex) return 'temporarilyUnavailable'
     if (this.#mustWait(peer.peerRef(to))) return 'temporarilyUnavailable'
     if ([...this.#jobs].some(job => job.peer === peer && job.to === to)) return 'temporarilyUnavailable'
+    if (!this.#pace.admits({ canWait: hasLeisure ?? canWait(this.#shared, peer, to) }, this.count))
+      return 'temporarilyUnavailable'
     // A snapshot copies all versions, so block GC until it is sent.
     const pinned = pins.take(state.region, state.visibleIndex, { readTs: tsZero, forMs: storeLimits.pinMsMax })
     if (!pinned.ok) return 'temporarilyUnavailable'
@@ -198,7 +209,7 @@ export class SnapshotSender {
     this.#jobs.add(job)
     const by = delegation === undefined ? delegateFor(this.#shared, peer, to) : undefined
     if (by === undefined) job.start()
-    else delegate(this.#shared, by, { envelope, snapshotId, hasLeisure: this.#pace.canWait(job) }, job)
+    else delegate(this.#shared, by, { envelope, snapshotId, hasLeisure: job.canWait }, job)
   }
 
   #ended(job: SendJob, peer: Peer, to: NodeId, failure: string | undefined): void {
@@ -243,6 +254,7 @@ export class SnapshotSender {
       else job.keepAlive()
     }
     this.delegate.expire(nowMs)
+    this.#pace.poll([...this.#jobs])
   }
 
   stop(): void {
@@ -316,8 +328,8 @@ class SendJob implements StandbyJob {
   get delegation(): Delegation | undefined {
     return this.#parts.delegation
   }
-  get hasLeisure(): boolean | undefined {
-    return this.delegation?.hasLeisure
+  get canWait(): boolean {
+    return this.delegation?.hasLeisure ?? canWait(this.#shared, this.peer, this.to)
   }
 
   onDelegateProgress(bytes: number): void {
@@ -377,7 +389,7 @@ class SendJob implements StandbyJob {
       })
     }
     if (waitMs > 0) {
-      this.#shared.env.setTimer(waitMs, again)
+      this.#shared.env.setTimer(Math.min(waitMs, paceMsMax), again)
       return
     }
     this.#read(page => {
