@@ -117,6 +117,20 @@ t.test('a new node is filled, and a removed one drained, by single moves within 
   t.same([peersPerStore(model), model.stores.length], [2, 12])
 })
 
+t.test('a node that joins three nearly full ones is filled within the copysets', async t => {
+  const model = modelWith()
+  const add = (name: string): readonly ModelStore[] =>
+    [0, 1, 2, 3].map(() => model.addStore({ [nodeLabel]: name }, 80 * regionBytes))
+  const nodes = ['a', 'b', 'c'].map(add)
+  model.fill(240, at => [0, 1, 2].map(node => nodes[(node + Math.floor(at / 4)) % 3]![at % 4]!))
+  model.run(11_000)
+  add('d')
+  rest(model)
+  t.ok(rangeOf(model.replicas) <= 2, model.replicas.join())
+  t.equal(peersPerStore(model), 3)
+  t.ok(model.movesOf('replica').length <= 1.05 * 180, `${model.movesOf('replica').length} moves, for 180 replicas`)
+})
+
 t.test('free space comes before copysets', async t => {
   const model = modelWith()
   const nodes = ['a', 'b', 'c'].map(name =>

@@ -98,13 +98,26 @@ export class Copysets {
     return (own & open) !== 0n
   }
 
-  /** `holds` for these stores and one more. It is cheap enough to test every store of the cluster. */
+  /**
+   * `holds` for these stores and one more. It is cheap enough to test every store of the cluster. If the stores are all members of a
+   * copyset, only that one counts. Vacancies close when space is freed, and these voters would then have to follow the new one.
+   */
   holdsWith(stores: readonly StoreId[]): (store: StoreId) => boolean {
-    const kept = this.#joined(stores)
+    const home = this.#homeOf(stores)
+    const kept = stores.length > 0 && home !== 0n ? { own: home, open: home } : this.#joined(stores)
     return store => {
       const { own, open } = this.#of(store)
       return ((kept.own | own) & kept.open & open) !== 0n
     }
+  }
+
+  /** Whether the stores are all members of one copyset, so that none fills a vacancy. */
+  areMembers(stores: readonly StoreId[]): boolean {
+    return this.#homeOf(stores) !== 0n
+  }
+
+  #homeOf(stores: readonly StoreId[]): Mask {
+    return stores.reduce((mask, store) => mask & this.#of(store).own, everywhere)
   }
 
   /** The copysets that the store is a member of. */

@@ -33,6 +33,14 @@ export function withinCopyset(round: Round, region: RegionRecord, from: StoreId)
   return copysets.holdsWith(voterStoresOf(region).filter(store => store !== from))
 }
 
+/** A test for the stores that can take the voter on `from` as members of the other voters' copyset, and not in a vacancy. */
+export function asMember(round: Round, region: RegionRecord, from: StoreId): (to: StoreId) => boolean {
+  const copysets = round.copysetsOf(region)
+  if (copysets === undefined || region.peerOn(from)?.role !== 'voter') return () => true
+  const kept = voterStoresOf(region).filter(store => store !== from)
+  return to => copysets.areMembers([...kept, to])
+}
+
 export function storesBeside(round: Round, { view: { node } }: StoreSums): readonly StoreSums[] {
   return node?.stores.map(({ storeId }) => round.stores.get(storeId)).filter(store => store !== undefined) ?? []
 }

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../common/ids.js'
 import type { RegionRecord } from '../regions/region-record.js'
-import { swapsDelay, swapsRefusal, waysToFollow, withinCopyset } from './copyset-moves.js'
+import { asMember, swapsDelay, swapsRefusal, waysToFollow, withinCopyset } from './copyset-moves.js'
 import type { Swap } from './copyset-moves.js'
 import type { Decisions } from './decisions.js'
 import { moveLeader } from './moves.js'
@@ -160,7 +160,10 @@ export class Leveller implements Scheduler {
       run.pairs++
       const refusal = this.#refusal(round, measure, region, from, to)
       if (refusal === undefined && !isAlone(to) && !mayMoveWhole()) return false
-      const others = refusal ?? this.#followers(round, measure, region, { from, to })
+      const others =
+        refusal ??
+        this.#memberDelay(round, measure, region, { from, to }) ??
+        this.#followers(round, measure, region, { from, to })
       if (typeof others === 'string') {
         decisions.accepts(region.regionId, to.storeId, others)
         continue
@@ -190,6 +193,22 @@ export class Leveller implements Scheduler {
             this.#refusal(round, measure, region, from, to) === undefined,
         ) && this.#regionRefusal(round, measure, region, from) === undefined,
     )
+  }
+
+  /**
+   * A replica in a vacancy has to move again when the vacancy closes. So it waits for a member of its copyset that is emptier, and is
+   * only at a rate limit now.
+   */
+  #memberDelay(round: Round, measure: Measure, region: RegionRecord, { from, to }: Swap): string | undefined {
+    if (this.#move.of === 'leader') return undefined
+    const isMember = asMember(round, region, from.storeId)
+    if (isMember(to.storeId)) return undefined
+    const emptier = measure.stores.filter(one => isMember(one.storeId) && measure.score(one, 0) < measure.score(to, 0))
+    const member = this.#possible(region, emptier).find(
+      one =>
+        !this.#isNodeTaken(round, region, from, one) && this.#refusal(round, measure, region, from, one) === undefined,
+    )
+    return member && `store ${member.storeId} is in the region's copyset, and will take it`
   }
 
   /** A test for the targets to which the other voters need not follow. */
@@ -294,6 +313,7 @@ export class Leveller implements Scheduler {
       const others =
         move.targetRefusal(round, to) ??
         this.#refusal(round, measure, region, from, to) ??
+        this.#memberDelay(round, measure, region, { from, to }) ??
         this.#followers(round, measure, region, { from, to })
       const reason =
         typeof others === 'string'
