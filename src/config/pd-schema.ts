@@ -233,7 +233,9 @@ const stateFields: readonly Field[] = [
     default: initial.maxPendingPeers,
     min: 1,
     max: 10_000,
-    doc: "Maximum replicas being created on one store at a time. Replicas beyond the store's snapshot concurrency wait in its queue.",
+    doc:
+      "Maximum replicas being created on one store at a time. Replicas beyond the store's snapshot concurrency wait in its queue. " +
+      'Twice as many repairs may wait for snapshots from one store.',
   },
   {
     key: 'schedule.low-space-ratio',

@@ -44,7 +44,8 @@ export const stagesText = ({ waterfall }: SlowRow): string =>
 export function movingText({ state, progress, snapshots }: StoreRow): string {
   const left =
     progress !== undefined && progress.secondsLeft > 0 ? `${durationText(1_000 * progress.secondsLeft)} left` : ''
-  const stateText = progress === undefined ? state : `${state} ${progress.percent} %`
+  const stateText =
+    progress === undefined ? state : `${state === 'serving' ? 'repairing' : state} ${progress.percent} %`
   const parts = [stateText, left, snapshots > 0 ? plural(snapshots, 'snapshot') : '']
   return parts.filter(text => text !== '' && text !== 'serving').join(', ') || '–'
 }

@@ -47,7 +47,7 @@ export interface SchedulerStatus {
   readonly verdict: string
 }
 
-/** The progress of a store that is being filled or drained. */
+/** The progress of a store that is being filled or drained, or whose replicas are being rebuilt because it is lost. */
 export interface StoreProgress {
   readonly percent: number
   /** The estimated time left. Negative if unknown, because nothing has moved recently. */

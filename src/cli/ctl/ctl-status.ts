@@ -16,6 +16,8 @@ import { timeLeftMs } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 import { laggingReplicas } from '../../health/lagging-replicas.js'
 import { problemLines } from '../../health/problem-lines.js'
+import { repairProgress, repairText } from '../../health/repair-progress.js'
+import type { RepairProgress } from '../../health/repair-progress.js'
 import { tlsCause } from '../../transport/tls/tls-errors.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 
@@ -60,6 +62,7 @@ export function addStatus(ctl: Command): void {
           pdLeader: members.find(member => member.isLeader)?.name ?? null,
           regions: known?.health.regions ?? null,
           regionsWithoutLeader: known?.health.withoutLeader ?? null,
+          repair: repairProgress(known?.scheduling?.stores ?? []),
           gc: gcView(known?.gc),
           scheduling: schedulingView(known?.scheduling),
           problems,
@@ -254,6 +257,7 @@ interface View {
   readonly clusterId: string
   readonly members: readonly MemberView[]
   readonly health: ClusterHealth | null
+  readonly repair: RepairProgress | null
   readonly gc: GcView | null
   readonly scheduling: SchedulingView | null
   readonly problems: readonly Problem[]
@@ -278,6 +282,7 @@ function print(view: View, nodes: Nodes, silent: ReadonlySet<number>, stores: Sc
       ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
       ...storeRows(nodes, silent),
       ['regions', health === null ? 'not known' : regionsText(health)],
+      ...(view.repair === null ? [] : [['repair', repairText(view.repair)]]),
       ...schedulingRows(view.scheduling),
       ...gcRows(view.gc),
     ],

@@ -226,7 +226,9 @@ export const progress: Handler = call => {
   const id = call.query('id').isGiven ? call.store(call.query('id')).storeId : undefined
   const action = id === undefined ? call.query('action').choice(['preparing', 'removing']) : undefined
   const moving = schedulingStatus(call.leader).stores.flatMap(({ storeId, state, progress }) =>
-    progress && (storeId === id || state === action) ? { state, ...progress } : [],
+    progress && (state === 'preparing' || state === 'removing') && (storeId === id || state === action)
+      ? { state, ...progress }
+      : [],
   )
   if (moving[0] === undefined) throw notFound('no matching store is being filled or drained')
   return {

@@ -16,6 +16,8 @@ interface Joining {
   isSeen: boolean
   /** This PD leader requested the learner, so it is not an old one that has fallen behind. */
   readonly isNew: boolean
+  /** For a repair: the store that led the region when it began, and so sends the snapshot. */
+  readonly source: StoreId | undefined
   /** The learner's highest progress so far, and when that last increased. */
   progress: number
   movedAtMs: number
@@ -29,12 +31,17 @@ interface Joining {
 export class Learners {
   readonly #joining = new Map<RegionId, Joining>()
   readonly #perStore = new Map<StoreId, number>()
+  readonly #perSource = new Map<StoreId, number>()
 
   get size(): number {
     return this.#joining.size
   }
   on(store: StoreId): number {
     return this.#perStore.get(store) ?? 0
+  }
+  /** The number of repairs for which the store sends the snapshot. */
+  from(store: StoreId): number {
+    return this.#perSource.get(store) ?? 0
   }
   has(region: RegionId): boolean {
     return this.#joining.has(region)
@@ -46,8 +53,9 @@ export class Learners {
     return joining?.isNew === true ? joining.storeId : undefined
   }
 
-  requested(region: RegionId, peer: PeerRef, nowMs: number): void {
-    this.#begin(region, peer, false, nowMs)
+  /** @param source  the leader's store, if the replica checker adds the learner */
+  requested(region: RegionId, peer: PeerRef, nowMs: number, source?: StoreId): void {
+    this.#begin(region, peer, false, nowMs, source)
   }
 
   /** Frees the slot of an operator that was not executed. `observe` frees that of an executed one. */
@@ -67,7 +75,7 @@ export class Learners {
       if (known?.isSeen === true) this.#end(region.regionId)
       return
     }
-    if (known?.peerId !== learner.peerId) this.#begin(region.regionId, learner, true, nowMs)
+    if (known?.peerId !== learner.peerId) this.#begin(region.regionId, learner, true, nowMs, known?.source)
     const joining = this.#joining.get(region.regionId)!
     joining.isSeen = true
     joining.contactAtMs = nowMs
@@ -89,18 +97,29 @@ export class Learners {
     for (const [region, { contactAtMs }] of this.#joining) if (nowMs - contactAtMs >= silentMsMax) this.#end(region)
   }
 
-  #begin(region: RegionId, peer: PeerRef, isSeen: boolean, nowMs: number): void {
+  #begin(region: RegionId, peer: PeerRef, isSeen: boolean, nowMs: number, source: StoreId | undefined): void {
     const { storeId, peerId } = peer
     const isNew = !isSeen || this.newOn(region) === storeId
     this.#end(region)
-    this.#joining.set(region, { storeId, peerId, isSeen, isNew, progress: 0, movedAtMs: nowMs, contactAtMs: nowMs })
+    this.#joining.set(region, {
+      storeId,
+      peerId,
+      isSeen,
+      isNew,
+      source,
+      progress: 0,
+      movedAtMs: nowMs,
+      contactAtMs: nowMs,
+    })
     this.#perStore.set(storeId, this.on(storeId) + 1)
+    if (source !== undefined) this.#perSource.set(source, this.from(source) + 1)
   }
 
   #end(region: RegionId): void {
     const joining = this.#joining.get(region)
     if (joining === undefined) return
     this.#joining.delete(region)
+    if (joining.source !== undefined) this.#perSource.set(joining.source, this.from(joining.source) - 1)
     const left = this.on(joining.storeId) - 1
     if (left > 0) this.#perStore.set(joining.storeId, left)
     else this.#perStore.delete(joining.storeId)

@@ -40,6 +40,8 @@ export interface CheckContext {
   readonly newOn?: StoreId | undefined
   /** The number of replicas being added to a store. */
   readonly joiningOn: (store: StoreId) => number
+  /** The number of the checker's new replicas that get their snapshot from a store. */
+  readonly repairsFrom?: (store: StoreId) => number
   /** The reason to avoid a store for now, if any. */
   readonly avoided: (store: StoreId) => string | undefined
   /** Whether all nodes support replacing a voter in one joint change. */
@@ -81,7 +83,7 @@ export type ReplicaStep =
     }
   /** Different placement rules begin at each of these keys. */
   | { readonly kind: 'splitRegion'; readonly keys: readonly Uint8Array[]; readonly reason: string }
-  /** isSaturated: the region needs a replica, but the chosen store is already receiving too many. */
+  /** isSaturated: the region needs a replica, but the chosen store is already receiving too many, or the leader's is sending too many. */
   | { readonly kind: 'none'; readonly reason: string; readonly isSaturated?: true }
 
 const none = (reason: string): ReplicaStep => ({ kind: 'none', reason })
@@ -215,7 +217,8 @@ function abandonLearner(site: Site): ReplicaStep | undefined {
       peers: site.peers.filter(other => other !== view),
       around: { ...around, joiningOn: () => 0 },
     }
-    if (addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })?.kind === 'none') continue
+    const next = addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })
+    if (next?.kind === 'none' && next.isSaturated !== true) continue
     // Count it as a failure if the store is up and only the leader cannot reach it. Otherwise that store would be chosen again.
     const isFailure = stores.get(view.peer.storeId)?.standing.isResponsive === true
     return {
@@ -344,7 +347,7 @@ function addMissing(site: Site): ReplicaStep | undefined {
         rules.length === 1
           ? `${has} of ${rule.count} replicas are healthy`
           : `rule ${ruleName(rule)} has ${has} of ${rule.count} ${rule.role}${rule.count === 1 ? '' : 's'}`
-      return { kind: 'addLearner', storeId: target.meta.storeId, reason }
+      return senderDelay(site, reason) ?? { kind: 'addLearner', storeId: target.meta.storeId, reason }
     }
     obstacle ??= target
     const anew = isVoting(rule) && voters.length <= site.rules.voters ? replaceInPlace(site) : undefined
@@ -356,6 +359,17 @@ function addMissing(site: Site): ReplicaStep | undefined {
     ({ rule, at }) => isVoting(rule) && typeof storeFor(at, unsaturated, new Set([at])) !== 'string',
   )
   return { kind: 'none', reason: obstacle, ...(isSaturated && { isSaturated }) }
+}
+
+/**
+ * A store sends few snapshots at a time. With a longer queue it would hold repair slots for which other stores have bandwidth, and the
+ * learners at the end of the queue would time out.
+ */
+function senderDelay({ region: { leaderStore }, config, around }: Site, need: string): ReplicaStep | undefined {
+  const sending = leaderStore === undefined ? 0 : (around.repairsFrom?.(leaderStore) ?? 0)
+  if (sending < 2 * config.maxPendingPeers) return undefined
+  const reason = `${need}; waiting: store ${leaderStore} is sending ${sending} other replicas`
+  return { kind: 'none', reason, isSaturated: true }
 }
 
 /**

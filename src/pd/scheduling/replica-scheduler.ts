@@ -148,6 +148,7 @@ export class ReplicaScheduler {
       newOn: this.learners.newOn(region.regionId),
       joiningOn: store => this.learners.on(store),
       avoided: store => this.#badStores.reason(store, nowMs),
+      repairsFrom: store => this.learners.from(store),
       mayReplace: this.#port.hasJointMembers(),
       leadsNot: this.#port.leadsNot,
       isBarred: this.#port.isBarred,
@@ -342,7 +343,12 @@ export class ReplicaScheduler {
     if (plan === undefined) return undefined
     const [operator] = plan.steps
     if (step.kind === 'addLearner') {
-      this.learners.requested(regionId, { peerId: peerId(0), storeId: step.storeId, role: 'learner' }, nowMs)
+      this.learners.requested(
+        regionId,
+        { peerId: peerId(0), storeId: step.storeId, role: 'learner' },
+        nowMs,
+        record.leaderStore,
+      )
       this.limits.take(step.storeId, 'add', record.approximateBytes, nowMs)
       const from = leavingStoreOf(record, views.value)
       if (from !== undefined) this.limits.take(from.storeId, 'remove', record.approximateBytes, nowMs)

@@ -172,7 +172,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_store_leaders_barred:
     '1 while a store cannot receive leaders: it is evicted, slow, stopping, full or unreachable.',
   pd_store_node: 'Always 1; the host label names the node of a store.',
-  pd_store_progress_ratio: 'Progress of a store that is being filled or drained, from 0 to 1.',
+  pd_store_progress_ratio: 'Progress of a store that is being filled, drained or repaired, from 0 to 1.',
   pd_store_progress_seconds_left:
     'Estimated time until a store is filled or drained; absent while there is no progress.',
   pd_store_region_bytes: 'Total size of the regions with a replica on a store.',

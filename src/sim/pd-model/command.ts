@@ -4,6 +4,8 @@ import { storeLimitMax } from '../../pd/core/schedule/config.js'
 import { OracleFailure } from '../failure.js'
 import { cases, runCase } from './cases.js'
 import type { CaseResult, CaseName, ModelSize } from './cases.js'
+import { measureRepair } from './repair.js'
+import type { RepairResult } from './repair.js'
 import { measureScale } from './scale.js'
 import type { ScaleResult } from './scale.js'
 
@@ -11,6 +13,7 @@ interface Flags extends Omit<ModelSize, 'seed'> {
   readonly seed?: number
   readonly case?: CaseName | 'all'
   readonly add?: number
+  readonly repair?: number
   readonly json?: true
 }
 
@@ -46,8 +49,14 @@ export function addPdModel(sim: Command): void {
     .addOption(
       new Option('--case <name>', 'run a scheduling scenario instead of measuring cost').choices([...names, 'all']),
     )
+    .addOption(
+      new Option('--repair <GB>', 'measure the repair of a lost store of this size, on three nodes of 32 stores')
+        .argParser(between(1, 20_000))
+        .conflicts(['case', 'add', 'stores', 'regions', 'storeLimit']),
+    )
     .action((_flags: unknown, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
+      if (flags.repair !== undefined) return runRepair(flags.repair, flags)
       for (const name of flags.case === 'all' ? names : [flags.case]) runOne(name, flags)
     })
 }
@@ -74,6 +83,22 @@ function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLi
     print({ ok: false, rule, facts }, `✗ ${rule}: ${facts}\n  replay   ${replay}${which}`)
   }
 }
+
+function runRepair(gigabytes: number, { seed = 1, json }: Flags): void {
+  const size = { seed, storesPerNode: 32, storeBytes: gigabytes * 1e9 }
+  const result = measureRepair(size)
+  process.stdout.write(`${json ? JSON.stringify({ case: 'repair', size, ok: true, ...result }) : repairText(result)}\n`)
+}
+
+const mibText = (bytesPerSecond: number): string => `${(bytesPerSecond / 2 ** 20).toFixed(1)} MiB/s`
+
+const repairText = ({ regions, lostBytes, seconds, halfway, ...result }: RepairResult): string =>
+  [
+    `✓ sim pd  a lost store of ${Math.round(lostBytes / 1e9)} GB, among ${regions} regions`,
+    `  repair      ${seconds} s simulated (${(seconds / 3_600).toFixed(2)} h), ${mibText(result.bytesPerSecond)}`,
+    `  snapshots   ${result.replicaMoves} from ${result.sources} stores, at most ${mibText(result.nodeBytesPerSecondMax)} from a node`,
+    `  time left   halfway PD predicted ${halfway.predictedSeconds} s, and it took ${halfway.seconds} s`,
+  ].join('\n')
 
 const percent = (share: number): string => `${(100 * share).toFixed(1)} %`
 

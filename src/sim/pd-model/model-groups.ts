@@ -30,6 +30,10 @@ export class ModelGroups {
   /** The smallest number of live voters after any membership change. */
   leastVoters = Infinity
   snapshotBytesPerSecond = 100 << 20
+  /** Calls `done` when a new replica of the region has caught up. */
+  sendSnapshot = (region: ModelRegion, done: () => void): void => {
+    this.#time.after((1_000 * region.bytes) / this.snapshotBytesPerSecond, done)
+  }
   /** Receives the operators that split a region by load. */
   onLoadSplit: (region: ModelRegion, shares: readonly number[]) => void = () => {}
   readonly #time: Scheduler
@@ -179,12 +183,12 @@ export class ModelGroups {
   }
 
   #addLearner(region: ModelRegion, peer: PeerRef): void {
-    const { regionId: id, peers, pending, confVer, bytes } = region
+    const { regionId: id, peers, pending, confVer } = region
     if (peers.some(one => one.storeId === peer.storeId))
       throw new OracleFailure('one replica a store', file, `region ${id}`)
     this.moves.push({ atMs: this.#time.now, regionId: id, of: 'replica', to: peer.storeId })
     this.change(region, { peers: [...peers, peer], pending: [...pending, peer], confVer: confVer + 1 })
-    this.#time.after((1_000 * bytes) / this.snapshotBytesPerSecond, () => {
+    this.sendSnapshot(region, () => {
       if (this.regions.has(id) && this.storeOf(peer).isAlive)
         this.change(region, { pending: region.pending.filter(one => one !== peer) })
     })

@@ -15,7 +15,8 @@ const windowMs = 90_000
 const sampleMs = 1_000
 
 interface Course {
-  readonly state: 'preparing' | 'removing'
+  /** A store that is down, or a tombstone that still has replicas, is emptied too, but keeps its state. */
+  readonly state: NodeState
   /** The total bytes to fill or drain, as counted by `weightOf`. */
   total: number
   left: number
@@ -23,7 +24,7 @@ interface Course {
   readonly samples: { readonly atMs: number; readonly left: number }[]
 }
 
-/** The progress of stores that are being filled or drained. A new PD leader measures a removal from the state it finds. */
+/** The progress of stores that are being filled, drained or replaced. A new PD leader measures the last two from the state it finds. */
 export class StoreProgresses {
   readonly #courses = new Map<StoreId, Course>()
 
@@ -54,7 +55,10 @@ export class StoreProgresses {
     const mean = meanOf(round.serving, store => store.weight)
     for (const store of round.stores.values()) {
       const weight = round.cluster.tree.byStore.weightOn(store.storeId)
-      if (store.view.meta.state === 'offline') this.#note(round, store, 'removing', weight, weight)
+      const { meta, standing } = store.view
+      if (meta.state === 'offline') this.#note(round, store, 'removing', weight, weight)
+      else if (weight > 0 && meta.state === 'tombstone') this.#note(round, store, 'removed', weight, weight)
+      else if (weight > 0 && standing.isDown) this.#note(round, store, 'serving', weight, weight)
       else if (this.#isFilled(round, store, weight / mean)) this.#courses.delete(store.storeId)
       else this.#note(round, store, 'preparing', mean, mean - weight)
     }
@@ -74,7 +78,7 @@ export class StoreProgresses {
     const known = this.#courses.get(store.storeId)
     const course: Course = known?.state === state ? known : { state, total, left, activeAtMs: nowMs, samples: [] }
     this.#courses.set(store.storeId, course)
-    course.total = state === 'removing' ? Math.max(course.total, total) : total
+    course.total = state === 'preparing' ? total : Math.max(course.total, total)
     course.left = left
     if (isReceiving(round, store)) course.activeAtMs = nowMs
     const { samples } = course
