@@ -118,7 +118,7 @@ export function withinTimeLimit(channel: RpcChannel): RpcChannel {
 async function findStore(connection: Connection, addresses: readonly string[]): Promise<string | undefined> {
   const responses = await Promise.all(
     addresses.map(address =>
-      connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(probeMsMax)),
+      connection.channel(address).call('ListPeers', { regionId: 1 as RegionId }, attemptOf(probeMsMax)),
     ),
   )
   return addresses[responses.findIndex(response => response.answered && response.result.ok)]

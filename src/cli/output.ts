@@ -41,6 +41,23 @@ export const printJson = (value: unknown): void => {
   process.stdout.write(`${jsonText(value)}\n`)
 }
 
+export type Pages<Item> = AsyncIterable<readonly Item[]> | Iterable<readonly Item[]>
+
+/** Prints `{"NAME":[…]}` page by page, for a list that may not fit into one string. If a later page fails, the JSON stays unfinished. */
+export async function printJsonList<Item>(
+  name: string,
+  pages: Pages<Item>,
+  jsonOf: (item: Item) => unknown,
+): Promise<void> {
+  let before = `{${jsonText(name)}:[`
+  for await (const page of pages) {
+    if (page.length === 0) continue
+    if (!(await writeSlowly(before + page.map(item => jsonText(jsonOf(item))).join()))) return
+    before = ','
+  }
+  await writeSlowly(`${before === ',' ? '' : before}]}\n`)
+}
+
 const wide =
   /[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}]/gu
 
@@ -53,12 +70,28 @@ export const printTable = (...table: Parameters<typeof tableLines>): void => {
   printLine(tableLines(...table).join('\n'))
 }
 
-/** Borderless, with two spaces between columns. */
-export function tableLines(head: readonly string[], rows: readonly (readonly unknown[])[]): string[] {
+/** Prints a table page by page. A column widens from the page on that needs it. */
+export async function printTablePages<Item>(
+  head: readonly string[],
+  pages: Pages<Item>,
+  rowOf: (item: Item) => readonly unknown[],
+): Promise<void> {
+  const widths: number[] = []
+  for await (const page of pages) {
+    const lines = tableLines(widths.length === 0 ? head : [], page.map(rowOf), widths)
+    if (lines.length > 0 && !(await writeSlowly(`${lines.join('\n')}\n`))) return
+  }
+}
+
+/** Borderless, with two spaces between columns. @param widths  the least widths of the columns; receives the actual ones */
+export function tableLines(
+  head: readonly string[],
+  rows: readonly (readonly unknown[])[],
+  widths: number[] = [],
+): string[] {
   const cells = [...(head.length > 0 ? [head] : []), ...rows].map(row =>
     row.map(cell => (cell === undefined ? '' : safe(String(cell)))),
   )
-  const widths: number[] = []
   for (const row of cells) for (const [at, cell] of row.entries()) widths[at] = Math.max(widths[at] ?? 0, widthOf(cell))
   return cells.map(row =>
     row

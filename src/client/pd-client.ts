@@ -354,6 +354,10 @@ class RemotePdClient implements PdClient {
     return (await this.#call('GetStores', {})).stores
   }
 
+  async getStore(storeId: number): Promise<Responses['GetStores']> {
+    return await this.#call('GetStores', { storeId })
+  }
+
   async storeHeartbeat(
     stats: StoreStats,
     incarnation = 0,

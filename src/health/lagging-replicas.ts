@@ -1,14 +1,18 @@
 /**
  * Finds replicas that lack committed entries and are not receiving them. PD cannot see a follower that was restored from a disk
  * snapshot: its leader still counts the entries that it acknowledged before.
+ *
+ * Each store names a few suspect regions, and only those are compared. A store of 0.6.0 or earlier can only list all its replicas.
+ * While there is one, all are compared once, and after that only the stores of the regions that lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { listText } from '../common/error-text.js'
+import { errorText, listText } from '../common/error-text.js'
+import { mapLimited } from '../common/flow/map-limited.js'
 import type { RegionId } from '../common/ids.js'
 import type { Connection } from '../client/connect/connection.js'
 import type { KnownProblem } from '../meta/problems.js'
 import { attemptOf } from '../transport/api.js'
-import type { PeerInfo, StoreMeta } from '../wire/messages.js'
+import type { PeerInfo, Requests, StoreMeta } from '../wire/messages.js'
 
 /** Each store's replicas by region id. A store that did not respond is absent. */
 export type Sample = ReadonlyMap<number, ReadonlyMap<number, PeerInfo>>
@@ -17,9 +21,16 @@ export interface Lag {
   readonly regionId: number
   readonly has: number
   readonly needs: number
+  /** The stores of all the region's replicas. */
+  readonly storeIds: readonly number[]
 }
 
-const requestMsMax = 3_000
+const requestMsMax = 5_000
+/** Full lists take long to decode, which must not count against the timeouts of other stores. */
+const requestsAtOnce = 16
+/** The most suspects that one store names, and the most regions that one request names. */
+const suspectsMax = 128
+const regionsMax = 1_024
 const [pollsMax, pollMs] = [6, 500]
 
 const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number =>
@@ -36,7 +47,8 @@ export function lagsOf(sample: Sample): Lag[] {
     region.peers
       .filter(({ storeId, role }) => role !== 'learner' && sample.has(storeId))
       .map(({ storeId }) => ({ storeId, regionId, has: lastIndexOf(sample, storeId, regionId), needs: committed }))
-      .filter(({ has, needs }) => has < needs),
+      .filter(({ has, needs }) => has < needs)
+      .map(lag => ({ ...lag, storeIds: region.peers.map(peer => peer.storeId) })),
   )
 }
 
@@ -46,31 +58,77 @@ export function stuck(before: readonly Lag[], sample: Sample): Lag[] {
   return lagsOf(sample).filter(({ storeId, regionId, has }) => had.get(`${storeId}/${regionId}`) === has)
 }
 
-async function sampleOf(connection: Connection, stores: readonly StoreMeta[]): Promise<Sample> {
-  const responses = await Promise.all(
-    stores.map(async ({ storeId, address }) => {
-      const response = await connection
-        .channel(address)
-        .call('ListPeers', { regionId: 0 as RegionId }, attemptOf(requestMsMax))
-      if (!response.answered || !response.result.ok) return []
-      return [[storeId, new Map(response.result.value.peers.map(peer => [peer.region.regionId, peer]))] as const]
-    }),
-  )
-  return new Map(responses.flat())
+type Filter = Omit<Requests['ListPeers'], 'regionId'>
+
+/** Lists the replicas of stores. A store that fails once is not asked again. */
+class Sampler {
+  readonly #connection: Pick<Connection, 'channel'>
+  /** Why each store did not list its replicas. */
+  readonly failures = new Map<number, string>()
+  /** The stores that ignore filters. */
+  readonly oldStores = new Set<number>()
+
+  constructor(connection: Pick<Connection, 'channel'>) {
+    this.#connection = connection
+  }
+
+  async sample(stores: readonly StoreMeta[], filter: Filter): Promise<Sample> {
+    const sample = new Map<number, ReadonlyMap<number, PeerInfo>>()
+    const left = stores.filter(({ storeId }) => !this.failures.has(storeId))
+    const request = { regionId: 0 as RegionId, ...filter }
+    await mapLimited(left, requestsAtOnce, async ({ storeId, address }) => {
+      const call = await this.#connection.channel(address).call('ListPeers', request, attemptOf(requestMsMax))
+      if (!call.answered) this.failures.set(storeId, call.failure.reason)
+      else if (!call.result.ok) this.failures.set(storeId, errorText(call.result.error))
+      else {
+        const { peers, isFiltered } = call.result.value
+        if (filter.suspectsMax !== undefined && isFiltered !== true) this.oldStores.add(storeId)
+        sample.set(storeId, new Map(peers.map(peer => [peer.region.regionId, peer])))
+      }
+    })
+    return sample
+  }
 }
 
-/** Finds the replicas that are stuck behind their leader, and reports one problem per store. */
+/** Takes the stores' suspects in turn, so that a store with many does not hide those of the others. */
+function chooseRegions(suspects: Sample): readonly number[] {
+  const lists = [...suspects.values()].map(peers => [...peers.keys()])
+  const inTurn = Array.from({ length: suspectsMax }, (_, at) => lists.flatMap(ids => ids[at] ?? []))
+  return [...new Set(inTurn.flat())].slice(0, regionsMax)
+}
+
+async function firstLags(sampler: Sampler, stores: readonly StoreMeta[]): Promise<Lag[]> {
+  const suspects = await sampler.sample(stores, { suspectsMax })
+  if (sampler.oldStores.size > 0) {
+    const newer = stores.filter(({ storeId }) => !sampler.oldStores.has(storeId))
+    const listed = [...suspects].filter(([storeId]) => sampler.oldStores.has(storeId))
+    return lagsOf(new Map([...listed, ...(await sampler.sample(newer, {}))]))
+  }
+  const regionIds = chooseRegions(suspects)
+  return regionIds.length === 0 ? [] : lagsOf(await sampler.sample(stores, { regionIds }))
+}
+
+/** Reports each store that has replicas stuck behind their leader, and each store that cannot be checked. */
 export async function laggingReplicas(
-  connection: Connection,
+  connection: Pick<Connection, 'channel'>,
   stores: readonly StoreMeta[],
   timeLeftMs: () => number,
 ): Promise<KnownProblem[]> {
-  let lags = lagsOf(await sampleOf(connection, stores))
+  const sampler = new Sampler(connection)
+  let lags = await firstLags(sampler, stores)
   for (let poll = 0; poll < pollsMax && lags.length > 0 && timeLeftMs() > 2 * pollMs; poll++) {
     await sleep(pollMs)
-    lags = stuck(lags, await sampleOf(connection, stores))
+    const regionIds = [...new Set(lags.map(lag => lag.regionId))]
+    const storeIds = new Set(lags.flatMap(lag => lag.storeIds))
+    const involved = stores.filter(({ storeId }) => storeIds.has(storeId))
+    lags = stuck(lags, await sampler.sample(involved, regionIds.length <= regionsMax ? { regionIds } : {}))
   }
-  return stores.flatMap(({ storeId }) => {
+  return stores.flatMap(({ storeId, address }): KnownProblem[] => {
+    const failure = sampler.failures.get(storeId)
+    if (failure !== undefined) {
+      const text = `store ${storeId} at ${address} did not list its replicas (${failure}), so they were not checked`
+      return [{ kind: 'store-no-answer', subject: storeId, storeIds: [storeId], text }]
+    }
     const own = lags.filter(lag => lag.storeId === storeId)
     if (own[0] === undefined) return []
     const { regionId, has, needs } = own[0]

@@ -65,7 +65,7 @@ const rows = {
     impact: 'dead', alert: 'KarstStoreDown', isSummarized: true },
   'store-disconnected': { meaning: 'a store has stopped sending heartbeats',
     impact: 'dead', alert: 'KarstStoreDown', isSummarized: true },
-  'store-no-answer': { meaning: 'a store does not respond to a ping',
+  'store-no-answer': { meaning: 'a store does not respond to a ping, or does not list its replicas',
     impact: 'absent', alert: 'KarstStoreDown', isProbed: true },
   'master-key-lost': { meaning: 'a process would lose its data if it stopped',
     impact: 'unrestartable', alert: 'KarstMasterKeyLost', plural: 'would lose their data if they stopped' },

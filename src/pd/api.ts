@@ -144,6 +144,8 @@ export interface PdClient {
   /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
   putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>
   getStores(): Promise<readonly StoreMeta[]>
+  /** One store, if it exists. A leader of 0.6.0 or earlier returns all stores, and no other field. */
+  getStore(storeId: number): Promise<Responses['GetStores']>
   /**
    * @param incarnation  the one that the store registered with
    * @param tsoBoundMs  the highest bound from earlier heartbeat responses

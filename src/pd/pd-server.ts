@@ -12,6 +12,7 @@ import type { RegionRecord } from './core/regions/region-record.js'
 import { pdExport, pdIngest } from './backup-handlers.js'
 import { historyMarkOf } from './core/history-breaks.js'
 import { logicalMax } from './core/tso.js'
+import { listStores } from './get-stores.js'
 import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
 import type { MemberChanges } from './group/member-changes.js'
@@ -277,7 +278,7 @@ export class PdServer {
       }),
       GetStores: (request, respond, context) => {
         const list = (): void => {
-          respond(ok({ stores: [...this.#node.state.stores.values()] }))
+          respond(ok(listStores(this.#node, request.storeId)))
         }
         if (request.allowsFollower === true && this.#node.state.stores.size > 0) list()
         else this.#asLeader<'GetStores'>(list)(request, respond, context)

@@ -352,7 +352,14 @@ interface NarrowedRequests
   // Requests to a store: administration.
   SplitRegion: { readonly context: RequestContext; readonly keys: readonly Uint8Array[] }
   TransferLeader: { readonly context: RequestContext; readonly toStoreId: StoreId }
-  ListPeers: { readonly regionId: RegionId }
+  /** Region 0: all replicas, unless a filter is set. A store of 0.6.0 or earlier ignores the filters. */
+  ListPeers: {
+    readonly regionId: RegionId
+    /** Only the replicas of these regions. */
+    readonly regionIds?: readonly number[] | undefined
+    /** Only up to this many replicas whose region may have a voter that is stuck behind its leader. */
+    readonly suspectsMax?: number | undefined
+  }
   GetEvents: EventQuery
   ReportEvents: EventReport
   /** Returns a store's request latencies and slow requests. `slowWithinMs` 0 means the last hour. */
@@ -371,7 +378,8 @@ interface NarrowedRequests
     readonly position?: PdPosition | undefined
   }
   /** `allowsFollower`: a member that does not lead responds from its own copy. */
-  GetStores: { readonly allowsFollower?: boolean | undefined }
+  /** storeId: only this store. A leader of 0.6.0 or earlier returns all. */
+  GetStores: { readonly allowsFollower?: boolean | undefined; readonly storeId?: number | undefined }
   /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
   StoreHeartbeat: {
     readonly stats: StoreStats
@@ -445,7 +453,7 @@ interface NarrowedResponses
   RawGetTtl: { readonly ttlSeconds: number | undefined }
   SplitRegion: { readonly regions: readonly Region[] }
   TransferLeader: Empty
-  ListPeers: { readonly peers: readonly PeerInfo[] }
+  ListPeers: { readonly peers: readonly PeerInfo[]; readonly isFiltered?: boolean | undefined }
   ListSubscriptions: SubscriptionList
   GetEvents: EventList
   ReportEvents: Empty
@@ -463,7 +471,12 @@ interface NarrowedResponses
   /** The caller owns the ids from `first` to `first + count - 1`. */
   AllocId: { readonly first: number }
   PutStore: Empty
-  GetStores: { readonly stores: readonly StoreMeta[] }
+  GetStores: {
+    readonly stores: readonly StoreMeta[]
+    /** For one store, from the leader: as in its StoreStatus. */
+    readonly silentMs?: number | undefined
+    readonly isPreparing?: boolean | undefined
+  }
   /** Full stores have too little free space for another write. Low stores are close to that. */
   StoreHeartbeat: {
     readonly stores: readonly StoreMeta[]

@@ -162,7 +162,8 @@ export const tenantRules: { readonly [N in BelowAdmin]: Rule<N> | 'refused' } = 
   },
   ListPeers: {
     admit: any,
-    show: ({ peers }, tenant) => ({
+    show: ({ peers, ...rest }, tenant) => ({
+      ...rest,
       peers: peers.flatMap(peer => {
         const region = tenant.region(peer.region)
         return region === undefined ? [] : [{ ...peer, region }]

@@ -373,16 +373,18 @@ t.test('a read index request goes to the leader, which returns an in-memory lock
 })
 
 t.test('stores have their state and last heartbeat, and the removed are left out on request', async t => {
+  const all = ['up', 'up', 'offline', 'tombstone'].map((state, at) => ({
+    storeId: at + 1,
+    state,
+    labels: {},
+    startedAtWallMs: 0,
+  }))
   const { GetAllStores, GetStore } = regionQueries(
     {
       clusterId: 5n,
-      getStores: async () =>
-        ['up', 'up', 'offline', 'tombstone'].map((state, at) => ({
-          storeId: at + 1,
-          state,
-          labels: {},
-          startedAtWallMs: 0,
-        })),
+      getStores: async () => all,
+      // A leader of 0.6.0 ignores the id.
+      getStore: async () => ({ stores: all }),
       getScheduling: async () => ({
         stores: [
           { storeId: 1, state: 'preparing', silentMs: 0 },

@@ -294,7 +294,11 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   RawGetTtl: [{ context, key }],
   SplitRegion: [{ context, keys }],
   TransferLeader: [{ context, toStoreId: storeId(3) }],
-  ListPeers: [{ regionId: regionId(9) }],
+  ListPeers: [
+    { regionId: regionId(9) },
+    { regionId: regionId(0), regionIds: [4, 9] },
+    { regionId: regionId(0), suspectsMax: 128 },
+  ],
   SnapshotBegin: [
     { regionId: regionId(7), envelope: envelopes[4]!, snapshotId: '7-90-1', totalBytes: 2 ** 40, isDelegated: true },
   ],
@@ -313,7 +317,7 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
     { store, force: false, incarnation: 77, previous: [1, 2 ** 52], position },
     { store: { ...store, state: 'offline' }, force: true, incarnation: 0, previous: [], position: undefined },
   ],
-  GetStores: [{ allowsFollower: false }, { allowsFollower: true }],
+  GetStores: [{ allowsFollower: false }, { allowsFollower: true }, { allowsFollower: false, storeId: 7 }],
   ...scheduleRequests,
   PollOperators: [{}],
   StoreHeartbeat: [{ stats, incarnation: 77, tsoBoundMs: 1_790_000_000_123, position }],
@@ -473,6 +477,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   TransferLeader: [{}],
   ListPeers: [
     {
+      isFiltered: true,
       peers: [
         {
           region,
@@ -488,7 +493,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
         },
       ],
     },
-    { peers: [] },
+    { peers: [], isFiltered: false },
   ],
   SnapshotBegin: [{}],
   DelegateSnapshot: [{ isDone: true, sentBytes: 2 ** 40 }],
@@ -517,7 +522,10 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   Bootstrap: [{ bootstrapped: true }],
   AllocId: [{ first: top }],
   PutStore: [{}],
-  GetStores: [{ stores: [store, bareStore] }],
+  GetStores: [
+    { stores: [store, bareStore], isPreparing: false },
+    { stores: [store], silentMs: 4_000, isPreparing: true },
+  ],
   StoreHeartbeat: [
     {
       stores: [],

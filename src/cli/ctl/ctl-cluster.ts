@@ -1,8 +1,10 @@
 import type { Command } from 'commander'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { noStoreText } from '../../common/error-text.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import { openClusterSecret } from '../../security/cluster-secret.js'
 import type { Connection } from '../../client/connect/connection.js'
+import type { RegionRoute } from '../../wire/messages.js'
 import { integerOption } from '../arguments.js'
 import { withConnection } from '../connection.js'
 import { hasTimeout } from '../time-limit.js'
@@ -30,20 +32,39 @@ export async function onCluster<T>(
   )
 }
 
-/** Every region PD knows, in key order. */
-export async function allRegions(
-  pd: Connection['pd'],
+const regionsPerPage = 1_000
+
+/** Every region that PD knows, in key order. There may be millions, so a caller keeps only what it needs of each page. */
+export async function* regionPages(
+  pd: Pick<Connection['pd'], 'scanRegions'>,
   limit = Infinity,
-): Promise<Awaited<ReturnType<Connection['pd']['scanRegions']>>> {
-  const found: (typeof page)[number][] = []
-  let start: Uint8Array = new Uint8Array(0)
-  let page: Awaited<ReturnType<Connection['pd']['scanRegions']>>
+): AsyncGenerator<readonly RegionRoute[]> {
+  let start: Uint8Array = emptyBytes
+  let left = limit
   do {
-    page = await pd.scanRegions(start, new Uint8Array(0), 1_000)
-    found.push(...page)
-    start = page.at(-1)?.region.endKey ?? new Uint8Array(0)
-  } while (page.length > 0 && start.length > 0 && found.length < limit)
-  return found.slice(0, limit)
+    const page = await pd.scanRegions(start, emptyBytes, Math.min(left, regionsPerPage))
+    yield page
+    left -= page.length
+    start = page.at(-1)?.region.endKey ?? emptyBytes
+  } while (start.length > 0 && left > 0)
+}
+
+/** The replicas and the leaders on each store that has any. */
+export async function countRegions(
+  pd: Pick<Connection['pd'], 'scanRegions'>,
+): Promise<ReadonlyMap<number, { readonly leaders: number; readonly regions: number }>> {
+  const counts = new Map<number, { leaders: number; regions: number }>()
+  for await (const page of regionPages(pd)) {
+    for (const { region, leader } of page) {
+      for (const { storeId } of region.peers) {
+        const count = counts.get(storeId) ?? { leaders: 0, regions: 0 }
+        count.regions++
+        if (storeId === leader?.storeId) count.leaders++
+        counts.set(storeId, count)
+      }
+    }
+  }
+  return counts
 }
 
 /** @throws CommandError NotFound, whose message lists the existing stores */

@@ -4,7 +4,7 @@ import { physicalOf, storeId } from '../../common/ids.js'
 import { diskLabel } from '../../meta/nodes.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { addressesOption, durationOption } from '../arguments.js'
-import { allRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
+import { countRegions, idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { addCompact } from './ctl-compact.js'
 import { addConfig } from './ctl-config.js'
 import { addKeyspaces } from './ctl-keyspace.js'
@@ -103,14 +103,14 @@ function addStores(ctl: Command): void {
     .action(async (id: number | undefined, _options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const { pd } = connection
-        const [all, regions] = await Promise.all([pd.getStores(), allRegions(pd)])
+        const [all, counts] = await Promise.all([pd.getStores(), countRegions(pd)])
         const stores = id === undefined ? all : [mustStore(all, id)]
         const silent = new Set<number>((await silentStores(connection, stores)).map(one => one.storeId))
         const rows = stores.map(one => ({
           ...storeJson(one),
           answers: one.state === 'tombstone' ? null : !silent.has(one.storeId),
-          leaders: regions.filter(route => route.leader?.storeId === one.storeId).length,
-          regions: regions.filter(route => route.region.peers.some(peer => peer.storeId === one.storeId)).length,
+          leaders: counts.get(one.storeId)?.leaders ?? 0,
+          regions: counts.get(one.storeId)?.regions ?? 0,
         }))
         if (options.json) printJson({ stores: rows })
         else {

@@ -15,10 +15,11 @@ import { boundaryModes, boundText, engineKeysOf, withKeyOptions } from '../key-m
 import type { KeyOptions } from '../key-modes.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
 import { addCheck } from './ctl-check.js'
-import { allRegions, idOption, onCluster } from './ctl-cluster.js'
+import { idOption, onCluster, regionPages } from './ctl-cluster.js'
 import { addMergeCommand, addReplicaCommands } from './ctl-operator.js'
 import { addScatter } from './ctl-scatter.js'
-import { printJson, printLine, printTable } from '../output.js'
+import { printJson, printJsonList, printLine, printTable, printTablePages } from '../output.js'
+import type { Pages } from '../output.js'
 import { pause, timeLeftMs } from '../time-limit.js'
 
 interface RegionOptions extends KeyOptions {
@@ -38,9 +39,8 @@ export function addRegions(ctl: Command): void {
     .action(async (given: RegionOptions, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         if (given.key !== undefined && given.id !== undefined) throw usageError('give --key or --id, not both')
-        const routes = await chosen(pd, given)
-        if (options.json) printJson({ regions: routes.map(regionJson) })
-        else printRegions(routes)
+        const route = await chosen(pd, given)
+        await printRegionPages(route === undefined ? regionPages(pd, given.limit) : [[route]], options.json === true)
       })
     })
   region
@@ -48,9 +48,7 @@ export function addRegions(ctl: Command): void {
     .description('list all regions')
     .action(async (_given: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
-        const routes = await allRegions(pd, command.optsWithGlobals<RegionOptions>().limit)
-        if (options.json) printJson({ regions: routes.map(regionJson) })
-        else printRegions(routes)
+        await printRegionPages(regionPages(pd, command.optsWithGlobals<RegionOptions>().limit), options.json === true)
       })
     })
   addShow(region)
@@ -118,12 +116,13 @@ async function replicaOf(connection: Connection, { region }: RegionRoute, peer: 
 const engineKey = async (text: string, given: KeyOptions, pd: Connection['pd']): Promise<Uint8Array> =>
   (await engineKeysOf(given, pd))(keyArgument(text, given.hex === true))
 
-async function chosen(pd: Connection['pd'], given: RegionOptions): Promise<readonly RegionRoute[]> {
-  if (given.id !== undefined) return [await mustRegion(pd, given.id)]
-  if (given.key === undefined) return await allRegions(pd, given.limit)
+/** @returns undefined if the options name no region */
+async function chosen(pd: Connection['pd'], given: RegionOptions): Promise<RegionRoute | undefined> {
+  if (given.id !== undefined) return await mustRegion(pd, given.id)
+  if (given.key === undefined) return undefined
   const route = await pd.getRegion(await engineKey(given.key, given, pd))
   if (route === undefined) throw new CommandError('NotFound', 'PD knows no region for this key yet')
-  return [route]
+  return route
 }
 
 async function mustRegion(pd: Connection['pd'], id: number): Promise<RegionRoute> {
@@ -157,19 +156,26 @@ function leaderText({ leader, heard }: RegionRoute): string {
   return heard === undefined ? 'none' : `none (store ${heard.storeId}, ${Math.round(heard.msAgo / 1_000)} s ago)`
 }
 
-function printRegions(routes: readonly RegionRoute[]): void {
-  printTable(
-    ['id', 'from', 'to', 'epoch', 'leader', 'replicas'],
-    routes.map(({ region, leader, heard }) => [
-      region.regionId,
-      boundText(region.startKey, '-∞'),
-      boundText(region.endKey, '∞'),
-      `${region.epoch.confVer}:${region.epoch.version}`,
-      leaderText({ region, leader, ...(heard && { heard }) }),
-      region.peers.map(peer => `store ${peer.storeId}${peer.role === 'voter' ? '' : ` (${peer.role})`}`).join(', '),
-    ]),
-  )
+const regionHead = ['id', 'from', 'to', 'epoch', 'leader', 'replicas']
+
+function regionRow(route: RegionRoute): readonly unknown[] {
+  const { regionId: id, startKey, endKey, epoch, peers } = route.region
+  return [
+    id,
+    boundText(startKey, '-∞'),
+    boundText(endKey, '∞'),
+    `${epoch.confVer}:${epoch.version}`,
+    leaderText(route),
+    peers.map(peer => `store ${peer.storeId}${peer.role === 'voter' ? '' : ` (${peer.role})`}`).join(', '),
+  ]
 }
+
+function printRegions(routes: readonly RegionRoute[]): void {
+  printTable(regionHead, routes.map(regionRow))
+}
+
+export const printRegionPages = (pages: Pages<RegionRoute>, isJson: boolean): Promise<void> =>
+  isJson ? printJsonList('regions', pages, regionJson) : printTablePages(regionHead, pages, regionRow)
 
 function addSplit(region: Command): void {
   withKeyOptions(region.command('split'), boundaryModes)

@@ -8,7 +8,7 @@ import { CommandError, exitCodes, usageError } from '../../runtime/process/comma
 import { scatterName } from '../../wire/schedule-messages.js'
 import { durationOption } from '../arguments.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
-import { allRegions, idOption, onCluster } from './ctl-cluster.js'
+import { idOption, onCluster, regionPages } from './ctl-cluster.js'
 import { keyArgument } from '../bytes-text.js'
 import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
 import type { KeyOptions } from '../key-modes.js'
@@ -55,7 +55,8 @@ async function run(named: readonly number[], _given: unknown, command: Command):
     // Do all splits before collecting ids: a split gives the left part a new id, and the right part keeps the old one.
     for (const key of keys) await regionFrom(connection, key)
     for (const key of keys) wanted.add(await regionFrom(connection, key))
-    for (const { region } of given.all ? await allRegions(pd) : []) wanted.add(region.regionId)
+    for await (const page of given.all ? regionPages(pd) : [])
+      for (const { region } of page) wanted.add(region.regionId)
     const [ids, untilMs, group] = [[...wanted], performance.now() + given.wait, given.group ?? `ctl-${Date.now()}`]
     const failed: Failure[] = []
     for (let at = 0; at < ids.length; at += regionsMax)

@@ -9,7 +9,7 @@ import { RecoveryRefusedError, UnsafeRecovery } from '../../recovery/unsafe-reco
 import type { RecoveredLoss, RecoveryReport } from '../../recovery/unsafe-recovery.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { withinTimeLimit } from '../connection.js'
-import { allRegions, idOption, onCluster } from './ctl-cluster.js'
+import { idOption, onCluster, regionPages } from './ctl-cluster.js'
 import { boundText } from '../key-modes.js'
 import { printAdvice, printJson, printLine } from '../output.js'
 import { timeLeftMs } from '../time-limit.js'
@@ -87,12 +87,14 @@ async function adviseNewLog(pd: PdClient): Promise<void> {
 
 /** Suggests unsafe recovery after a forced tombstone. PD cannot repair a region whose majority was on tombstones, even with new stores. */
 export async function adviseUnsafeRecovery(pd: PdClient): Promise<void> {
-  const [stores, routes] = await Promise.all([pd.getStores(), allRegions(pd)])
+  const stores = await pd.getStores()
   const lost = stores
     .filter(({ state }) => state === 'tombstone')
     .map(store => store.storeId)
     .sort((left, right) => left - right)
-  const count = routes.filter(({ region }) => !haveMajority(region.peers, peer => !lost.includes(peer.storeId))).length
+  let count = 0
+  for await (const page of regionPages(pd))
+    count += page.filter(({ region }) => !haveMajority(region.peers, peer => !lost.includes(peer.storeId))).length
   if (count === 0 && lost.length < stores.length) return
   const what =
     lost.length === stores.length

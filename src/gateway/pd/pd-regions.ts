@@ -32,46 +32,43 @@ const states: Readonly<Record<StoreMeta['state'], readonly [state: number, node:
   other: [StoreState.Offline, NodeState.Removing],
 }
 
-function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
+/** What the schedulers know about a store. */
+interface Activity {
+  readonly isPreparing?: boolean | undefined
+  readonly silentMs?: number | undefined
+}
+
+function storeOut(store: StoreMeta, activity: Activity | undefined, port: Port, clock: WallClock): Sent<metapb.Store> {
   const { storeId, statusAddress, labels, state, startedAtWallMs } = store
+  const { isPreparing, silentMs } = activity ?? {}
   const [storeState, nodeState] = states[state]
   return {
     id: BigInt(storeId),
     address: addressOn(port, store),
     statusAddress,
     state: storeState,
-    nodeState,
+    nodeState: isPreparing === true ? NodeState.Preparing : nodeState,
     version: tikvVersion,
     labels: Object.entries(labels)
       .filter(([key]) => !key.startsWith('karst-'))
       .map(([key, value]) => ({ key, value })),
     startTimestamp: BigInt(Math.floor(startedAtWallMs / 1_000)),
+    // BR skips a store whose last heartbeat is 100 s old, and never one that has none. So a store that has not
+    // reported to this PD leader gets the time of the election.
+    ...(silentMs !== undefined && { lastHeartbeat: BigInt(Math.floor(clock.wallMs() - silentMs)) * 1_000_000n }),
   }
 }
 
-/**
- * Converts stores to kvproto. It queries the schedulers, which know each store's last heartbeat and whether it is still
- * being filled.
- */
-async function storesOut(pd: PdClient, port: Port, clock: WallClock): Promise<readonly Sent<metapb.Store>[]> {
-  const [stores, scheduling] = await Promise.all([
-    pd.getStores(),
-    pd.getScheduling().catch((error: unknown) => {
-      ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
-    }),
-  ])
-  const statuses = new Map(scheduling?.stores.map(status => [status.storeId, status]))
-  const nowMs = clock.wallMs()
-  return stores.map(store => {
-    const { state, silentMs } = statuses.get(store.storeId) ?? {}
-    return {
-      ...storeOut(store, port),
-      ...(state === 'preparing' && { nodeState: NodeState.Preparing }),
-      // BR skips a store whose last heartbeat is 100 s old, and never one that has none. So a store that has not
-      // reported to this PD leader gets the time of the election.
-      ...(silentMs !== undefined && { lastHeartbeat: BigInt(Math.floor(nowMs - silentMs)) * 1_000_000n }),
-    }
+async function fetchActivities(pd: PdClient): Promise<ReadonlyMap<number, Activity>> {
+  const scheduling = await pd.getScheduling().catch((error: unknown) => {
+    ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
   })
+  return new Map(
+    scheduling?.stores.map(({ storeId, state, silentMs }) => [
+      storeId,
+      { isPreparing: state === 'preparing', silentMs },
+    ]),
+  )
 }
 
 export const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({
@@ -92,17 +89,18 @@ const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetReg
 
 export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
-    const store = (await storesOut(pd, port, clock)).find(one => one.id === storeId)
+    const response = storeId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getStore(Number(storeId))
+    const store = response?.stores.find(one => one.storeId === Number(storeId))
     // Clients look for these words to learn that a store is gone for good.
     if (store === undefined) throw new CallError(Status.UNKNOWN, `invalid store ID ${storeId}, not found`)
-    return { header, store }
+    const activity = response?.silentMs === undefined ? (await fetchActivities(pd)).get(store.storeId) : response
+    return { header, store: storeOut(store, activity, port, clock) }
   }),
-  GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) => ({
-    header,
-    stores: (await storesOut(pd, port, clock)).filter(
-      ({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone,
-    ),
-  })),
+  GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) => {
+    const [all, activities] = await Promise.all([pd.getStores(), fetchActivities(pd)])
+    const stores = all.filter(({ state }) => !excludeTombstoneStores || state !== 'tombstone')
+    return { header, stores: stores.map(store => storeOut(store, activities.get(store.storeId), port, clock)) }
+  }),
   GetRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await pd.getRegion(regionKey))),
   GetPrevRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await previousRegion(pd, regionKey))),
   GetRegionByID: pdCall(pd, async ({ regionId }, header) =>
@@ -132,6 +130,7 @@ export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queri
         routes.set(route.region.regionId, route)
         taken.push(route)
       }
+      checkResponseSize(routes.size)
       if (containAllKeyRange && hasHole(range, taken, routes.size >= regionsMax)) {
         return {
           header: refusedHeader(
@@ -165,6 +164,17 @@ export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<Reg
 
 type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 
+/** A response is built in memory, in the process that also serves timestamps. A million regions would exhaust its heap. */
+const responseRegionsMax = 262_144
+
+function checkResponseSize(regions: number): void {
+  if (regions <= responseRegionsMax) return
+  throw new CallError(
+    Status.RESOURCE_EXHAUSTED,
+    `the scan covers more than ${responseRegionsMax} regions: set a limit, and continue from the last end key`,
+  )
+}
+
 /** Lists up to `regionsMax` regions of a range, fetching them from PD page by page. */
 async function scanRegions(
   pd: PdClient,
@@ -174,7 +184,7 @@ async function scanRegions(
   const routes: RegionRoute[] = []
   for (let start = startKey; routes.length < regionsMax; ) {
     const page = await pd.scanRegions(start, endKey, Number.isFinite(regionsMax) ? regionsMax - routes.length : 0)
-    routes.push(...page)
+    checkResponseSize(routes.push(...page))
     const last = page.at(-1)?.region.endKey
     if (last === undefined || last.length === 0 || !isBeforeEnd(last, endKey)) break
     start = last

@@ -1,7 +1,7 @@
 import { rangeOfRegion } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
 import type { RequestError } from '../../common/errors.js'
-import type { Ts } from '../../common/ids.js'
+import type { RegionId, Ts } from '../../common/ids.js'
 import { limits } from '../../common/flow/limits.js'
 import { overlaps } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
@@ -10,6 +10,7 @@ import { bulkRawHandlers, checkRawRow } from '../../rawkv/bulk.js'
 import { createRawHandlers } from '../../rawkv/raw-service.js'
 import type { StoreApi, TtlClock } from '../../store/api.js'
 import { handlersOf } from '../../transport/api.js'
+import type { Requests, Responses } from '../../wire/messages.js'
 import { ingestFiles } from '../../txn/ingest/ingest-files.js'
 import { ingestRows } from '../../txn/ingest/old-rows.js'
 import { stageRows } from '../../txn/ingest/stage-rows.js'
@@ -67,8 +68,8 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
     },
     SurveyReplicas: store.unsafeRecovery.survey,
     Salvage: store.unsafeRecovery.carryOut,
-    ListPeers: ({ regionId }, respond) => {
-      respond(ok({ peers: store.peers(regionId) }))
+    ListPeers: (request, respond) => {
+      respond(ok(listPeers(store, request)))
     },
     SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
       store.snapshots.begin(snapshotId, envelope, totalBytes, error => {
@@ -87,6 +88,17 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
       })
     },
   })
+}
+
+function listPeers(
+  store: StoreApi,
+  { regionId, regionIds, suspectsMax }: Requests['ListPeers'],
+): Responses['ListPeers'] {
+  if (regionId !== 0) return { peers: store.peers(regionId) }
+  if (suspectsMax !== undefined) return { peers: store.lagSuspects(suspectsMax), isFiltered: true }
+  if (regionIds === undefined) return { peers: store.peers(0) }
+  const peers = [...new Set(regionIds)].flatMap(id => (id === 0 ? [] : store.peers(id as RegionId)))
+  return { peers, isFiltered: true }
 }
 
 /** The lowest safe timestamp of the replicas on this store that overlap [start, end). */

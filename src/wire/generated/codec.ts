@@ -1601,6 +1601,10 @@ export function readTransferLeaderRequest(r: BodyReader, t: number): Requests['T
 export function writeListPeersRequest(w: FrameWriter, v: Requests['ListPeers']): number {
   const t = w.table(layouts.listPeersRequestLayout)
   w.setU64(t + 4, v.regionId)
+  if (v.regionIds === undefined) w.absent(t, 6)
+  else w.u64s(t + 12, v.regionIds)
+  if (v.suspectsMax === undefined) w.absent(t, 8)
+  else w.setU32(t + 16, v.suspectsMax)
   return t
 }
 
@@ -1608,6 +1612,8 @@ export function readListPeersRequest(r: BodyReader, t: number): Requests['ListPe
   const vt = r.vtable(t)
   return {
     regionId: r.fieldU64(t, vt, 4) as never,
+    regionIds: r.u64sOrNone(t, vt, 6) as never,
+    suspectsMax: r.fieldU32OrNone(t, vt, 8),
   }
 }
 
@@ -1649,6 +1655,8 @@ export function writeListPeersResponse(w: FrameWriter, v: Responses['ListPeers']
     const list = w.offsetVector(t + 8, v.peers.length)
     for (let i = 0; i < v.peers.length; i++) w.link(list + i * 4, writePeerInfo(w, v.peers[i]!))
   }
+  if (v.isFiltered === undefined) w.absent(t, 8)
+  else w.setU8(t + 12, v.isFiltered ? 1 : 0)
   return t
 }
 
@@ -1656,6 +1664,7 @@ export function readListPeersResponse(r: BodyReader, t: number): Responses['List
   const vt = r.vtable(t)
   return {
     peers: r.tables(t, vt, 6, readPeerInfo),
+    isFiltered: r.fieldU8(t, vt, 8) !== 0,
   }
 }
 
@@ -2466,7 +2475,9 @@ export function readPutStoreRequest(r: BodyReader, t: number): Requests['PutStor
 export function writeGetStoresRequest(w: FrameWriter, v: Requests['GetStores']): number {
   const t = w.table(layouts.getStoresRequestLayout)
   if (v.allowsFollower === undefined) w.absent(t, 4)
-  else w.setU8(t + 4, v.allowsFollower ? 1 : 0)
+  else w.setU8(t + 12, v.allowsFollower ? 1 : 0)
+  if (v.storeId === undefined) w.absent(t, 6)
+  else w.setU64(t + 4, v.storeId)
   return t
 }
 
@@ -2474,6 +2485,7 @@ export function readGetStoresRequest(r: BodyReader, t: number): Requests['GetSto
   const vt = r.vtable(t)
   return {
     allowsFollower: r.fieldU8(t, vt, 4) !== 0,
+    storeId: r.fieldU64OrNone(t, vt, 6) as never,
   }
 }
 
@@ -2481,9 +2493,13 @@ export function writeStoresResponse(w: FrameWriter, v: Responses['GetStores']): 
   const t = w.table(layouts.storesResponseLayout)
   w.absent(t, 4)
   {
-    const list = w.offsetVector(t + 8, v.stores.length)
+    const list = w.offsetVector(t + 16, v.stores.length)
     for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeStoreMeta(w, v.stores[i]!))
   }
+  if (v.silentMs === undefined) w.absent(t, 8)
+  else w.setU64(t + 4, v.silentMs)
+  if (v.isPreparing === undefined) w.absent(t, 10)
+  else w.setU8(t + 20, v.isPreparing ? 1 : 0)
   return t
 }
 
@@ -2491,6 +2507,8 @@ export function readStoresResponse(r: BodyReader, t: number): Responses['GetStor
   const vt = r.vtable(t)
   return {
     stores: r.tables(t, vt, 6, readStoreMeta),
+    silentMs: r.fieldU64OrNone(t, vt, 8) as never,
+    isPreparing: r.fieldU8(t, vt, 10) !== 0,
   }
 }
 

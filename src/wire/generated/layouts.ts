@@ -997,9 +997,11 @@ export const transferLeaderRequestLayout: Layout = {
 }
 
 export const listPeersRequestLayout: Layout = {
-  name: 'ListPeersRequest', isResponse: false, tableBytes: 12, vtable: [6, 12, 4],
+  name: 'ListPeersRequest', isResponse: false, tableBytes: 20, vtable: [10, 20, 4, 12, 16],
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'regionIds', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'suspectsMax', slot: 8, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1020,10 +1022,11 @@ export const peerInfoLayout: Layout = {
 }
 
 export const listPeersResponseLayout: Layout = {
-  name: 'ListPeersResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'ListPeersResponse', isResponse: true, tableBytes: 16, vtable: [10, 16, 4, 8, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'peers', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => peerInfoLayout },
+    { path: 'isFiltered', slot: 8, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1402,17 +1405,20 @@ export const putStoreRequestLayout: Layout = {
 }
 
 export const getStoresRequestLayout: Layout = {
-  name: 'GetStoresRequest', isResponse: false, tableBytes: 8, vtable: [6, 8, 4],
+  name: 'GetStoresRequest', isResponse: false, tableBytes: 16, vtable: [8, 16, 12, 4],
   fields: [
     { path: 'allowsFollower', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storeId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const storesResponseLayout: Layout = {
-  name: 'StoresResponse', isResponse: true, tableBytes: 12, vtable: [8, 12, 4, 8],
+  name: 'StoresResponse', isResponse: true, tableBytes: 24, vtable: [12, 24, 12, 16, 4, 20],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
+    { path: 'silentMs', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isPreparing', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -659,9 +659,12 @@ export interface TransferLeaderRequest {
 }
 export interface ListPeersRequest {
   readonly regionId: number
+  readonly regionIds?: readonly number[] | undefined
+  readonly suspectsMax?: number | undefined
 }
 export interface ListPeersResponse {
   readonly peers: readonly (PeerInfo)[]
+  readonly isFiltered?: boolean | undefined
 }
 export interface SyncLogBackupRequest {
   readonly incarnation: number
@@ -744,9 +747,12 @@ export interface PutStoreRequest {
 }
 export interface GetStoresRequest {
   readonly allowsFollower?: boolean | undefined
+  readonly storeId?: number | undefined
 }
 export interface StoresResponse {
   readonly stores: readonly (StoreMeta)[]
+  readonly silentMs?: number | undefined
+  readonly isPreparing?: boolean | undefined
 }
 export interface StoreHeartbeatResponse {
   readonly stores: readonly (StoreMeta)[]

@@ -4,6 +4,7 @@ import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { beginMaintenance, mustNode } from '../../../src/cli/ctl/ctl-node.js'
+import { regionId } from '../../../src/common/ids.js'
 import type { ObstacleLists } from '../../../src/common/obstacles.js'
 import type { StatusJson } from '../../../src/deploy/live-cluster.js'
 import { startCluster } from '../../../src/server/cluster.js'
@@ -57,6 +58,18 @@ t.test('an obstacle that arises between the check and the change keeps its kind'
   const name = `store-${cluster.stores[0]!.storeId}`
   const obstacles = await beginMaintenance(cluster.connection(), await mustNode(client.pd, name), false)
   t.ok(obstacles.some(({ kind }) => kind === 'scheduling-paused'))
+})
+
+t.test('PD returns one store on request, and the stores of a healthy cluster name no suspect', async t => {
+  const { storeId, address } = cluster.stores[1]!
+  t.match(await client.pd.getStore(storeId), { stores: [{ storeId }], silentMs: Number })
+  t.strictSame((await client.pd.getStore(999_999)).stores, [])
+  await waitFor('no suspect', patienceMs, async () => {
+    const request = { regionId: regionId(0), suspectsMax: 9 }
+    const call = await cluster.connection().channel(address).call('ListPeers', request, { timeoutMs: patienceMs })
+    const { isFiltered, peers } = call.answered && call.result.ok ? call.result.value : { isFiltered: false, peers: [] }
+    return (isFiltered === true && peers.length === 0) || undefined
+  })
 })
 
 t.test('ctl compact reclaims the space of deleted rows', async t => {

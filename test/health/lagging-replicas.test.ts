@@ -1,0 +1,81 @@
+/** What `karst ctl status` requests from the stores to find replicas that are stuck. */
+import t from 'tap'
+import type { Connection } from '../../src/client/connect/connection.js'
+import { laggingReplicas } from '../../src/health/lagging-replicas.js'
+import type { PeerInfo, Requests, StoreMeta } from '../../src/wire/messages.js'
+import { Stores } from '../store/situation-kit.js'
+
+const regions = 2_000
+const stores = [1, 2, 3, 4, 5, 6].map(storeId => ({ storeId, address: String(storeId) }) as StoreMeta)
+
+interface Cluster {
+  /** The stores of 0.6.0, which ignore filters. */
+  readonly old?: readonly number[]
+  readonly silent?: number
+  /** Store 2 has lost entries of region 7. */
+  readonly isBehind?: boolean
+}
+
+/** Stores 1 to 3 have the odd regions, and 4 to 6 the even ones. The command has time for one more poll. */
+async function check({ old = [], silent, isBehind }: Cluster): Promise<{ texts: string[]; listed: number }> {
+  let listed = 0
+  const replicasOf = (storeId: number): PeerInfo[] => {
+    const first = storeId <= 3 ? 1 : 4
+    const peers = [0, 1, 2].map(at => ({ storeId: first + at, role: 'voter' }))
+    return Array.from({ length: regions }, (_, at) => {
+      const regionId = 2 * at + (first === 1 ? 1 : 2)
+      const lastIndex = isBehind === true && storeId === 2 && regionId === 7 ? 5 : 9
+      const role = storeId === first ? 'leader' : 'follower'
+      return { region: { regionId, peers }, role, term: 1, committed: lastIndex, lastIndex } as unknown as PeerInfo
+    })
+  }
+  const respond = (storeId: number, { regionIds, suspectsMax }: Requests['ListPeers']): unknown => {
+    if (storeId === silent) return { answered: false, failure: { kind: 'Timeout', reason: 'timed out' } }
+    const isFiltered = !old.includes(storeId) && (regionIds ?? suspectsMax) !== undefined
+    const peers = replicasOf(storeId).filter(
+      ({ region, lastIndex }) => !isFiltered || (regionIds?.includes(region.regionId) ?? lastIndex < 9),
+    )
+    listed += peers.length
+    return { answered: true, result: { ok: true, value: { peers, ...(isFiltered && { isFiltered }) } } }
+  }
+  const channel = (address: string): unknown => ({
+    call: async (_name: string, request: Requests['ListPeers']) => respond(Number(address), request),
+  })
+  let polls = 0
+  const problems = await laggingReplicas({ channel } as Connection, stores, () => (polls++ === 0 ? 2_000 : 0))
+  return { texts: problems.map(({ kind, text }) => `${kind}: ${text}`), listed }
+}
+
+const behind = /^store-behind: store 2 is behind and not catching up in regions 7 \(region 7: entry 5 of 9\)/
+
+t.test('only the replicas of suspect regions are listed', async t => {
+  t.strictSame(await check({}), { texts: [], listed: 0 })
+  t.match(await check({ isBehind: true }), { texts: [behind], listed: 7 })
+})
+
+t.test('beside a store of 0.6.0 all replicas are listed once, and then those of the stores concerned', async t => {
+  t.match(await check({ isBehind: true, old: [1, 2, 3, 4, 5, 6] }), { texts: [behind], listed: 9 * regions })
+  t.match(await check({ isBehind: true, old: [2] }), { texts: [behind], listed: 7 * regions + 2 })
+})
+
+t.test('a store that does not list its replicas is named', async t => {
+  const text = 'store-no-answer: store 5 at 5 did not list its replicas (timed out), so they were not checked'
+  t.strictSame((await check({ silent: 5 })).texts, [text])
+})
+
+t.test('a leader suspects a region only while a voter does not receive its entries', t => {
+  const cluster = new Stores(3)
+  const suspects = (): number[] =>
+    cluster
+      .on(1)
+      .store!.lagSuspects(9)
+      .map(peer => peer.region.regionId)
+  cluster.lead(cluster.splitOff('m'), 1)
+  cluster.mustPut('x', '1')
+  t.strictSame(suspects(), [])
+  cluster.sever(1, 3, false)
+  cluster.mustPut('x', '2')
+  cluster.world.runFor(1_500)
+  t.strictSame(suspects(), [1])
+  t.end()
+})
