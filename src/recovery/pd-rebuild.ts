@@ -1,4 +1,5 @@
 import type { Env } from '../common/env.js'
+import { mapLimited } from '../common/flow/map-limited.js'
 import { rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import { logIndex, peerId, physicalOf, term, ts } from '../common/ids.js'
 import { laterTs } from '../common/keys/ts-codec.js'
@@ -17,9 +18,12 @@ import { nextIncarnation } from '../datadir/store-identity.js'
 import { PdIdentityKeeper } from '../datadir/pd-identity.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { LogStorage } from '../datadir/storage.js'
+import { RegionPool } from './region-pool.js'
 
 /** A store needs up to a second to check whether PD responds, and then reads its disk. */
 const surveyMsMax = 5_000
+/** The time to decode the pages of other stores counts against that timeout. */
+const surveysAtOnce = 32
 /** As long as TiCDC and a log backup hold GC by default. */
 const gcHoldMs = 24 * 3_600_000
 
@@ -41,9 +45,10 @@ export async function surveyStores(
   const surveys: StoreSurvey[] = []
   const silent = new Map<string, string>()
   const surveyed = new Set<string>()
+  const pool = new RegionPool()
   for (let left = [...addresses]; left.length > 0; ) {
     for (const address of left) surveyed.add(address)
-    const responses = await Promise.all(left.map(address => surveyOne(open(address), generation)))
+    const responses = await mapLimited(left, surveysAtOnce, address => surveyOne(open(address), generation, pool))
     responses.forEach((response, at) => {
       if (typeof response === 'string') silent.set(left[at]!, response)
       else surveys.push(response)
@@ -55,7 +60,7 @@ export async function surveyStores(
   return { surveys, silent }
 }
 
-async function surveyOne(channel: RpcChannel, generation: number): Promise<StoreSurvey | string> {
+async function surveyOne(channel: RpcChannel, generation: number, pool: RegionPool): Promise<StoreSurvey | string> {
   let whole: StoreSurvey | undefined
   for (;;) {
     const afterRegionId = whole?.regions.at(-1)?.regionId ?? 0
@@ -63,7 +68,8 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
     if (!response.answered) return response.failure.reason
     if (!response.result.ok)
       return 'reason' in response.result.error ? response.result.error.reason : response.result.error.kind
-    const page: StoreSurvey = response.result.value
+    const { value } = response.result
+    const page: StoreSurvey = { ...value, regions: value.regions.map(region => pool.share(region)) }
     whole =
       whole === undefined
         ? page

@@ -11,6 +11,7 @@ import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../pd/core/reco
 import { attemptOf } from '../transport/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../wire/messages.js'
+import { RegionPool } from './region-pool.js'
 
 export interface RecoveryOptions {
   readonly env: Env
@@ -46,8 +47,9 @@ const callMsMax = 30_000
 const knockMsMax = 2_000
 const roundPauseMs = 250
 const stepsAtOnce = 128
-/** The run is stuck after this long without completing a step. */
+/** The run is stuck after this long without completing a step, and this many surveys. In a large cluster one survey takes minutes. */
 const stuckMs = 90_000
+const stuckSurveys = 3
 
 const nameOf = ({ action, replica, losses }: RecoveryStep): string =>
   [
@@ -95,7 +97,7 @@ export class UnsafeRecovery {
     for (const store of failed.filter(one => one.state !== 'tombstone')) {
       for (const state of ['offline', 'tombstone'] as const) await pd.putStore({ ...store, state }, true)
     }
-    for (let movedAtMs = env.clock.monotonicMs(); ; ) {
+    for (let [movedAtMs, surveys] = [env.clock.monotonicMs(), 1]; ; surveys++) {
       await new Promise<void>(resolve => {
         env.setTimer(roundPauseMs, resolve)
       })
@@ -109,8 +111,8 @@ export class UnsafeRecovery {
       if (isAborted?.() === true) return this.#report('aborted', plan)
       // Only steps found in two consecutive surveys are run. Stores are surveyed at different times, so a moving region can be missed once.
       const steps = plan.steps.filter(step => before.has(nameOf(step)))
-      if (steps.length < before.size) movedAtMs = env.clock.monotonicMs()
-      const isStuck = env.clock.monotonicMs() - movedAtMs > stuckMs
+      if (steps.length < before.size) [movedAtMs, surveys] = [env.clock.monotonicMs(), 0]
+      const isStuck = surveys >= stuckSurveys && env.clock.monotonicMs() - movedAtMs > stuckMs
       if (next !== undefined) await this.#carryOut(steps, next.version)
       if (isStuck) return this.#report('stuck', plan)
     }
@@ -158,12 +160,13 @@ export class UnsafeRecovery {
     ])
     this.#living = stores.filter(store => !failed.has(store.storeId))
     if (this.#living.length === 0) throw new RecoveryRefusedError('no store would be left: start an empty one first')
-    const survivors = (await Promise.all(this.#living.map(store => this.#survey(store)))).flat()
-    for (const { region } of survivors) this.#onSeen(region)
-    return planRecovery({ failed, survivors, routes: await this.#routes() })
+    const pool = new RegionPool()
+    const survivors = (await Promise.all(this.#living.map(store => this.#survey(store, pool)))).flat()
+    if (this.#requested.size > 0) for (const { region } of survivors) this.#onSeen(region)
+    return planRecovery({ failed, survivors, routes: await this.#routes(pool) })
   }
 
-  async #survey(store: StoreMeta): Promise<readonly Survivor[]> {
+  async #survey(store: StoreMeta, pool: RegionPool): Promise<readonly Survivor[]> {
     const all: Survivor[] = []
     for (;;) {
       const { storeId, replicas } = await this.#call(store, 'SurveyReplicas', {
@@ -172,15 +175,15 @@ export class UnsafeRecovery {
       if (storeId !== store.storeId)
         throw new RecoveryRefusedError(`store ${storeId} responds at the address of store ${store.storeId}`)
       if (replicas.length === 0) return all
-      all.push(...replicas.map(replica => ({ ...replica, storeId })))
+      all.push(...replicas.map(replica => ({ ...replica, region: pool.share(replica.region), storeId })))
     }
   }
 
-  async #routes(): Promise<readonly RegionRoute[]> {
+  async #routes(pool: RegionPool): Promise<readonly RegionRoute[]> {
     const all: RegionRoute[] = []
     for (;;) {
       const page = await this.#options.pd.scanRegions(all.at(-1)?.region.endKey ?? emptyBytes, emptyBytes, 0)
-      all.push(...page)
+      all.push(...page.map(route => ({ ...route, region: pool.share(route.region) })))
       if ((page.at(-1)?.region.endKey.length ?? 0) === 0) return all
     }
   }

@@ -80,6 +80,26 @@ async function place(c: Cluster, key: string, stores: readonly number[]): Promis
   )
 }
 
+t.test('a recovery finishes although one survey takes minutes, as in a large cluster', t =>
+  play(t, shapeOf(3), async c => {
+    await c.until(
+      'three replicas',
+      async () => (await c.routes())[0]?.region.peers.filter(one => one.role === 'voter').length === 3,
+    )
+    await put(c, 'a', '1')
+    await lose(c, [2, 3])
+    const scanRegions: typeof c.pd.scanRegions = async (...range) => {
+      await c.sleep(91_000)
+      return await c.pd.scanRegions(...range)
+    }
+    const pd = new Proxy(c.pd, {
+      get: (target, name: keyof typeof c.pd) =>
+        name === 'scanRegions' ? scanRegions : (target[name] as () => unknown).bind(target),
+    })
+    t.same(story(c, await recovery(c, [2, 3], { pd }).run()), ['finished', '.. store-1'])
+  }),
+)
+
 t.test('two of four stores are lost during a snapshot: holes are listed, and the failed stores change nothing', t =>
   play(t, shapeOf(4, { store: { snapshotBytesPerSecond: 20_000, snapshotChunkBytes: 4_000 } }), async c => {
     await c.split('h', 'p')

@@ -70,20 +70,22 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
     '../../recovery/pd-rebuild.js'
   )
   const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
+  // The surveys are not returned, so that the first is freed before the second begins.
   const surveyCluster = async (
     generation: number,
-  ): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
+  ): Promise<{ readonly silent: Surveyed['silent']; readonly rebuild: Rebuild }> => {
     const found = await surveyStores(options.stores, open, generation)
     const refusal = rebuildRefusal(found)
     if (refusal !== undefined) throw new CommandError('Refused', refusal)
-    return { found, rebuild: rebuildFrom(found, env, generation === 0 ? nextGeneration(found, env) : generation) }
+    const rebuild = rebuildFrom(found, env, generation === 0 ? nextGeneration(found, env) : generation)
+    return { silent: found.silent, rebuild }
   }
   try {
     refuseUsedFolder(settings)
     refuseUnclearName(settings, options)
-    const { found, rebuild } = await surveyCluster(0)
+    const { silent, rebuild } = await surveyCluster(0)
     const isDone = options.yes === true || options.force === true
-    if (!isDone) return print(settings, found, rebuild, options)
+    if (!isDone) return print(settings, silent, rebuild, options)
     mustBeSure(rebuild, options)
     const { openLogOnDisk } = await import('../../datadir/storage.js')
     const setOwner = inheritOwner(settings.dataDir)
@@ -100,12 +102,12 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
 
   async function write(
     storage: LogStorage,
-    { found, rebuild }: Awaited<ReturnType<typeof surveyCluster>>,
+    { silent, rebuild }: Awaited<ReturnType<typeof surveyCluster>>,
   ): Promise<void> {
     // Check the second survey too. It is the authoritative one, because the stores reject any other PD from then on.
     mustBeSure(rebuild, options)
     await writeRebuiltPd(storage, env, settings.name, membersOf(settings), rebuild)
-    print(settings, found, rebuild, options, true)
+    print(settings, silent, rebuild, options, true)
   }
 }
 
@@ -143,7 +145,7 @@ function mustBeSure({ doubts }: Rebuild, { force }: RecoverOptions): void {
 
 function print(
   { dataDir, name }: PdSettings,
-  { silent }: Surveyed,
+  silent: Surveyed['silent'],
   rebuild: Rebuild,
   { json }: RecoverOptions,
   isDone = false,

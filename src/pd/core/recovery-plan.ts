@@ -73,6 +73,8 @@ export function planRecovery(survey: RecoverySurvey): RecoveryPlan {
   const sources = remains.filter(isNeeded).sort(byLog)
   const best = new Set(new Map(sources.toReversed().map(one => [one.region.regionId, one])).values())
   const { refounds, losses, holes } = shareOut(sources, waiting, served, routes)
+  const targets = new Set(remains.map(one => one.mergesInto))
+  const mergeTargets = survivors.filter(one => targets.has(one.region.regionId))
   const step =
     (action: RecoveryStep['action']) =>
     (replica: Survivor): RecoveryStep => ({ action, replica, losses: [] })
@@ -83,7 +85,7 @@ export function planRecovery(survey: RecoverySurvey): RecoveryPlan {
       ? replays
       : [
           ...refounds.map(one => (one.replica!.hasTail ? step('replay')(one.replica!) : one)),
-          ...remains.filter(one => !isNeeded(one) && !isAwaited(one, survivors, lost)).map(step('drop')),
+          ...remains.filter(one => !isNeeded(one) && !isAwaited(one, mergeTargets, lost)).map(step('drop')),
           ...(sources.length > 0
             ? []
             : holes.map(hole => ({ action: 'fill', replica: undefined, losses: [hole] }) as const)),

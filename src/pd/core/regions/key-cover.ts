@@ -22,7 +22,12 @@ export class KeyCover {
   readonly #ranges: (readonly [start: string, end: string])[] = []
 
   constructor(spans: readonly Span[] = []) {
-    for (const span of spans) this.add(span)
+    // In key order, each span extends the last range or follows it. In any other order, each would shift half of the ranges.
+    for (const [start, end] of spans.map(textsOf).sort(([left], [right]) => (left < right ? -1 : 1))) {
+      const last = this.#ranges.at(-1)
+      if (last === undefined || last[1] < start) this.#ranges.push([start, end])
+      else if (last[1] < end) this.#ranges[this.#ranges.length - 1] = [last[0], end]
+    }
   }
 
   add(span: Span): void {

@@ -1,0 +1,39 @@
+/** What `recover-pd` and unsafe recovery hold and do when they survey many stores. */
+import t from 'tap'
+import { KeyCover } from '../../src/pd/core/regions/key-cover.js'
+import { surveyStores } from '../../src/recovery/pd-rebuild.js'
+import type { RpcChannel } from '../../src/transport/api.js'
+
+const keyOf = (at: number): Uint8Array => Uint8Array.of(at >> 8, at)
+
+t.test('recover-pd surveys a few stores at a time, and keeps one copy of equal regions', async t => {
+  const calls = { open: 0, most: 0 }
+  const channel = (address: string): unknown => ({
+    async call() {
+      calls.most = Math.max(calls.most, ++calls.open)
+      await Promise.resolve()
+      calls.open--
+      const peers = [{ peerId: address === '99' ? 3 : 2, storeId: 1, role: 'voter' }]
+      const regions = [{ regionId: 1, startKey: keyOf(0), endKey: keyOf(1), epoch: { confVer: 1, version: 1 }, peers }]
+      return { answered: true, result: { ok: true, value: { regions, knownStores: [], more: false } } }
+    },
+  })
+  const addresses = Array.from({ length: 100 }, (_, at) => String(at))
+  const { surveys } = await surveyStores(addresses, channel as () => RpcChannel, 0)
+  t.equal(surveys.length, 100)
+  t.equal(calls.most, 32)
+  t.equal(new Set(surveys.flatMap(survey => survey.regions)).size, 2, 'a contradicting report stays')
+})
+
+t.test('a cover of ranges in any order is built without shifting them', async t => {
+  const spans = Array.from({ length: 1_000 }, (_, at) => (at * 7) % 1_000)
+    .filter(at => at !== 500)
+    .map(at => ({ startKey: keyOf(at), endKey: keyOf(at === 3 ? 9 : at + 1) }))
+  const add = t.capture(KeyCover.prototype, 'add', KeyCover.prototype.add)
+  const cover = new KeyCover(spans)
+  t.equal(add().length, 0)
+  t.same(
+    cover.gapsIn({ startKey: keyOf(0), endKey: keyOf(1_000) }).map(({ startKey, endKey }) => [...startKey, ...endKey]),
+    [[...keyOf(500), ...keyOf(501)]],
+  )
+})
