@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorText, listText } from '../common/error-text.js'
-import { mapLimited } from '../common/flow/map-limited.js'
+import { mapLimited } from '../runtime/network/map-limited.js'
 import type { RegionId } from '../common/ids.js'
 import type { Connection } from '../client/connect/connection.js'
 import type { KnownProblem } from '../meta/problems.js'

@@ -1,5 +1,5 @@
 import type { Env } from '../common/env.js'
-import { mapLimited } from '../common/flow/map-limited.js'
+import { mapLimited } from '../runtime/network/map-limited.js'
 import { rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import { logIndex, peerId, physicalOf, term, ts } from '../common/ids.js'
 import { laterTs } from '../common/keys/ts-codec.js'
