@@ -87,7 +87,8 @@ const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetReg
   ...(route && routeOut(route)),
 })
 
-export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queries => ({
+/** @param heapBytes  the size of the heap at which the process aborts */
+export const regionQueries = (pd: PdClient, port: Port, clock: WallClock, heapBytes = Infinity): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
     const response = storeId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getStore(Number(storeId))
     const store = response?.stores.find(one => one.storeId === Number(storeId))
@@ -110,9 +111,9 @@ export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queri
     ),
   ),
   ScanRegions: pdCall(pd, async ({ startKey, endKey, limit }, header) => {
-    const routes = await scanRegions(pd, { startKey, endKey }, limit > 0 ? limit : Infinity)
+    const routes = await scanRegions(pd, { startKey, endKey }, limit > 0 ? limit : Infinity, heapBytes)
     const regions = routes.map(scannedOut)
-    const regionMetas = routes.map(({ region }) => regionOut(region))
+    const regionMetas = regions.map(({ region }) => region!)
     return { header, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
   }),
   BatchScanRegions: pdCall(pd, async ({ ranges, limit, containAllKeyRange }, header) => {
@@ -125,12 +126,12 @@ export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queri
       if (routes.size >= regionsMax) break
       const taken: RegionRoute[] = []
       // Scan one more region than needed, because the first may also be the last region of the previous range.
-      for (const route of await scanRegions(pd, range, regionsMax - routes.size + 1)) {
+      for (const route of await scanRegions(pd, range, regionsMax - routes.size + 1, heapBytes)) {
         if (routes.size >= regionsMax) break
         routes.set(route.region.regionId, route)
         taken.push(route)
       }
-      checkResponseSize(routes.size)
+      checkResponseSize(routes.size, heapBytes)
       if (containAllKeyRange && hasHole(range, taken, routes.size >= regionsMax)) {
         return {
           header: refusedHeader(
@@ -164,14 +165,17 @@ export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<Reg
 
 type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 
-/** A response is built in memory, in the process that also serves timestamps. A million regions would exhaust its heap. */
-const responseRegionsMax = 262_144
+/** The heap that a region of three replicas takes while a response is built, plus a third as a margin. */
+const heapBytesPerRegion = 2_048
 
-function checkResponseSize(regions: number): void {
+/** TiDB, BR and TiCDC scan without a limit, so only a response that would abort the process is refused. */
+function checkResponseSize(regions: number, heapBytes: number): void {
+  const responseRegionsMax = Math.floor(heapBytes / heapBytesPerRegion)
   if (regions <= responseRegionsMax) return
   throw new CallError(
     Status.RESOURCE_EXHAUSTED,
-    `the scan covers more than ${responseRegionsMax} regions: set a limit, and continue from the last end key`,
+    `the scan covers more than ${responseRegionsMax} regions, which do not fit into PD's heap: ` +
+      'set a limit and continue from the last end key, or raise --max-old-space-size in NODE_OPTIONS',
   )
 }
 
@@ -180,11 +184,12 @@ async function scanRegions(
   pd: PdClient,
   { startKey, endKey }: Range,
   regionsMax: number,
+  heapBytes: number,
 ): Promise<readonly RegionRoute[]> {
   const routes: RegionRoute[] = []
   for (let start = startKey; routes.length < regionsMax; ) {
     const page = await pd.scanRegions(start, endKey, Number.isFinite(regionsMax) ? regionsMax - routes.length : 0)
-    checkResponseSize(routes.push(...page))
+    checkResponseSize(routes.push(...page), heapBytes)
     const last = page.at(-1)?.region.endKey
     if (last === undefined || last.length === 0 || !isBeforeEnd(last, endKey)) break
     start = last

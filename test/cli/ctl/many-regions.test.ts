@@ -72,13 +72,18 @@ t.test('ctl store counts in one pass', async t => {
 
 const [caller, clock] = [{} as Caller, { wallMs: (): number => 9_000 }]
 
-t.test("gRPC's ScanRegions refuses to build a response of all regions", async t => {
+t.test("gRPC's scans are refused only if the response does not fit into the heap", async t => {
+  const range = { startKey: emptyBytes, endKey: emptyBytes }
+  const request = { header: undefined, ...range, limit: 0 }
+  const { regionMetas } = await regionQueries(pdOf(270_000), 'extra', clock, 2 ** 30).ScanRegions(request, caller)
+  t.equal(regionMetas?.length, 270_000)
   const pd = pdOf(1_500_000)
-  const request = { header: undefined, startKey: emptyBytes, endKey: emptyBytes, limit: 0 }
-  await t.rejects(async () => await regionQueries(pd, 'extra', clock).ScanRegions(request, caller), {
-    message: /more than 262144 regions: set a limit/,
-  })
-  t.equal(pd.served, 262_144 + 4_096)
+  const { ScanRegions, BatchScanRegions } = regionQueries(pd, 'extra', clock, 16 << 20)
+  const refusal = { message: /more than 8192 regions, which do not fit into PD's heap: set a limit/ }
+  await t.rejects(async () => await ScanRegions(request, caller), refusal)
+  t.equal(pd.served, 8_192 + 4_096)
+  const batch = { ...request, ranges: [range] } as unknown as Parameters<typeof BatchScanRegions>[0]
+  await t.rejects(async () => await BatchScanRegions(batch, caller), refusal)
 })
 
 t.test("gRPC's GetStore requests one store, and not the schedulers' status", async t => {
