@@ -2,8 +2,9 @@
  * Finds replicas that lack committed entries and are not receiving them. PD cannot see a follower that was restored from a disk
  * snapshot: its leader still counts the entries that it acknowledged before.
  *
- * Each store names a few suspect regions, and only those are compared. A store of 0.6.0 or earlier can only list all its replicas.
- * While there is one, all are compared once, and after that only the stores of the regions that lag.
+ * Each store names its suspect regions, and only those are compared. If there are too many, or a store of 0.6.0 or earlier cannot name
+ * them, all replicas are compared once, and after that only the stores of the regions that lag. A rolling restart relies on the result,
+ * so no suspect may be left out.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorText, listText } from '../common/error-text.js'
@@ -28,9 +29,8 @@ export interface Lag {
 const requestMsMax = 5_000
 /** Full lists take long to decode, which must not count against the timeouts of other stores. */
 const requestsAtOnce = 16
-/** The most suspects that one store names, and the most regions that one request names. */
-const suspectsMax = 128
-const regionsMax = 1_024
+/** The most regions that one request names. A store's list of suspects is cut only above that. */
+const regionsMax = 4_096
 const [pollsMax, pollMs] = [6, 500]
 
 const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number =>
@@ -90,22 +90,17 @@ class Sampler {
   }
 }
 
-/** Takes the stores' suspects in turn, so that a store with many does not hide those of the others. */
-function chooseRegions(suspects: Sample): readonly number[] {
-  const lists = [...suspects.values()].map(peers => [...peers.keys()])
-  const inTurn = Array.from({ length: suspectsMax }, (_, at) => lists.flatMap(ids => ids[at] ?? []))
-  return [...new Set(inTurn.flat())].slice(0, regionsMax)
-}
+const filterOf = (regionIds: readonly number[]): Filter => (regionIds.length <= regionsMax ? { regionIds } : {})
 
 async function firstLags(sampler: Sampler, stores: readonly StoreMeta[]): Promise<Lag[]> {
-  const suspects = await sampler.sample(stores, { suspectsMax })
+  const suspects = await sampler.sample(stores, { suspectsMax: regionsMax + 1 })
   if (sampler.oldStores.size > 0) {
     const newer = stores.filter(({ storeId }) => !sampler.oldStores.has(storeId))
     const listed = [...suspects].filter(([storeId]) => sampler.oldStores.has(storeId))
     return lagsOf(new Map([...listed, ...(await sampler.sample(newer, {}))]))
   }
-  const regionIds = chooseRegions(suspects)
-  return regionIds.length === 0 ? [] : lagsOf(await sampler.sample(stores, { regionIds }))
+  const regionIds = [...new Set([...suspects.values()].flatMap(peers => [...peers.keys()]))]
+  return regionIds.length === 0 ? [] : lagsOf(await sampler.sample(stores, filterOf(regionIds)))
 }
 
 /** Reports each store that has replicas stuck behind their leader, and each store that cannot be checked. */
@@ -121,7 +116,7 @@ export async function laggingReplicas(
     const regionIds = [...new Set(lags.map(lag => lag.regionId))]
     const storeIds = new Set(lags.flatMap(lag => lag.storeIds))
     const involved = stores.filter(({ storeId }) => storeIds.has(storeId))
-    lags = stuck(lags, await sampler.sample(involved, regionIds.length <= regionsMax ? { regionIds } : {}))
+    lags = stuck(lags, await sampler.sample(involved, filterOf(regionIds)))
   }
   return stores.flatMap(({ storeId, address }): KnownProblem[] => {
     const failure = sampler.failures.get(storeId)

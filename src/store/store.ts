@@ -259,7 +259,12 @@ class Store implements StoreApi {
   }
 
   lagSuspects(countMax: number): readonly PeerInfo[] {
-    const suspects = lagSuspects(this.#shared, peer => this.#parts.ingests.snapshots.hasLostEntries(peer), countMax)
+    const { ingests, hibernation } = this.#parts
+    const suspects = lagSuspects(
+      this.#shared,
+      { hasLostEntries: peer => ingests.snapshots.hasLostEntries(peer), isLinked: id => hibernation.isLinked(id) },
+      countMax,
+    )
     return suspects.map(peer => peerInfo(peer, this.#shared.log))
   }
 

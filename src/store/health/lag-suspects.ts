@@ -1,39 +1,39 @@
 /**
- * The replicas that `karst ctl status` compares across stores, instead of all. A follower that is a few entries behind in normal
- * replication is not among them.
+ * The replicas that `karst ctl status` compares across stores, instead of all. One sample cannot distinguish a follower that is stuck from
+ * one whose entries are in flight, so both are suspects.
  */
 import { votes } from '../../common/cluster/region.js'
-import { storeLimits } from '../config.js'
+import type { PeerId, StoreId } from '../../common/ids.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
 type Shared = Pick<StoreShared, 'config' | 'env' | 'peers'>
 
-/** The replicas that have lost entries come first. Their leader does not know it, so nothing else would reveal them. */
-export function lagSuspects(
-  shared: Shared,
-  hasLostEntries: (peer: Peer) => boolean,
-  countMax: number,
-): readonly Peer[] {
-  const lost: Peer[] = []
-  const others: Peer[] = []
-  for (const peer of shared.peers.values()) {
-    if (hasLostEntries(peer)) lost.push(peer)
-    else if (others.length < countMax && (peer.isLeader ? hasStuckVoter(shared, peer) : peer.node.lead === 0))
-      others.push(peer)
-  }
-  return [...lost, ...others].slice(0, countMax)
+export interface LagSigns {
+  /** The leader of such a replica still counts the entries as acknowledged. */
+  readonly hasLostEntries: (peer: Peer) => boolean
+  readonly isLinked: (storeId: StoreId) => boolean
 }
 
-function hasStuckVoter({ env, config }: Shared, leader: Peer): boolean {
+export function lagSuspects(shared: Shared, signs: LagSigns, countMax: number): readonly Peer[] {
+  const suspects: Peer[] = []
+  for (const peer of shared.peers.values()) {
+    if (suspects.length >= countMax) break
+    if (peer.isLeader ? doubtsVoter(shared, signs, peer) : peer.node.lead === 0 || signs.hasLostEntries(peer))
+      suspects.push(peer)
+  }
+  return suspects
+}
+
+/** A voter that is silent although its store is connected may have lost its whole replica, and cannot report that itself. */
+function doubtsVoter({ env, config }: Shared, { isLinked }: LagSigns, leader: Peer): boolean {
   const { node, region } = leader
-  return (region?.peers ?? []).some(one => {
-    const behind = node.committed - node.matchOf(one.peerId)
-    if (behind <= 0 || !votes(one) || one.peerId === leader.peerId) return false
-    return (
-      behind > storeLimits.pendingLagEntries ||
-      !leader.isAlive(one.peerId, env.clock.monotonicMs(), config.electionTicksMin * config.tickMs) ||
-      node.status().progress.get(one.peerId)?.state !== 'replicate'
-    )
-  })
+  const isSilent = (peerId: PeerId): boolean =>
+    !leader.isDormant && !leader.isAlive(peerId, env.clock.monotonicMs(), config.electionTicksMin * config.tickMs)
+  return (region?.peers ?? []).some(
+    one =>
+      votes(one) &&
+      one.peerId !== leader.peerId &&
+      (node.matchOf(one.peerId) < node.committed || (isLinked(one.storeId) && isSilent(one.peerId))),
+  )
 }

@@ -30,6 +30,10 @@ export class Hibernation {
 
   // --- connections --------------------------------------------------------------------------------------------------
 
+  isLinked(storeId: StoreId): boolean {
+    return this.#linked.has(storeId)
+  }
+
   onLinkUp(storeId: StoreId): void {
     this.#linked.add(storeId)
   }
