@@ -1,4 +1,5 @@
 /** How many stores a machine gets, and how they share it. */
+import type { RateLimit } from '../common/flow/shared-rate.js'
 import type { Value } from '../config/fields.js'
 import type { ConfigValues } from '../config/load.js'
 import { shareDefaults, workersMax } from '../config/memory-budgets.js'
@@ -68,10 +69,11 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'raftstore.capacity': same,
 }
 
-/** One store's part of the snapshot rate, in bytes per second. */
-export function snapshotRatePart(values: ConfigValues, count: number): number {
+/** The node's snapshot rate, and one store's part of it. */
+export function snapshotRateLimit(values: ConfigValues, count: number): RateLimit {
   const { min = 1 } = values.schema.fields.find(({ key }) => key === snapshotRateKey)!
-  return Math.max(min, Math.floor(values.number(snapshotRateKey) / count))
+  const total = values.number(snapshotRateKey)
+  return { total, part: Math.max(min, Math.floor(total / count)) }
 }
 
 /** One store's part of each divided key, and the default memory limits that are lowered to fit its share. */

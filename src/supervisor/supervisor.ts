@@ -29,7 +29,7 @@ import { NodePd } from './node-pd.js'
 import { slotName, withoutStore, withStore } from './record.js'
 import type { StoreRecord } from './record.js'
 import { isCounted } from './resize.js'
-import { automaticCount, dividedValues, ownResources, shareOf, snapshotRatePart } from './resources.js'
+import { automaticCount, dividedValues, ownResources, shareOf, snapshotRateLimit } from './resources.js'
 import type { Resources } from './resources.js'
 import { lostText } from './store-folder.js'
 import { StoreProcess } from './store-process.js'
@@ -68,7 +68,7 @@ export class Supervisor implements NodeFace {
   readonly #exited = new Set<number>()
   readonly #drainer: Drainer
   readonly #snapshotRate = new RateLender<number>(
-    () => ({ part: snapshotRatePart(this.config.values, this.#sharers), stores: this.#sharers }),
+    () => snapshotRateLimit(this.config.values, this.#sharers),
     (number, bytesPerSecond) => this.#processes.get(number)?.send({ kind: 'snapshotRate', bytesPerSecond }),
   )
   /** The problem that was last logged for each data directory. */

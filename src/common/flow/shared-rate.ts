@@ -28,17 +28,19 @@ interface Loan extends RateDemand {
   granted: number
 }
 
+/** In bytes per second. A store's part has a minimum, so the parts may add up to more than the total. */
+export interface RateLimit {
+  readonly total: number
+  readonly part: number
+}
+
 /** The node's side. */
 export class RateLender<Store> {
   readonly #loans = new Map<Store, Loan>()
-  readonly #limit: () => { readonly part: number; readonly stores: number }
+  readonly #limit: () => RateLimit
   readonly #grant: (store: Store, bytesPerSecond: number) => void
 
-  /** @param limit  each store's part in bytes per second, and the number of parts */
-  constructor(
-    limit: () => { readonly part: number; readonly stores: number },
-    grant: (store: Store, bytesPerSecond: number) => void,
-  ) {
+  constructor(limit: () => RateLimit, grant: (store: Store, bytesPerSecond: number) => void) {
     this.#limit = limit
     this.#grant = grant
   }
@@ -57,10 +59,10 @@ export class RateLender<Store> {
 
   /** Max-min fair shares: first among the urgent demands, then among the others. What nobody wants is divided equally. */
   #divide(loans: readonly Loan[]): ReadonlyMap<Loan, number> {
-    const { part, stores } = this.#limit()
+    const { total, part } = this.#limit()
     const least = Math.min(part, bytesPerSecondMin)
     const rates = new Map<Loan, number>()
-    let left = Math.max(0, part * stores - least * loans.length)
+    let left = Math.max(0, total - least * loans.length)
     for (const isUrgent of [true, false]) {
       const rivals = loans.filter(loan => loan.isUrgent === isUrgent)
       rivals.sort((one, other) => one.bytesPerSecond - other.bytesPerSecond)

@@ -38,7 +38,7 @@ export class ModelSnapshots {
       const stores = model.stores.filter(store => store.labels[nodeLabel] === name)
       const part = nodeBytesPerSecond / stores.length
       const lender = new RateLender<RateBorrower>(
-        () => ({ part, stores: stores.length }),
+        () => ({ total: nodeBytesPerSecond, part }),
         (borrower, rate) => borrower.onGrant(rate),
       )
       for (const store of stores) {

@@ -16,7 +16,7 @@ class Node {
   /** What each store sends: whether it can wait, and the most that its link carries in MiB/s. */
   readonly work = new Map<number, { readonly canWait: boolean; readonly linkMib?: number }>()
   readonly #lender = new RateLender<RateBorrower>(
-    () => ({ part: 3 * mib, stores: 32 }),
+    () => ({ total: 96 * mib, part: 3 * mib }),
     (store, rate) => store.onGrant(rate),
   )
   readonly #paces = Array.from({ length: 32 }, (_, at) => {
