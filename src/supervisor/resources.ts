@@ -1,4 +1,5 @@
 /** How many stores a machine gets, and how they share it. */
+import type { RateLimit } from '../common/flow/shared-rate.js'
 import type { Value } from '../config/fields.js'
 import type { ConfigValues } from '../config/load.js'
 import { shareDefaults, workersMax } from '../config/memory-budgets.js'
@@ -6,6 +7,7 @@ import { limitBytesMin, memoryLimitKey } from '../config/tuning-fields.js'
 import { usableCores } from '../runtime/process/cpu-limit.js'
 import { usableMemoryBytes } from '../runtime/process/memory-limit.js'
 import { cacheBytesOf, dedicatedCacheBytes } from '../config/cache-size.js'
+import { snapshotRateKey } from './messages.js'
 
 export interface Resources {
   /** The number of usable cores, which may be fractional under a CPU quota. */
@@ -53,7 +55,7 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'raft-engine.cache-size': upTo(1 / 8),
   'coprocessor.workers': (_initial, share) => Math.min(workersMax, Math.ceil(share.cores)),
   'rocksdb.max-background-jobs': same,
-  'server.snap-io-max-bytes-per-sec': equalPart,
+  [snapshotRateKey]: equalPart,
   'backup.max-bytes-per-sec': equalPart,
   'import.max-bytes-per-sec': equalPart,
   'cdc.incremental-scan-speed-limit': equalPart,
@@ -65,6 +67,13 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'server.unfinished-frame-memory': same,
   'server.raft-queue-memory': same,
   'raftstore.capacity': same,
+}
+
+/** The node's snapshot rate, and one store's part of it. */
+export function snapshotRateLimit(values: ConfigValues, count: number): RateLimit {
+  const { min = 1 } = values.schema.fields.find(({ key }) => key === snapshotRateKey)!
+  const total = values.number(snapshotRateKey)
+  return { total, part: Math.max(min, Math.floor(total / count)) }
 }
 
 /** One store's part of each divided key, and the default memory limits that are lowered to fit its share. */
