@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TokenBucket } from '../common/flow/token-bucket.js'
+import { inLanes } from './log/log-folder.js'
 
 export interface WorkOptions {
   readonly concurrency: number
@@ -20,26 +21,34 @@ export interface Progress {
   readonly bytes: number
 }
 
+/** The items of one call of `run`. */
+interface Batch {
+  readonly start: (index: number) => Promise<void>
+  readonly finish: () => void
+  left: number
+}
+
 /** One store's waiting work items, with the next one last, and its number of running tasks. */
 interface Queue {
-  readonly waiting: number[]
+  waiting: { readonly batch: Batch; readonly index: number }[]
   running: number
 }
 
-function queuesOf(stores: readonly number[]): Queue[] {
-  const queues = new Map([...new Set(stores)].map((store): [number, Queue] => [store, { waiting: [], running: 0 }]))
-  for (let index = stores.length - 1; index >= 0; index--) queues.get(stores[index]!)!.waiting.push(index)
-  return [...queues.values()]
-}
+const batchesAtOnceMax = 64
 
 /**
  * The queue of the store with the fewest tasks. Among equally busy stores, the one with the most work left goes first, so that they
  * finish together.
  */
-const idlest = (queues: readonly Queue[]): Queue | undefined =>
-  queues
-    .filter(({ waiting }) => waiting.length > 0)
-    .sort((left, right) => left.running - right.running || right.waiting.length - left.waiting.length)[0]
+function idlest(queues: Iterable<Queue>): Queue | undefined {
+  let best: Queue | undefined
+  for (const queue of queues) {
+    if (queue.waiting.length === 0) continue
+    if (best === undefined || (queue.running - best.running || best.waiting.length - queue.waiting.length) < 0)
+      best = queue
+  }
+  return best
+}
 
 /** Runs tasks in parallel at a limited rate. The first failure stops the others at their next `pace`. */
 export class Tasks {
@@ -47,6 +56,8 @@ export class Tasks {
   readonly #progress: { done: number; total: number; bytes: number }
   /** The number of tasks that run at a time. */
   readonly lanes: number
+  #busyLanes = 0
+  readonly #queues = new Map<number, Queue>()
   readonly #waiting: (() => void)[] = []
   #inCommand = 0
   readonly #bucket = new TokenBucket(() => this.#options.bytesPerSecond)
@@ -59,35 +70,80 @@ export class Tasks {
     this.#progress = { done: 0, total, bytes: 0 }
   }
 
+  /** Corrects the total, once more is known about it. */
+  expect(more: number): void {
+    this.#progress.total += more
+  }
+
   /**
-   * Rejects only when no task is running any more.
+   * Works through a list that is too long to hold. `work` loads one batch and passes its items to `run`. As many batches are in memory
+   * as keep the lanes busy. Rejects only when no work is running any more.
+   */
+  async inBatches<Source>(
+    sources: readonly Source[],
+    work: (source: Source, index: number) => Promise<void>,
+  ): Promise<void> {
+    const meanItems = Math.max(1, this.#progress.total / Math.max(1, sources.length))
+    const atOnce = Math.min(batchesAtOnceMax, 1 + Math.ceil((2 * this.lanes) / meanItems))
+    await inLanes(sources.entries(), atOnce, ([index, source]) =>
+      work(source, index).catch((error: unknown) => {
+        this.#failure ??= { error }
+        throw this.#failure.error
+      }),
+    )
+  }
+
+  /**
+   * Calls that overlap share the lanes. Rejects only when none of its tasks is running any more.
    * @param storeOf  the store that an item keeps busy. The next item is one of the store that has the fewest tasks.
    */
   async run<Item, Value>(
     items: readonly Item[],
     task: (item: Item, index: number) => Promise<Value>,
-    storeOf: (item: Item) => number = () => 0,
+    storeOf: (item: Item, index: number) => number = () => 0,
   ): Promise<Value[]> {
     const values = new Array<Value>(items.length)
-    const queues = queuesOf(items.map(storeOf))
-    await Promise.all(
-      Array.from({ length: this.lanes }, async () => {
-        try {
-          for (let queue; (queue = idlest(queues)) !== undefined; queue.running--) {
-            const index = queue.waiting.pop()!
-            queue.running++
-            await this.pace(0)
-            values[index] = await task(items[index]!, index)
-            this.#progress.done++
-            this.#options.onProgress?.(this.#progress)
-          }
-        } catch (error) {
-          this.#failure ??= { error }
-        }
-      }),
-    )
+    const start = async (index: number): Promise<void> => {
+      values[index] = await task(items[index]!, index)
+    }
+    if (items.length > 0)
+      await new Promise<void>(finish => {
+        this.#enqueue({ start, finish, left: items.length }, items.map(storeOf))
+        for (let idle = this.lanes - this.#busyLanes; idle > 0; idle--) void this.#work()
+      })
     if (this.#failure !== undefined) throw this.#failure.error
     return values
+  }
+
+  #enqueue(batch: Batch, stores: readonly number[]): void {
+    const added = new Map<number, Queue['waiting']>([...new Set(stores)].map(store => [store, []]))
+    for (let index = stores.length - 1; index >= 0; index--) added.get(stores[index]!)!.push({ batch, index })
+    for (const [store, items] of added) {
+      const queue = this.#queues.get(store) ?? { waiting: [], running: 0 }
+      queue.waiting = items.concat(queue.waiting)
+      this.#queues.set(store, queue)
+    }
+  }
+
+  /** One lane. After a failure it drops the waiting items. It never rejects. */
+  async #work(): Promise<void> {
+    this.#busyLanes++
+    for (let queue; (queue = idlest(this.#queues.values())) !== undefined; queue.running--) {
+      const { batch, index } = queue.waiting.pop()!
+      queue.running++
+      try {
+        if (this.#failure === undefined) {
+          await this.pace(0)
+          await batch.start(index)
+          this.#progress.done++
+          this.#options.onProgress?.(this.#progress)
+        }
+      } catch (error) {
+        this.#failure ??= { error }
+      }
+      if (--batch.left === 0) batch.finish()
+    }
+    this.#busyLanes--
   }
 
   /** Runs the part of a task that holds rows in the command's memory. */
