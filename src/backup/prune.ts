@@ -108,7 +108,7 @@ export async function prune(storage: BackupStorage, options: PruneOptions): Prom
       const baseTs = oldest?.ts === undefined ? undefined : tsOf(oldest)
       // Without a base from before the period, one may be missing that needs the log's first files.
       if (baseTs !== undefined && (isOver || baseTs <= cutTs))
-        await deleter.logFiles(folder.name, await obsoleteFiles(folder, checkpoint, baseTs))
+        await deleter.logFiles(folder.name, obsoleteFiles(folder, checkpoint, baseTs))
     }
   }
   return { ...result, ...deleted, files: deleter.count, warnings }
@@ -204,27 +204,37 @@ function blockingDamage(
   ]
 }
 
-/** The paths, inside the log's folder, of the files that no restore from a base at or after `baseTs` reads. */
-async function obsoleteFiles(folder: LogFolder, checkpoint: LogCheckpoint, baseTs: Ts): Promise<string[]> {
-  const oldNames: string[] = []
-  /** Each store's first file that is needed. The later ones are not held in memory. */
+async function* batchesOf(names: AsyncIterable<string>): AsyncGenerator<string[], void> {
+  const batch: string[] = []
+  for await (const name of names) if (batch.push(name) === batchFiles) yield batch.splice(0)
+  if (batch.length > 0) yield batch
+}
+
+/** The paths, inside the log's folder, of the files that no restore from a base at or after `baseTs` reads, in batches. */
+async function* obsoleteFiles(
+  folder: LogFolder,
+  checkpoint: LogCheckpoint,
+  baseTs: Ts,
+): AsyncGenerator<string[], void> {
+  /** Each store's first file that is needed. No other name is held in memory, so the folder is listed twice. */
   const firstKept = new Map<number, MetaFile>()
   for await (const name of folder.files('meta')) {
     const file = parseMetaName(name)
-    if (file === undefined) continue
-    if (reachOf(file) <= baseTs) oldNames.push(name)
-    else if (file.sequence < (firstKept.get(file.storeId)?.sequence ?? Infinity)) firstKept.set(file.storeId, file)
+    if (file === undefined || reachOf(file) <= baseTs) continue
+    if (file.sequence < (firstKept.get(file.storeId)?.sequence ?? Infinity)) firstKept.set(file.storeId, file)
   }
   const bounds = [...firstKept.values()].map(({ name }) => name)
-  const batches = [prunableFiles(checkpoint, [...bounds, ...oldNames], [], baseTs)]
-  const dataNames: string[] = []
-  for await (const name of folder.files('data'))
-    if (dataNames.push(name) === batchFiles)
-      batches.push(prunableFiles(checkpoint, bounds, dataNames.splice(0), baseTs))
-  batches.push(prunableFiles(checkpoint, bounds, dataNames, baseTs))
-  for await (const name of folder.files('registry'))
-    if ((parseStepName(name)?.ts ?? tsMax) <= baseTs) batches.push([`${logFolders.registry}/${name}`])
-  return batches.flat()
+  const isOld = (name: string): boolean => {
+    const file = parseMetaName(name)
+    return file !== undefined && reachOf(file) <= baseTs
+  }
+  for await (const names of batchesOf(folder.files('meta')))
+    yield prunableFiles(checkpoint, [...bounds, ...names.filter(isOld)], [], baseTs)
+  for await (const names of batchesOf(folder.files('data'))) yield prunableFiles(checkpoint, bounds, names, baseTs)
+  for await (const names of batchesOf(folder.files('registry')))
+    yield names
+      .filter(name => (parseStepName(name)?.ts ?? tsMax) <= baseTs)
+      .map(name => `${logFolders.registry}/${name}`)
 }
 
 class Deleter {
@@ -236,30 +246,42 @@ class Deleter {
   ) {}
 
   async paths(paths: readonly string[]): Promise<void> {
-    if (!this.isDryRun) await this.storage.delete(paths)
+    if (!this.isDryRun && paths.length > 0) await this.storage.delete(paths)
     this.count += paths.length
   }
 
   /** It also removes the folders of the groups whose last file is among them. */
-  async logFiles(log: string, paths: readonly string[]): Promise<void> {
-    await this.paths(paths.map(path => `${log}/${path}`))
-    for (const path of this.isDryRun ? [] : paths) {
-      const place = placeOf(path)
-      if (place === undefined || (place.sequence + 1) % groupSize !== 0) continue
-      const { storeId, sequence } = place
-      for (const folder of [logFolders.data, logFolders.meta])
-        await this.storage.removeFolder?.(`${log}/${folder}/${groupFolder(storeId, groupOf(sequence))}`)
+  async logFiles(log: string, batches: AsyncIterable<readonly string[]>): Promise<void> {
+    /** By store. It has one number for each emptied group, which is `groupSize` files. */
+    const emptied = new Map<number, Set<number>>()
+    for await (const paths of batches) {
+      await this.paths(paths.map(path => `${log}/${path}`))
+      for (const { storeId, sequence } of this.isDryRun ? [] : paths.flatMap(path => placeOf(path) ?? []))
+        if ((sequence + 1) % groupSize === 0)
+          emptied.set(storeId, (emptied.get(storeId) ?? new Set<number>()).add(groupOf(sequence)))
     }
+    for (const [storeId, groups] of emptied)
+      for (const group of groups)
+        for (const folder of [logFolders.data, logFolders.meta])
+          await this.storage.removeFolder?.(`${log}/${folder}/${groupFolder(storeId, group)}`)
   }
 
-  /** @param first  the files to delete before the others, in this order @param last  the prefix of those to delete after them */
+  /**
+   * It deletes while it lists, because a backup can have tens of millions of files.
+   * @param first  the files at the top to delete before the others, in this order
+   * @param last  the prefix of the few to delete after them
+   */
   async folder(name: string, first: readonly string[], last?: string): Promise<void> {
-    const rest = new Set<string>()
-    for await (const path of this.storage.files(name)) rest.add(path)
-    for (const path of first) if (rest.delete(path)) await this.paths([`${name}/${path}`])
+    const inFolder = (path: string): string => `${name}/${path}`
     const isLast = (path: string): boolean => last !== undefined && path.startsWith(last)
-    for (const paths of [[...rest].filter(path => !isLast(path)), [...rest].filter(isLast)])
-      if (paths.length > 0) await this.paths(paths.map(path => `${name}/${path}`))
+    const top = first.length === 0 ? undefined : await this.storage.sizes(name)
+    for (const path of first) if (top?.has(path) === true) await this.paths([inFolder(path)])
+    const lastPaths: string[] = []
+    for await (const paths of batchesOf(this.storage.files(name))) {
+      lastPaths.push(...paths.filter(isLast))
+      await this.paths(paths.filter(path => !isLast(path) && !first.includes(path)).map(inFolder))
+    }
+    await this.paths(lastPaths.map(inFolder))
     if (!this.isDryRun) await this.storage.removeFolder?.(name)
   }
 }
