@@ -2,6 +2,7 @@
 import { programPath } from '#package'
 import { chainOf, verifyChain } from '../../src/backup/catalog.js'
 import { addKey, emptyDigest, sameDigest } from '../../src/backup/key-digest.js'
+import { piecesOf, totalOf } from '../../src/backup/pieces.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
 import { BenchError } from '../harness/figures.js'
@@ -36,7 +37,7 @@ export async function checkBackup(location: string, rows: Rows, keyspace: number
   const digest = emptyDigest()
   for (let at = 0; at < rows.count; at++) addKey(digest, toTxnKey(keyspace, rows.key(at)))
   const { manifest } = chain[0]!
-  if (!sameDigest(manifest.digest, digest) || manifest.files.reduce((sum, file) => sum + file.rows, 0) !== rows.count) {
+  if (!sameDigest(manifest.digest, digest) || totalOf(piecesOf(chain[0]!), 'rows') !== rows.count) {
     throw new BenchError(`the backup in ${location} does not have the ${rows.count} keys that were written`)
   }
 }

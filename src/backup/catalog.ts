@@ -2,8 +2,9 @@
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
 import { BackupError, isDamage } from './errors.js'
-import { BackupFolder, missing, storedFiles } from './format.js'
+import { BackupFolder, missing } from './format.js'
 import type { Manifest } from './format.js'
+import { checkFiles, checkQuickly, piecesOf, selectFiles, totalOf } from './pieces.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
@@ -29,6 +30,8 @@ export interface Summary {
   readonly rows?: number
   readonly bytes?: number
   readonly storedBytes?: number
+  /** The number of data files that a quick listing has not looked for. */
+  readonly uncheckedFiles?: number
 }
 
 /** The simulator hides the global, so that nothing reads the real clock. */
@@ -48,9 +51,8 @@ export const backupFolders = async (storage: BackupStorage): Promise<BackupFolde
     .map(name => new BackupFolder(storage, name))
 
 export function summaryOf({ folder, manifest }: Backup): Summary {
-  const { ts, clusterId, base, files, log, isAheadOfLog } = manifest
-  const data = files.filter(({ kind }) => kind !== 'etcd')
-  const total = (field: 'rows' | 'bytes'): number => data.reduce((sum, file) => sum + file[field], 0)
+  const { ts, clusterId, base, log, isAheadOfLog } = manifest
+  const data = selectFiles(piecesOf({ folder, manifest }), ({ kind }) => kind !== 'etcd')
   return {
     name: folder.name,
     status: 'complete',
@@ -59,17 +61,18 @@ export function summaryOf({ folder, manifest }: Backup): Summary {
     base: base?.name,
     ...(log !== undefined && { log }),
     ...(isAheadOfLog && { isAheadOfLog }),
-    rows: total('rows'),
-    bytes: total('bytes'),
-    storedBytes: data.flatMap(storedFiles).reduce((sum, file) => sum + file.storedBytes, 0),
+    rows: totalOf(data, 'rows'),
+    bytes: totalOf(data, 'bytes'),
+    storedBytes: totalOf(data, 'storedBytes'),
   }
 }
 
 /**
  * Lists the backups, oldest first. It checks manifests, but reads no data.
- * @param checksFiles  also lists the files of each backup, and checks their sizes
+ * @param checksFiles  also lists the files of each backup, and checks their sizes. `quickly` does not open the pieces of a large
+ *   backup, so it checks their own sizes, and not those of the files that they list.
  */
-export async function listBackups(storage: BackupStorage, checksFiles = true): Promise<Summary[]> {
+export async function listBackups(storage: BackupStorage, checksFiles: boolean | 'quickly' = true): Promise<Summary[]> {
   const found = new Map<string, Summary>()
   for (const folder of (await backupFolders(storage)).reverse()) {
     const { name } = folder
@@ -79,13 +82,16 @@ export async function listBackups(storage: BackupStorage, checksFiles = true): P
         found.set(name, { name, status: 'incomplete' })
         continue
       }
-      const { base, files } = manifest
+      const { base, pieces = [] } = manifest
+      const backup = { folder, manifest }
+      const isQuick = checksFiles === 'quickly'
+      const damage = isQuick ? await checkQuickly(backup) : checksFiles ? await checkFiles(piecesOf(backup)) : undefined
       const baseStatus = base === undefined ? 'complete' : (found.get(base.name)?.status ?? 'missing')
       const problem =
-        (checksFiles ? (await folder.checkSizes(files))[0]?.message : undefined) ??
-        (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
+        damage?.message ?? (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
       found.set(name, {
-        ...summaryOf({ folder, manifest }),
+        ...summaryOf(backup),
+        ...(isQuick && pieces.length > 0 && { uncheckedFiles: totalOf(pieces, 'files') }),
         ...(problem !== undefined && { status: 'damaged', problem }),
       })
     } catch (error) {
@@ -146,19 +152,26 @@ export async function chainOf(storage: BackupStorage, name: string | undefined):
   return chain
 }
 
-/** Reads every file of a chain. @returns all problems */
+/** Later problems are not reported, so that a lost folder does not fill the memory or the screen. */
+export const problemsMax = 100
+
+/** Reads every file of a chain. @returns the first `problemsMax` problems, and one that counts the others */
 export async function verifyChain(chain: readonly Backup[], options: WorkOptions): Promise<BackupError[]> {
-  const files = chain.flatMap(({ folder, manifest }) => manifest.files.map(file => ({ folder, file })))
-  const tasks = new Tasks(options, files.length)
-  return (
-    await tasks.run(files, async ({ folder, file }) => {
-      try {
-        await tasks.pace((await folder.readData(file)).bytes.length)
-        return []
-      } catch (error) {
-        if (!isDamage(error)) throw error
-        return [error]
-      }
+  const pieces = chain.flatMap(piecesOf)
+  const tasks = new Tasks(options, totalOf(pieces, 'files'))
+  const problems: BackupError[] = []
+  let others = 0
+  const report = (error: unknown): undefined => {
+    if (!isDamage(error)) throw error
+    if (problems.length < problemsMax) problems.push(error)
+    else others++
+  }
+  await tasks.inBatches(pieces, async ({ folder, read }) => {
+    await tasks.run((await read().catch(report)) ?? [], async file => {
+      const rows = await folder.readData(file).catch(report)
+      await tasks.pace(rows?.bytes.length ?? 0)
     })
-  ).flat()
+  })
+  if (others > 0) problems.push(new BackupError(problems[0]!.code, `${others} more files are missing or damaged`))
+  return problems
 }

@@ -27,6 +27,7 @@ import { viewOf } from '../gateway/keys/key-view.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
+import { defaultStoreConfig } from '../store/config.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { ExportRange, ExportTarget } from '../wire/bulk-messages.js'
@@ -53,8 +54,15 @@ export type ReadTs = Ts | 'latest'
 
 /** `storeId` is that of the leader, or 0 if PD knows none. */
 export interface LedRegion {
+  readonly startKey: Uint8Array
   readonly endKey: Uint8Array
   readonly storeId: number
+}
+
+/** The size on disk and the number of keys into which stores split a region. */
+export interface SplitSizes {
+  readonly bytes: number
+  readonly keys: number
 }
 
 export interface Leader {
@@ -70,6 +78,7 @@ interface ReadResult {
 }
 
 const pageRows = 512
+const leaderPageRegions = 512
 /** A store that is silent for this long may be dead, so the request goes to another replica. */
 const attemptMs = 10_000
 
@@ -221,15 +230,46 @@ export class ClusterLink {
     return viewOf('standard', await this.pd.getStores())
   }
 
-  /** All regions, in key order. */
-  async regions(): Promise<LedRegion[]> {
-    const regions: LedRegion[] = []
-    for (let from: Uint8Array = new Uint8Array(); ; ) {
-      const page = await this.pd.scanRegions(from, new Uint8Array(), 0)
-      regions.push(...page.map(({ region, leader }) => ({ endKey: region.endKey, storeId: leader?.storeId ?? 0 })))
-      if (!page.at(-1)?.region.endKey.length) return regions
+  async upStores(): Promise<number> {
+    return (await this.pd.getStores()).filter(({ state }) => state === 'up').length
+  }
+
+  /** The smallest sizes that the stores report, or else their defaults. */
+  async splitSizes(): Promise<SplitSizes> {
+    const { stores } = await this.pd.getHealth()
+    const least = (field: 'regionSplitBytes' | 'regionSplitKeys'): number => {
+      const reported = stores.map(({ stats }) => stats[field]).filter(size => size > 0)
+      return reported.length === 0 ? defaultStoreConfig[field] : Math.min(...reported)
+    }
+    return { bytes: least('regionSplitBytes'), keys: least('regionSplitKeys') }
+  }
+
+  /** The regions of a range, in key order. */
+  async *regionPages({ start, end }: KeyRange): AsyncGenerator<LedRegion[], void> {
+    for (let from = start; isBeforeEnd(from, end); ) {
+      const page = await this.pd.scanRegions(from, end, 0)
+      yield page.map(({ region: { startKey, endKey }, leader }) => ({
+        startKey,
+        endKey,
+        storeId: leader?.storeId ?? 0,
+      }))
+      if (!page.at(-1)?.region.endKey.length) return
       from = page.at(-1)!.region.endKey
     }
+  }
+
+  /** The store that leads each of some ascending engine keys, or 0. It skips long runs of regions between them. */
+  async leadersOf(keys: readonly Uint8Array[]): Promise<number[]> {
+    const storeIds: number[] = []
+    while (storeIds.length < keys.length) {
+      const known = storeIds.length
+      const limit = Math.min(leaderPageRegions, keys.length - known)
+      for (const { region, leader } of await this.pd.scanRegions(keys[known]!, emptyBytes, limit))
+        while (storeIds.length < keys.length && isBeforeEnd(keys[storeIds.length]!, region.endKey))
+          storeIds.push(leader?.storeId ?? 0)
+      if (storeIds.length === known) break
+    }
+    return keys.map((_key, at) => storeIds[at] ?? 0)
   }
 
   /** The transactional rows of a range, with wire keys. A page may be empty. */

@@ -10,21 +10,21 @@
 import { KarstError } from '../client/errors.js'
 import { compareBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { endWithin } from '../common/cluster/region.js'
 import type { Row } from '../common/encoding/rows.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { isExpired } from '../rawkv/codec.js'
-import { leaderAt } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
-import type { Contents, FileSet, Space } from './contents.js'
+import type { Contents } from './contents.js'
 import { isDamage } from './errors.js'
 import { sstFileBytes } from './format.js'
-import type { BackupFolder, DataFile } from './format.js'
 import { addKey, emptyDigest, sameDigest, sumDigests } from './key-digest.js'
 import type { KeyDigest } from './key-digest.js'
-import { describeKey, prefixRange } from './spaces.js'
+import { FileMarks, listFiles, totalOf } from './pieces.js'
+import type { ListedFile } from './pieces.js'
+import { countSegments, visitSegments } from './segments.js'
+import type { Segment } from './segments.js'
+import { describeKey } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
@@ -34,8 +34,8 @@ export interface Comparison {
   readonly foreign: string | undefined
   /** Describes what the target lacks. Only a final comparison finds all of that. */
   readonly lacking: string | undefined
-  /** The files that have a row which the target lacks. */
-  readonly incomplete: ReadonlySet<DataFile>
+  /** The files of puts and raw rows that have a row which the target lacks. */
+  readonly incomplete: FileMarks
   /** The number of keys in the target. */
   readonly keys: Readonly<Record<RowKind, number>>
   /** The number of the backup's raw rows that are absent because they have expired. */
@@ -47,37 +47,11 @@ export interface CompareOptions extends WorkOptions {
   /** All files have been written. Otherwise, a file that was not written need not be readable. */
   readonly isFinal: boolean
   /** The result of `verifyFirstStep`. */
-  readonly verified?: ReadonlySet<DataFile> | undefined
-}
-
-/** A range of the target, and the one file of the full backup or of the raw rows that has keys in it. */
-interface Segment {
-  readonly kind: RowKind
-  readonly range: KeyRange
-  readonly folder: BackupFolder
-  readonly file: DataFile | undefined
-}
-
-/** A file of an incremental backup. */
-interface Change {
-  readonly step: number
-  readonly folder: BackupFolder
-  readonly file: DataFile
+  readonly verified?: FileMarks | undefined
 }
 
 /** Covers the time that a store's heartbeat takes to report its clock. */
 const expirySlackMs = 2_000
-
-function segmentsOf({ kind, prefix, files }: Space, { folder }: FileSet): Segment[] {
-  const { start, end } = prefixRange(prefix)
-  const starts = [start, ...files.slice(1).map(({ firstKey }) => encodeBytes(Buffer.from(firstKey, 'hex')))]
-  return starts.map((from, at) => ({
-    kind,
-    range: { start: from, end: starts[at + 1] ?? end },
-    folder,
-    file: files[at],
-  }))
-}
 
 interface Digests {
   /** The digest of all transactional keys in the range. */
@@ -122,16 +96,14 @@ export async function verifyFirstStep(
   { steps, spaces }: Contents,
   options: WorkOptions,
   firstTs: Ts,
-): Promise<Set<DataFile>> {
-  const segments = spaces.filter(({ kind }) => kind === 'txn').flatMap(space => segmentsOf(space, steps[0]!))
-  const regions = await link.regions()
-  const tasks = new Tasks(options, segments.length, new Set(regions.map(({ storeId }) => storeId)).size)
-  const whole = await tasks.run(
-    segments,
-    async segment => ((await digestsOf(link, segment, firstTs))?.isWhole === true ? [segment.file!] : []),
-    ({ range }) => leaderAt(regions, range.start),
-  )
-  return new Set(whole.flat())
+): Promise<FileMarks> {
+  const txn = spaces.filter(({ kind }) => kind === 'txn')
+  const tasks = new Tasks(options, countSegments(txn), await link.upStores())
+  const whole = new FileMarks()
+  await visitSegments(link, tasks, { spaces: txn, pieces: steps[0]! }, async segment => {
+    if ((await digestsOf(link, segment, firstTs))?.isWhole === true) whole.add(segment.file!)
+  })
+  return whole
 }
 
 /** @throws BackupError, KarstError, PdUnavailableError */
@@ -141,26 +113,21 @@ export async function compareTarget(
   options: CompareOptions,
 ): Promise<Comparison> {
   const { steps, raw, spaces } = contents
-  const segments = spaces.flatMap(space => segmentsOf(space, space.kind === 'raw' ? raw : steps[0]!))
-  const changes = steps.flatMap(({ folder, files }, step) =>
-    step === 0 ? [] : files.map(file => ({ step, folder, file })),
-  )
+  const [full = [], ...later] = steps
   const { stores } = await link.pd.getHealth()
-  const tasks = new Tasks(options, segments.length + changes.length, stores.length)
+  const tasks = new Tasks(options, countSegments(spaces) + totalOf(later.flat(), 'files'), stores.length)
   // Get the stores' clock offsets, because a row expires by the clock of its store.
   const clockAheadMs =
     Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - link.env.clock.wallMs())) +
     expirySlackMs
   const comparer = new Comparer(link, tasks, { ...options, steps: steps.length, clockAheadMs })
-  const regions = await link.regions()
-  await tasks.run(
-    segments,
-    async segment => {
-      if (!(await comparer.settle(segment))) await tasks.inCommand(() => comparer.scan(segment))
-    },
-    ({ range }) => leaderAt(regions, range.start),
-  )
-  await tasks.run(changes, change => tasks.inCommand(() => comparer.lookUp(change)))
+  await visitSegments(link, tasks, { spaces, pieces: [...full, ...raw] }, async segment => {
+    if (!(await comparer.settle(segment))) await tasks.inCommand(() => comparer.scan(segment))
+  })
+  for (const [at, pieces] of later.entries())
+    await tasks.inBatches(pieces, async piece => {
+      await tasks.run(await listFiles(piece), file => tasks.inCommand(() => comparer.lookUp(file, at + 1)))
+    })
   return comparer.result(contents)
 }
 
@@ -173,7 +140,7 @@ class Comparer {
   readonly #link: ClusterLink
   readonly #tasks: Tasks
   readonly #settings: Settings
-  readonly #incomplete = new Set<DataFile>()
+  readonly #incomplete = new FileMarks()
   #digest = emptyDigest()
   /** The number of target rows that have an incremental backup's commit timestamp, and have not been found in its files yet. */
   #unaccounted = 0
@@ -206,8 +173,9 @@ class Comparer {
     return true
   }
 
-  async scan({ kind, range, folder, file }: Segment): Promise<void> {
-    const read = async (): Promise<readonly Row[]> => (file === undefined ? [] : (await folder.readData(file)).unpack())
+  async scan({ kind, range, file }: Segment): Promise<void> {
+    const read = async (): Promise<readonly Row[]> =>
+      file === undefined ? [] : (await file.piece.folder.readData(file)).unpack()
     let expected = kind === 'raw' && this.#settings.isFinal ? await read() : undefined
     let next = 0
     const pages =
@@ -238,7 +206,7 @@ class Comparer {
   }
 
   /** A transactional row may have been deleted by a later step. */
-  #absent(file: DataFile, { key, value }: Row): void {
+  #absent(file: ListedFile, { key, value }: Row): void {
     if (file.kind === 'raw' && isExpired(value, this.#link.env.clock.wallMs() + this.#settings.clockAheadMs)) {
       this.#expired++
       return
@@ -247,7 +215,9 @@ class Comparer {
     if (file.kind === 'raw') this.#lacking ??= `${describeKey('raw', key)} is missing`
   }
 
-  async lookUp({ step, folder, file }: Change): Promise<void> {
+  /** Checks a file of an incremental backup. */
+  async lookUp(file: ListedFile, step: number): Promise<void> {
+    const { folder } = file.piece
     const expected = await folder.readData(file).then(
       rows => rows.unpack(),
       (error: unknown) => {
@@ -272,7 +242,7 @@ class Comparer {
       }
       await this.#tasks.pace(bytes)
     }
-    if (current < file.rows) this.#incomplete.add(file)
+    if (current < file.rows && file.kind !== 'delete') this.#incomplete.add(file)
   }
 
   result({ digest }: Contents): Comparison {

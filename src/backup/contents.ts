@@ -6,16 +6,16 @@ import { Registry } from '../meta/registry.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
-import { spaceOfFile } from './format.js'
-import type { BackupFolder, DataFile, FileKind } from './format.js'
+import { byFirstKey, spaceOfFile } from './format.js'
+import type { DataFile, FileGroup, FileKind } from './format.js'
 import type { KeyDigest } from './key-digest.js'
+import { groupsIn, piecesOf, selectFiles } from './pieces.js'
+import type { Piece } from './pieces.js'
 import { spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
 
-export interface FileSet {
-  readonly folder: BackupFolder
-  readonly files: readonly DataFile[]
-}
+/** Some of the files of one backup. */
+export type FileSet = readonly Piece[]
 
 export interface Contents {
   /** The transactional files of each backup, starting with the full one. */
@@ -31,20 +31,18 @@ export interface Contents {
 export interface Space {
   readonly kind: RowKind
   readonly prefix: Uint8Array
-  /** The space's files in the full backup, or its raw files, in key order. */
-  readonly files: readonly DataFile[]
+  /** The groups of the space's files in the full backup, or of its raw files, in key order. */
+  readonly groups: readonly FileGroup[]
 }
 
-/** The disjoint key spaces that any of the file sets has keys in. Each lists only its files from the first set. */
+/** The disjoint key spaces that any of the file sets has keys in. Each lists only its groups from the first set. */
 function spacesOf(kind: RowKind, sets: readonly FileSet[]): Space[] {
-  const first = new Set(sets[0]!.files)
-  const spaces: (Space & { files: DataFile[] })[] = []
-  for (const file of sets
-    .flatMap(({ files }) => files)
-    .sort((left, right) => (left.firstKey < right.firstKey ? -1 : 1))) {
-    const prefix = spaceOfFile(file)
-    if (spaces.length === 0 || !startsWith(prefix, spaces.at(-1)!.prefix)) spaces.push({ kind, prefix, files: [] })
-    if (first.has(file)) spaces.at(-1)!.files.push(file)
+  const first = new Set(groupsIn(sets[0]!))
+  const spaces: (Space & { groups: FileGroup[] })[] = []
+  for (const group of groupsIn(sets.flat()).sort(byFirstKey)) {
+    const prefix = spaceOfFile(group)
+    if (spaces.length === 0 || !startsWith(prefix, spaces.at(-1)!.prefix)) spaces.push({ kind, prefix, groups: [] })
+    if (first.has(group)) spaces.at(-1)!.groups.push(group)
   }
   return spaces
 }
@@ -76,22 +74,20 @@ export function selectedKeyspace(chain: readonly Backup[], name: string | undefi
 }
 
 export function contentsOf(chain: readonly Backup[], { only, removed }: Selection = {}): Contents {
-  const isSelected = (file: DataFile): boolean => {
+  const isSelected = (file: Pick<DataFile, 'kind' | 'firstKey'>): boolean => {
     const id = file.kind === 'etcd' ? undefined : keyspaceIdOf(spaceOfFile(file))
     if (only !== undefined) return id === only
     return file.kind !== 'raw' || id === undefined || removed?.has(id) !== true
   }
-  const filesOf = ({ folder, manifest }: Backup, ...kinds: FileKind[]): FileSet => ({
-    folder,
-    files: manifest.files.filter(file => kinds.includes(file.kind) && isSelected(file)),
-  })
+  const filesOf = (backup: Backup, ...kinds: FileKind[]): FileSet =>
+    selectFiles(piecesOf(backup), file => kinds.includes(file.kind) && isSelected(file))
   const last = chain.at(-1)!
   const [steps, raw] = [chain.map(backup => filesOf(backup, 'put', 'delete')), filesOf(last, 'raw')]
   const spaces = [...spacesOf('txn', steps), ...spacesOf('raw', [raw])]
   // A keyspace that is restored alone must also be empty where the backup has no rows.
   for (const [at, { start }] of (only === undefined ? [] : keyspaceRanges(only)).entries()) {
     const kind = at === 0 ? 'raw' : 'txn'
-    if (spaces.every(space => space.kind !== kind)) spaces.push({ kind, prefix: spaceOf(start), files: [] })
+    if (spaces.every(space => space.kind !== kind)) spaces.push({ kind, prefix: spaceOf(start), groups: [] })
   }
   return {
     steps,

@@ -19,6 +19,7 @@ import { BackupFolder } from './format.js'
 import { checkOwner, writeIdentity } from './location.js'
 import { logCheckFolder } from './log/intervals.js'
 import { definitionOf, isAt, runningLog } from './log/running-log.js'
+import { checkQuickly } from './pieces.js'
 import type { BackupStorage, SharedLocation } from './storage/api.js'
 import { StoreAccess } from './store-access.js'
 
@@ -115,8 +116,8 @@ async function baseDamage(task: LogTask, open: OpenLocation): Promise<string | u
     if (!folders.includes(name) || !(await storage.sizes(name)).has(manifestPath))
       return `${storage.describe(`${name}/${manifestPath}`)} is missing`
     if (definition.logKey !== undefined) return undefined
-    for (const { folder, manifest } of await chainOf(storage, name)) {
-      const [problem] = await folder.checkSizes(manifest.files)
+    for (const backup of await chainOf(storage, name)) {
+      const problem = await checkQuickly(backup)
       if (problem !== undefined) return problem.message
     }
   } catch (error) {

@@ -1,28 +1,25 @@
-import { assert } from '../common/assert.js'
 import { textKey, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { KeyRange } from '../common/keys/key-range.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
-import { leaderAt } from './cluster-link.js'
 import type { ClusterLink } from './cluster-link.js'
-import { copyAll, copyChanges, copyRaw } from './copy-range.js'
-import { exportDirectly } from './direct.js'
-import { BackupError, isDamage } from './errors.js'
-import { BackupFolder, storedFiles } from './format.js'
-import type { DataFile, Manifest, Part, Plan } from './format.js'
+import { copyCluster } from './copy-cluster.js'
+import { BackupError, undefinedIfDamaged } from './errors.js'
+import { BackupFolder } from './format.js'
+import type { DataFile, Manifest, Plan } from './format.js'
 import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
-import { sameVersions, sumDigests } from './key-digest.js'
+import { sameVersions } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
 import { confirmBase, continuousTask, joinLog, runningLog } from './log/running-log.js'
+import { checkFiles, checkQuickly, piecesOf } from './pieces.js'
 import { RestoreState } from './restore-state.js'
-import { cutRange, dataRanges } from './spaces.js'
+import { cutSections } from './sections.js'
+import { dataRanges } from './spaces.js'
 import type { BackupStorage } from './storage/api.js'
 import { readRegistry } from './registry.js'
 import { StoreAccess } from './store-access.js'
-import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
 
 export interface CreateOptions extends WorkOptions {
@@ -68,7 +65,8 @@ export async function createBackup(
       unfinished !== undefined &&
       !(await isHistoryBroken(link.pd, tsOf(unfinished.ts))) &&
       (await barrier.resume(unfinished))
-    let plan = isResumed ? unfinished : await newPlan(link, now, base)
+    const sections = (isResumed ? unfinished.sections : undefined) ?? (await cutSections(link))
+    let plan = { ...(isResumed ? unfinished : newPlan(clusterId, now, base)), sections }
     if (!isResumed && !(await barrier.set(plan))) {
       throw new BackupError(
         'BaseUnusable',
@@ -81,9 +79,10 @@ export async function createBackup(
       plan = { ...plan, ts: String(await link.pd.tso(1).catch((error: unknown) => barrier.dropAndThrow(error))) }
     const folder = new BackupFolder(storage, nameOf(tsOf(plan.ts)))
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
+    else if (unfinished.sections === undefined) await writePlan(folder, plan)
     const access = options.isDirect === false ? undefined : await StoreAccess.open(link, 'Export', folder)
-    const parts = await copyRanges({ link, folder, access }, plan, options)
-    if (base !== undefined && !sameVersions(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
+    const { files, pieces, digest, baseDigest } = await copyCluster({ link, folder, access }, plan, options)
+    if (base !== undefined && !sameVersions(baseDigest, base.manifest.digest)) {
       await barrier.dropAndThrow(
         new BackupError(
           'BaseUnusable',
@@ -93,10 +92,6 @@ export async function createBackup(
         ),
       )
     }
-    assert(
-      plan.ranges.every((_range, at) => at in parts),
-      'a manifest covers every range of its plan',
-    )
     const isAheadOfLog = log !== null && !(await joinLog(link, log, tsOf(plan.ts)))
     const logsRegistry = async (): Promise<boolean> => (await continuousTask(link))?.registryTs !== undefined
     const wasLogged = log !== null && (await logsRegistry())
@@ -114,10 +109,12 @@ export async function createBackup(
       placement: await link.pd.getPlacement(),
       ...(registry.length > 0 && { registry }),
       ...(isRegistryLogged && { isRegistryLogged }),
-      digest: sumDigests(parts.map(part => part.digest)),
-      files: [...parts.flatMap(part => part.files), ...(await copyEtcdKeys(link, folder))],
+      digest,
+      files: [...files, ...(await copyEtcdKeys(link, folder))],
+      ...(pieces && { pieces }),
     }
-    const [problem] = await folder.checkSizes(manifest.files)
+    // The files of each piece were checked before it was written.
+    const problem = await checkQuickly({ folder, manifest })
     if (problem !== undefined) throw problem
     // Check again: if a restore has begun or another cluster has taken the location meanwhile, the files must not be used.
     await checkNotRestoring(link)
@@ -165,10 +162,8 @@ async function baseOf(storage: BackupStorage, clusterId: string): Promise<Backup
     const { folder, manifest } = chain.at(-1)!
     if (manifest.clusterId !== clusterId)
       throw new BackupError('NoBackup', `backup ${folder.name} is of another cluster`)
-    for (const one of chain) {
-      const [problem] = await one.folder.checkSizes(one.manifest.files)
-      if (problem !== undefined) throw problem
-    }
+    const problem = await checkFiles(chain.flatMap(piecesOf))
+    if (problem !== undefined) throw problem
     return { folder, manifest }
   } catch (cause) {
     if (!(cause instanceof BackupError) || cause.code.startsWith('Storage')) throw cause
@@ -189,70 +184,12 @@ async function unfinishedPlan(
   return plan?.clusterId === clusterId && plan.base?.name === base?.folder.name ? plan : undefined
 }
 
-function undefinedIfDamaged(error: unknown): undefined {
-  if (error instanceof BackupError && error.code === 'ChecksumMismatch') return undefined
-  throw error
-}
-
-async function newPlan(link: ClusterLink, ts: Ts, base: Backup | undefined): Promise<Plan> {
-  const boundaries = (await link.regions()).map(({ endKey }) => endKey).filter(key => key.length > 0)
+function newPlan(clusterId: string, ts: Ts, base: Backup | undefined): Plan {
   const ranges = (['txn', 'raw'] as const).flatMap(kind =>
-    dataRanges[kind]
-      .flatMap(range => cutRange(range, boundaries))
-      .map(({ start, end }) => ({ kind, start: toHex(start), end: toHex(end) })),
+    dataRanges[kind].map(({ start, end }) => ({ kind, start: toHex(start), end: toHex(end) })),
   )
-  const plan = { ts: String(ts), clusterId: String(link.pd.clusterId), ranges }
+  const plan = { ts: String(ts), clusterId, ranges }
   return base === undefined ? plan : { ...plan, base: { name: base.folder.name, ts: base.manifest.ts } }
-}
-
-interface Route {
-  readonly link: ClusterLink
-  readonly folder: BackupFolder
-  readonly access: StoreAccess | undefined
-}
-
-async function copyRanges({ link, folder, access }: Route, plan: Plan, options: WorkOptions): Promise<Part[]> {
-  const tasks = new Tasks(options, plan.ranges.length, access?.stores)
-  const copy = { link, folder, tasks, ts: tsOf(plan.ts) }
-  const baseTs = plan.base && tsOf(plan.base.ts)
-  const finished = await folder.storage.sizes(`${folder.name}/parts`)
-  const regions = await link.regions()
-  return await tasks.run(
-    plan.ranges,
-    async ({ kind, start, end }, index) => {
-      const name = `${index}.json`
-      const earlier = finished.has(name)
-        ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged)
-        : undefined
-      if (earlier !== undefined && (await tasks.inCommand(() => areIntact(folder, earlier.files)))) return earlier
-      const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
-      const stream = (rest: KeyRange): Promise<Part> =>
-        tasks.inCommand(() =>
-          kind === 'raw'
-            ? copyRaw(copy, rest)
-            : baseTs === undefined
-              ? copyAll(copy, rest)
-              : copyChanges(copy, rest, baseTs),
-        )
-      const part = await (access === undefined
-        ? stream(range)
-        : exportDirectly({ ...copy, access, sinceTs: baseTs }, kind, range, stream))
-      // An empty range is quicker to read again than to record.
-      if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
-      return part
-    },
-    ({ start }) => leaderAt(regions, Buffer.from(start, 'hex')),
-  )
-}
-
-async function areIntact(folder: BackupFolder, files: readonly DataFile[]): Promise<boolean> {
-  try {
-    for (const file of files.flatMap(storedFiles)) await folder.readStored(file)
-    return true
-  } catch (error) {
-    if (!isDamage(error)) throw error
-    return false
-  }
 }
 
 async function copyEtcdKeys(link: ClusterLink, folder: BackupFolder): Promise<DataFile[]> {

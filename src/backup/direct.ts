@@ -1,5 +1,5 @@
 /** Has the stores write the files of a backup themselves, if they share its location with the command. */
-import { compareBytes, toHex } from '../common/encoding/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { endWithin } from '../common/cluster/region.js'
 import { rowHeaderBytes } from '../common/encoding/rows.js'
@@ -9,7 +9,7 @@ import type { Responses } from '../wire/messages.js'
 import type { Copy } from './copy-range.js'
 import { sstFileBytes } from './format.js'
 import type { DataFile, FileKind, Part } from './format.js'
-import { emptyDigest, sumDigests } from './key-digest.js'
+import { sumDigests } from './key-digest.js'
 import type { KeyDigest } from './key-digest.js'
 import { internalRange } from './spaces.js'
 import type { RowKind } from './spaces.js'
@@ -17,27 +17,32 @@ import type { StoreAccess } from './store-access.js'
 
 type Exported = Responses['Export']['files'][number]
 
+/** `toHex` joins a string for each byte, and those stay in memory for as long as the entry does. */
+const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
+
 /** @param keys  the file with the rows' keys @param values  the file with their long values, if they have any */
-function dataFile(kind: FileKind, keys: Exported, values?: Exported): DataFile {
+function dataFile(kind: FileKind, keys: Exported, values?: Exported, rowSum?: number): DataFile {
   const rows = keys.rows + (values?.rows ?? 0)
   return {
     kind,
     format: 'sst',
-    sha256: toHex(keys.sha256),
+    sha256: hexOf(keys.sha256),
     storedBytes: keys.storedBytes,
-    firstKey: toHex(keys.firstKey),
+    firstKey: hexOf(keys.firstKey),
     rows,
     bytes: rows * rowHeaderBytes + keys.rowBytes + (values?.rowBytes ?? 0),
-    ...(values && { values: { sha256: toHex(values.sha256), storedBytes: values.storedBytes } }),
+    values: values && { sha256: hexOf(values.sha256), storedBytes: values.storedBytes },
+    rowSum,
   }
 }
 
 function dataFiles(kind: RowKind, files: readonly Exported[], rowSum: number | undefined): DataFile[] {
   const [values, puts, deletes] = ['default', 'write', 'deletes'].map(name => files.find(({ part }) => part === name))
-  const rows = kind === 'raw' ? values && dataFile('raw', values) : puts && dataFile('put', puts, values)
-  return [rows && { ...rows, ...(rowSum !== undefined && { rowSum }) }, deletes && dataFile('delete', deletes)].filter(
-    file => file !== undefined,
-  )
+  const rows =
+    kind === 'raw'
+      ? values && dataFile('raw', values, undefined, rowSum)
+      : puts && dataFile('put', puts, values, rowSum)
+  return [rows, deletes && dataFile('delete', deletes)].filter(file => file !== undefined)
 }
 
 const joined = (parts: readonly Part[]): Part => ({
@@ -79,7 +84,8 @@ export async function exportDirectly(
       break
     }
     const at = (index: number): KeyDigest => ({
-      ...(digests[index] ?? emptyDigest()),
+      keys: digests[index]?.keys ?? 0,
+      sum: digests[index]?.sum ?? 0,
       versions: digests[index + 3]?.sum,
     })
     const [digest, baseDigest, rowDigest] = [at(0), at(1), digests[2]]

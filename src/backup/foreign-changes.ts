@@ -5,10 +5,10 @@ import { endWithin } from '../common/cluster/region.js'
 import type { Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
-import { leaderAt } from './cluster-link.js'
 import type { ClusterLink, ReadTs } from './cluster-link.js'
 import { sstFileBytes } from './format.js'
-import { cutRange, dataRanges, describeKey } from './spaces.js'
+import { cutSections, expectedRanges, visitSections } from './sections.js'
+import { describeKey } from './spaces.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
 
@@ -28,10 +28,8 @@ export async function findChange(
   pauseTs: Ts | undefined,
   options: WorkOptions,
 ): Promise<Found> {
-  const regions = await link.regions()
-  const cuts = regions.map(({ endKey }) => endKey)
-  const ranges = dataRanges.txn.flatMap(range => cutRange(range, cuts))
-  const tasks = new Tasks(options, ranges.length, new Set(regions.map(({ storeId }) => storeId)).size)
+  const sections = await cutSections(link)
+  const tasks = new Tasks(options, expectedRanges(sections), await link.upStores())
   const check = async (range: KeyRange): Promise<Found> => {
     const keys = pauseTs === undefined ? undefined : await unchangedKeys(link, range, pauseTs)
     if (keys !== undefined) return { change: undefined, keys }
@@ -40,11 +38,12 @@ export async function findChange(
     const lost = (await scan(link, range, pauseTs, toTs)).keys - now.keys
     return lost === 0 ? now : { ...now, change: `${lost} of its transactional keys were deleted` }
   }
-  const found = await tasks.run(ranges, check, ({ start }) => leaderAt(regions, start))
-  return {
-    change: found.find(({ change }) => change !== undefined)?.change,
-    keys: found.reduce((sum, { keys }) => sum + keys, 0),
-  }
+  let all: Found = { change: undefined, keys: 0 }
+  await visitSections(link, tasks, sections, ['txn'], async ranges => {
+    for (const { change, keys } of await tasks.run(ranges, check, ({ storeId }) => storeId))
+      all = { change: all.change ?? change, keys: all.keys + keys }
+  })
+  return all
 }
 
 /**

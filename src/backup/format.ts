@@ -10,17 +10,17 @@ import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
 import type { Row } from '../common/encoding/rows.js'
 import { BackupError } from './errors.js'
 import type { KeyDigest } from './key-digest.js'
-import { spaceOf } from './spaces.js'
+import { spaceBytesOf, spaceOf } from './spaces.js'
 import type { RowKind } from './spaces.js'
 import { readSstFiles } from './sst-rows.js'
 import type { BackupStorage } from './storage/api.js'
 import { isEncryptedFile } from './storage/encrypted.js'
 
 /**
- * Version 2 adds SST files. A document that names none is written as version 1, which release 0.3.0 reads too. Version 3 is taken by
- * storage/encrypted.ts.
+ * Version 2 adds SST files, and version 4 pieces. A document is written with the lowest version that has what it names, so that older
+ * releases read it if they can. Version 3 is taken by storage/encrypted.ts.
  */
-export const formatVersion = 2
+export const formatVersion = 4
 /** A file is closed when its rows have this size. Backup and restore hold one file per task in memory. */
 export const fileBytes = 4 << 20
 /** The size at which a store closes an SST file. Each file costs several syncs, an ingest, and an entry in the manifest. */
@@ -34,19 +34,33 @@ export interface StoredFile {
   readonly sha256: string
   readonly storedBytes: number
   /** The file's format. If absent, it is a gzip file that the command wrote. */
-  readonly format?: 'sst'
+  readonly format?: 'sst' | 'json'
 }
 
 export interface DataFile extends StoredFile {
+  readonly format?: 'sst'
   readonly kind: FileKind
   /** A second SST file, with the long values of the puts. */
-  readonly values?: Omit<StoredFile, 'format'>
+  readonly values?: Omit<StoredFile, 'format'> | undefined
   readonly bytes: number
   readonly rows: number
   /** For an SST file of puts or raw rows: the sum of the hashes of its keys and values, which only stores compute. */
-  readonly rowSum?: number
+  readonly rowSum?: number | undefined
   /** The file's first key, in hex. Except in an etcd file, all keys are in its space. */
   readonly firstKey: string
+}
+
+/** The totals of a piece's files that have one kind, format and space, and the lowest of their keys. */
+export interface FileGroup extends Pick<DataFile, 'kind' | 'format' | 'firstKey' | 'rows' | 'bytes'> {
+  readonly files: number
+  /** With the files of long values. */
+  readonly storedBytes: number
+}
+
+/** What a manifest has about a piece, which is a JSON array of one section's data files (pieces.ts). */
+export interface PieceRecord extends Omit<StoredFile, 'format'> {
+  readonly section: number
+  readonly groups: readonly FileGroup[]
 }
 
 interface Header {
@@ -57,9 +71,19 @@ interface Header {
   readonly base?: { readonly name: string; readonly ts: string }
 }
 
+/** How the key space is divided (sections.ts). */
+export interface Sections {
+  /** The ascending engine keys between the sections, in hex. Empty if there is only one. */
+  readonly cuts: readonly string[]
+  /** The usual number of regions before each cut. */
+  readonly regions: number
+}
+
 /** The plan of a backup, which is written first. */
 export interface Plan extends Header {
-  /** Bounds are engine keys in hex. */
+  /** Releases up to 0.6.0 do not write this. */
+  readonly sections?: Sections
+  /** Only those releases read this, if they resume the backup. Bounds are engine keys in hex. */
   readonly ranges: readonly { readonly kind: RowKind; readonly start: string; readonly end: string }[]
 }
 
@@ -86,7 +110,10 @@ export interface Manifest extends Header {
   /** The log has every later change of them. */
   readonly isRegistryLogged?: true
   readonly digest: KeyDigest
+  /** The files that no piece lists. `piecesOf` gives all. */
   readonly files: readonly DataFile[]
+  /** In key order. */
+  readonly pieces?: readonly PieceRecord[]
 }
 
 /** The identity record at the top of a location. */
@@ -108,16 +135,25 @@ export const missing = (path: string): BackupError =>
 
 export const dataName = ({ sha256: hash, format }: Omit<StoredFile, 'storedBytes'>): string =>
   `${hash}.${format ?? 'gz'}`
-export const storedFiles = (file: DataFile): StoredFile[] =>
+export const storedFiles = (file: StoredFile & Pick<DataFile, 'values'>): StoredFile[] =>
   file.values === undefined ? [file] : [file, { ...file.values, format: 'sst' }]
-export const spaceOfFile = ({ firstKey }: DataFile): Uint8Array => spaceOf(Buffer.from(firstKey, 'hex'))
+export const spaceOfFile = ({ firstKey }: Pick<DataFile, 'firstKey'>): Uint8Array =>
+  spaceOf(Buffer.from(firstKey, 'hex'))
+/** The same in hex, without decoding the key. */
+export const spaceHexOf = ({ firstKey }: Pick<DataFile, 'firstKey'>): string =>
+  firstKey.substring(0, 2 * spaceBytesOf(Number.parseInt(firstKey.substring(0, 2), 16)))
+
+export const byFirstKey = (left: Pick<DataFile, 'firstKey'>, right: Pick<DataFile, 'firstKey'>): number =>
+  left.firstKey < right.firstKey ? -1 : 1
+
+function versionOf(content: Document): number {
+  if ('pieces' in content) return formatVersion
+  return 'files' in content && content.files.some(({ format }) => format === 'sst') ? 2 : 1
+}
 
 export async function writeDocument(storage: BackupStorage, path: string, content: Document): Promise<void> {
-  const checked = {
-    version: 'files' in content && content.files.some(({ format }) => format === 'sst') ? formatVersion : 1,
-    content,
-  }
-  await storage.write(path, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
+  const checked = JSON.stringify({ version: versionOf(content), content })
+  await storage.write(path, Buffer.from(`${checked.slice(0, -1)},"sha256":"${sha256(checked)}"}`))
 }
 
 /** Reads a JSON file of a backup. @returns undefined if there is no such file @throws BackupError */
@@ -136,7 +172,7 @@ export async function readDocument<Content extends Document>(
     sha256: hash,
   } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   if (hash !== sha256(JSON.stringify({ version, content }))) throw damaged(storage.describe(path))
-  if (version === 1 || version === formatVersion) return content as Content
+  if (version === 1 || version === 2 || version === formatVersion) return content as Content
   throw new BackupError(
     'UnsupportedFormat',
     `${storage.describe(path)} has format version ${String(version)}, and this karst reads up to ${formatVersion}: use a newer karst`,
@@ -148,14 +184,26 @@ export class BackupFolder {
   constructor(
     readonly storage: BackupStorage,
     readonly name: string,
+    /** Where the files are that are named after their contents. */
+    readonly dataPath = 'data',
   ) {}
+
+  /** The same backup, with another folder for those files. */
+  within(dataPath: string): BackupFolder {
+    return new BackupFolder(this.storage, this.name, dataPath)
+  }
 
   describe(path: string): string {
     return this.storage.describe(`${this.name}/${path}`)
   }
 
   #nameOf(file: StoredFile): string {
-    return dataName({ ...file, sha256: this.storage.encryption?.nameOf(file.sha256) ?? file.sha256 })
+    const { encryption } = this.storage
+    return dataName(encryption === undefined ? file : { ...file, sha256: encryption.nameOf(file.sha256) })
+  }
+
+  #pathOf(file: StoredFile): string {
+    return `${this.dataPath}/${this.#nameOf(file)}`
   }
 
   writeDocument(path: string, content: Document): Promise<void> {
@@ -171,21 +219,19 @@ export class BackupFolder {
     const { bytes } = PackedRows.of(rows)
     const stored = await (this.storage.codec?.compress(bytes) ??
       promisify(gzip)(bytes, { level: 1, chunkSize: 1 << 20 }))
-    const file = {
-      kind,
-      sha256: sha256(stored),
-      storedBytes: stored.length,
-      bytes: bytes.length,
-      rows: rows.length,
-      firstKey: toHex(rows[0]!.key),
-    }
-    await this.storage.write(`${this.name}/data/${this.#nameOf(file)}`, stored)
+    const { sha256: hash, storedBytes } = await this.writeStored(stored)
+    return { kind, sha256: hash, storedBytes, bytes: bytes.length, rows: rows.length, firstKey: toHex(rows[0]!.key) }
+  }
+
+  async writeStored(stored: Uint8Array, format?: StoredFile['format']): Promise<StoredFile> {
+    const file = { sha256: sha256(stored), storedBytes: stored.length, ...(format && { format }) }
+    await this.storage.write(`${this.name}/${this.#pathOf(file)}`, stored)
     return file
   }
 
-  /** The compressed file, with its checksum checked. @throws BackupError */
+  /** The file as it is stored, with its checksum checked. @throws BackupError */
   async readStored(file: StoredFile): Promise<Buffer> {
-    const path = `data/${this.#nameOf(file)}`
+    const path = this.#pathOf(file)
     const stored = await this.storage.read(`${this.name}/${path}`)
     if (stored === undefined) throw missing(this.describe(path))
     if (sha256(stored) !== file.sha256) throw damaged(this.describe(path))
@@ -206,19 +252,30 @@ export class BackupFolder {
       if (!(cause instanceof StorageError)) throw cause
       throw new BackupError(
         'ChecksumMismatch',
-        `${this.describe(`data/${this.#nameOf(file)}`)} cannot be read: ${cause.message}. Use another backup`,
+        `${this.describe(this.#pathOf(file))} cannot be read: ${cause.message}. Use another backup`,
         { cause },
       )
     })
   }
 
-  /** Checks that the files exist with the right sizes, without reading them. @returns the problems */
-  async checkSizes(files: readonly DataFile[]): Promise<BackupError[]> {
-    const sizes = await this.storage.sizes(`${this.name}/data`)
-    return files
-      .flatMap(storedFiles)
-      .filter(file => sizes.get(this.#nameOf(file)) !== file.storedBytes)
-      .map(file => (sizes.has(this.#nameOf(file)) ? damaged : missing)(this.describe(`data/${this.#nameOf(file)}`)))
+  listSizes(): Promise<Map<string, number>> {
+    return this.storage.sizes(`${this.name}/${this.dataPath}`)
+  }
+
+  /**
+   * Checks that files of this folder exist with the right sizes, without reading them. pieces.ts checks a whole backup.
+   * @param listed  the result of an earlier `listSizes`
+   * @returns the first problem, or none
+   */
+  async checkSizes(files: readonly StoredFile[], listed?: ReadonlyMap<string, number>): Promise<BackupError[]> {
+    const sizes = listed ?? (await this.listSizes())
+    for (const file of files)
+      for (const one of storedFiles(file)) {
+        const size = sizes.get(this.#nameOf(one))
+        if (size !== one.storedBytes)
+          return [(size === undefined ? missing : damaged)(this.describe(this.#pathOf(one)))]
+      }
+    return []
   }
 }
 

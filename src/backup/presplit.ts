@@ -7,35 +7,50 @@ import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
 import { isInSharedSpace } from '../common/keys/row-kinds.js'
 import { PdRefusedError } from '../pd/api.js'
-import type { ClusterLink } from './cluster-link.js'
-import { fileBytes } from './format.js'
-import type { DataFile } from './format.js'
+import type { ClusterLink, SplitSizes } from './cluster-link.js'
+import { byFirstKey, fileBytes, spaceOfFile } from './format.js'
+import { groupsIn, totalOf } from './pieces.js'
+import type { Piece } from './pieces.js'
 
-/** The target size of a pre-split region: below the default size at which a store splits a region. */
-const regionBytesMax = 64 << 20
 const regionsPerStore = 2
 const splitKeysMax = 128
+/** A new region is on the stores of the one that was split, so regions are scattered before this many more are made. */
+const unscatteredMax = 1_024
 const scatterMsMax = 60_000
 
-export function splitKeys(files: readonly DataFile[], stores: number): Uint8Array[] {
-  const keyed = files
-    .filter(({ kind }) => kind === 'put' || kind === 'raw')
-    .map(({ kind, firstKey, bytes }) => ({ kind, bytes, key: Buffer.from(firstKey, 'hex') }))
-    .sort((a, b) => compareBytes(a.key, b.key))
-  const total = keyed.reduce((sum, { bytes }) => sum + bytes, 0)
-  const regionBytes = Math.max(fileBytes, Math.min(regionBytesMax, total / (regionsPerStore * stores)))
+/**
+ * The keys at which to split, in ascending batches. A region takes files until it has the size at which the stores would split it. They
+ * measure that on disk, so it is compared with the compressed files. A small backup gets smaller regions, so that every store has some.
+ * @param pieces  with the puts of a full backup, or with raw rows
+ */
+export async function* splitKeys(
+  pieces: readonly Piece[],
+  stores: number,
+  sizes: SplitSizes,
+): AsyncGenerator<Uint8Array[], void> {
+  const shareBytes = totalOf(pieces, 'bytes') / (regionsPerStore * stores)
   // Whether the backup has API V1 transactions, whose clients break on a region boundary at a raw key.
-  const hasSharedTxn = keyed.some(({ kind, key }) => kind === 'put' && isInSharedSpace(key))
-  const keys: Uint8Array[] = []
-  let filled = 0
-  for (const { kind, key, bytes } of keyed) {
-    if (filled >= regionBytes && !(kind === 'raw' && hasSharedTxn && isInSharedSpace(key))) {
-      keys.push(encodeBytes(key))
-      filled = 0
+  const hasSharedTxn = groupsIn(pieces).some(group => group.kind === 'put' && isInSharedSpace(spaceOfFile(group)))
+  let filled = { bytes: 0, storedBytes: 0, rows: 0 }
+  for (const piece of pieces) {
+    const keys: Uint8Array[] = []
+    for (const file of [...(await piece.read())].sort(byFirstKey)) {
+      const storedBytes = file.storedBytes + (file.values?.storedBytes ?? 0)
+      const isFull =
+        filled.bytes >= shareBytes ||
+        filled.storedBytes + storedBytes > sizes.bytes ||
+        filled.rows + file.rows > sizes.keys
+      const isAllowed = !(file.kind === 'raw' && hasSharedTxn && isInSharedSpace(spaceOfFile(file)))
+      if (isFull && isAllowed && filled.bytes >= fileBytes) {
+        keys.push(encodeBytes(Buffer.from(file.firstKey, 'hex')))
+        filled = { bytes: 0, storedBytes: 0, rows: 0 }
+      }
+      filled.bytes += file.bytes
+      filled.storedBytes += storedBytes
+      filled.rows += file.rows
     }
-    filled += bytes
+    for (let at = 0; at < keys.length; at += unscatteredMax) yield keys.slice(at, at + unscatteredMax)
   }
-  return keys
 }
 
 /**
@@ -44,35 +59,52 @@ export function splitKeys(files: readonly DataFile[], stores: number): Uint8Arra
  */
 export async function presplit(
   link: ClusterLink,
-  stores: number,
-  files: readonly DataFile[],
+  pieces: readonly Piece[],
+  signal: AbortSignal | undefined,
 ): Promise<string | undefined> {
+  const stores = await link.upStores()
   const created = new Set<RegionId>()
-  try {
-    for (let keys = splitKeys(files, stores); keys.length > 0; ) {
-      const settings = { kind: 'idempotentWrite', timeoutMs: 30_000, signal: undefined } as const
-      let covered = 1
-      const outcome = await link.router.call(
-        'SplitRegion',
-        { key: keys[0]!, isBefore: false },
-        (context, { region }) => {
-          const inside = keys.slice(0, splitKeysMax).filter(key => isBeforeEnd(key, region.endKey))
-          const wanted = inside.filter(key => compareBytes(key, region.startKey) > 0)
-          covered = inside.length
-          return wanted.length === 0 ? undefined : { context, keys: wanted }
-        },
-        settings,
-      )
-      if (outcome.kind === 'failed') throw outcome.error
-      for (const { regionId } of outcome.kind === 'done' ? outcome.value.regions : []) created.add(regionId)
-      keys = keys.slice(Math.max(1, covered))
-    }
+  const scatterCreated = async (): Promise<void> => {
     if (stores > 1 && created.size > 0) await scatter(link, [...created])
+    created.clear()
+  }
+  try {
+    for await (const keys of splitKeys(pieces, stores, await link.splitSizes())) {
+      signal?.throwIfAborted()
+      for (const regionId of await split(link, keys)) created.add(regionId)
+      if (created.size >= unscatteredMax) await scatterCreated()
+    }
+    await scatterCreated()
     return undefined
   } catch (error) {
     if (!(error instanceof KarstError || error instanceof PdRefusedError)) throw error
     return `regions were not split and scattered in advance: ${error.message}`
   }
+}
+
+/** @param keys  ascending @returns the regions that have changed */
+async function split({ router }: ClusterLink, keys: readonly Uint8Array[]): Promise<RegionId[]> {
+  const settings = { kind: 'idempotentWrite', timeoutMs: 30_000, signal: undefined } as const
+  const regionIds: RegionId[] = []
+  for (let at = 0; at < keys.length; ) {
+    const next = keys.slice(at, at + splitKeysMax)
+    let covered = 1
+    const outcome = await router.call(
+      'SplitRegion',
+      { key: next[0]!, isBefore: false },
+      (context, { region }) => {
+        const inside = next.filter(key => isBeforeEnd(key, region.endKey))
+        const wanted = inside.filter(key => compareBytes(key, region.startKey) > 0)
+        covered = inside.length
+        return wanted.length === 0 ? undefined : { context, keys: wanted }
+      },
+      settings,
+    )
+    if (outcome.kind === 'failed') throw outcome.error
+    if (outcome.kind === 'done') regionIds.push(...outcome.value.regions.map(({ regionId }) => regionId))
+    at += Math.max(1, covered)
+  }
+  return regionIds
 }
 
 /** Scatters the regions and waits for the moves, because moving a region is cheapest while it is empty. */

@@ -28,6 +28,7 @@ import { keyspacesOfLog, replayLog, surveyLog } from './log/replay.js'
 import type { LogInterval, ReplayPorts } from './log/replay.js'
 import { restorableOf } from './log/restorable.js'
 import { writeChanges } from './log/write-changes.js'
+import { checkFiles, piecesOf } from './pieces.js'
 import { checkKeyView, passTimestamp, Restore } from './restore.js'
 import type { Restored, RestoreOptions } from './restore.js'
 import { RestoreState } from './restore-state.js'
@@ -151,8 +152,8 @@ export async function choosePoint(
 ): Promise<Point> {
   try {
     const point = await chooseAmong(await listBackups(storage, false), storage, earlier, options)
-    for (const { folder, manifest } of await chainOf(storage, point.base.name))
-      for (const problem of await folder.checkSizes(manifest.files)) throw problem
+    const problem = await checkFiles((await chainOf(storage, point.base.name)).flatMap(piecesOf))
+    if (problem !== undefined) throw problem
     return point
   } catch (error) {
     if (!(error instanceof BackupError) || error.code.startsWith('Storage')) throw error

@@ -15,12 +15,14 @@ import { contentsOf, firstKeyIn, selectedKeyspace } from './contents.js'
 import type { Contents, FileSet } from './contents.js'
 import { ingestDirectly } from './direct-restore.js'
 import { BackupError } from './errors.js'
-import type { DataFile, Manifest } from './format.js'
+import type { Manifest } from './format.js'
 import { isOwnHistory } from './history-check.js'
 import { ingestFile } from './ingest-file.js'
 import { checkOneCluster } from './location.js'
 import { logFoldersOf, timeText } from './log/intervals.js'
 import type { Point } from './log/intervals.js'
+import { checkFiles, groupsIn, listFiles, selectFiles, totalOf } from './pieces.js'
+import type { FileMarks, ListedFile } from './pieces.js'
 import { presplit } from './presplit.js'
 import { pastGrants, registryAt } from './registry-at.js'
 import type { RegistryAt } from './registry-at.js'
@@ -137,7 +139,7 @@ export class Restore {
   readonly registryAt: RegistryAt
   readonly state: RestoreState
   #hasNeighbours = false
-  #verified: ReadonlySet<DataFile> | undefined
+  #verified: FileMarks | undefined
   /** The restore's record, which `claim` sets. */
   record!: RestoreRecord
 
@@ -177,14 +179,9 @@ export class Restore {
       throw new BackupError(lost.code, `${lost.message}. ${advice}`, { cause: lost })
     }
     const contents = contentsOf(chain, { only, removed: found.removed })
-    for (const { folder, files } of [
-      ...contents.steps,
-      contents.raw,
-      ...(options.withMetadata ? [contents.etcd] : []),
-    ]) {
-      const [problem] = await folder.checkSizes(files)
-      if (problem !== undefined) throw problem
-    }
+    const { steps, raw, etcd } = contents
+    const problem = await checkFiles([...steps.flat(), ...raw, ...(options.withMetadata ? etcd : [])])
+    if (problem !== undefined) throw problem
     if (contents.spaces.some(({ prefix }) => dependsOnView(prefix))) await checkKeyView(link, backup.manifest)
     const used = contents.spaces.flatMap(({ prefix }) => keyspaceIdOf(prefix) ?? [])
     const isOwn = await isOwnHistory(link.pd, backup.manifest)
@@ -193,8 +190,8 @@ export class Restore {
   }
 
   get totals(): Pick<Restored, 'name' | 'ts' | 'rows' | 'bytes'> {
-    const files = [...this.#contents.steps, this.#contents.raw].flatMap(set => set.files)
-    const total = (field: 'rows' | 'bytes'): number => files.reduce((sum, file) => sum + file[field], 0)
+    const pieces = [...this.#contents.steps, this.#contents.raw].flat()
+    const total = (field: 'rows' | 'bytes'): number => totalOf(pieces, field)
     return { name: this.#backup.folder.name, ts: this.#backup.manifest.ts, rows: total('rows'), bytes: total('bytes') }
   }
 
@@ -240,7 +237,7 @@ export class Restore {
   /** Writes the rows that the target lacks, and compares it with the backup. `writtenTs` is a timestamp between the two. */
   async restoreData(isResumed: boolean): Promise<Pick<Restored, 'keys' | 'warnings'> & { readonly writtenTs: Ts }> {
     const nameWarnings = await this.registry.restoreNames()
-    const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : () => true)
+    const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : undefined)
     const writtenTs = await this.#link.pd.tso(1)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
@@ -345,7 +342,7 @@ export class Restore {
   /**
    * The files that remain to be written. Only the target's data shows what an interrupted restore has written, and what is still there.
    */
-  async #filesLeft(): Promise<(file: DataFile) => boolean> {
+  async #filesLeft(): Promise<FileMarks> {
     const { foreign, incomplete, keys } = await this.#compare(false)
     if (foreign !== undefined) {
       throw new BackupError(
@@ -356,46 +353,62 @@ export class Restore {
     }
     // If a client has deleted the rows, its deletes would hide rows at the earlier timestamps.
     if (keys.txn === 0 && this.record.point === undefined) await this.claim(await this.#newTimestamps())
-    // The deletes have to follow the rows that are written again.
-    return file => file.kind === 'delete' || incomplete.has(file)
+    return incomplete
   }
 
-  /** @returns warnings */
-  async #write(isWanted: (file: DataFile) => boolean): Promise<(string | undefined)[]> {
-    const [link, { steps, raw }] = [this.#link, this.#contents]
-    const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
-    const warning = await presplit(link, stores, [...steps[0]!.files, ...raw.files])
-    const sets = [...steps, raw].map(({ folder, files }) => ({ folder, files: files.filter(isWanted) }))
-    const isDirect =
-      this.#options.isDirect !== false && sets.some(({ files }) => files.some(({ format }) => format === 'sst'))
-    const access = isDirect ? await StoreAccess.open(link, 'StageBackup', this.#backup.folder) : undefined
-    const tasks = new Tasks(
-      this.#options,
-      sets.reduce((sum, { files }) => sum + files.length, 0),
-      access?.stores,
+  /**
+   * @param left  the files to write. Default: all. Deletes are always written, because they have to follow the rows that are.
+   * @returns warnings
+   */
+  async #write(left: FileMarks | undefined): Promise<(string | undefined)[]> {
+    const link = this.#link
+    const { steps, raw } = this.#contents
+    const warning = await presplit(link, [...steps[0]!, ...raw], this.#options.signal)
+    const sets = [...steps, raw].map(pieces =>
+      pieces.filter(piece => (left?.hasAnyOf(piece) ?? true) || piece.groups.some(isDelete)),
     )
-    for (const [step, { folder, files }] of sets.entries()) {
+    const all = sets.flat()
+    const total = left === undefined ? totalOf(all, 'files') : left.size + totalOf(selectFiles(all, isDelete), 'files')
+    const isDirect = this.#options.isDirect !== false && groupsIn(all).some(({ format }) => format === 'sst')
+    const access = isDirect ? await StoreAccess.open(link, 'StageBackup', this.#backup.folder) : undefined
+    const tasks = new Tasks(this.#options, total, access?.stores)
+    for (const [step, pieces] of sets.entries()) {
       const commitTs = (this.#firstTs + BigInt(step)) as Ts
-      await tasks.run(interleaved(files, tasks.lanes), async file => {
-        if (access !== undefined) {
-          await this.state.confirm()
-          if (await ingestDirectly({ link, access, folder }, file, commitTs)) return await tasks.paceStores(file.bytes)
-        }
-        await tasks.inCommand(async () => {
-          const rows = await folder.readData(file)
-          await this.state.confirm()
-          await ingestFile({ link, tasks, commitTs }, file.kind, rows)
-        })
+      await tasks.inBatches(pieces, async piece => {
+        const files = (await listFiles(piece)).filter(file => (left?.has(file) ?? true) || isDelete(file))
+        await tasks.run(interleaved(files, tasks.lanes), file => this.#writeFile(file, { tasks, access, commitTs }))
       })
       if (step === 0 && steps.length > 1)
         this.#verified = await verifyFirstStep(link, this.#contents, this.#comparing, this.#firstTs)
     }
     return [warning, ...(access?.warnings ?? [])]
   }
+
+  async #writeFile(file: ListedFile, { tasks, access, commitTs }: Writing): Promise<void> {
+    const link = this.#link
+    const { folder } = file.piece
+    if (access !== undefined) {
+      await this.state.confirm()
+      if (await ingestDirectly({ link, access, folder }, file, commitTs)) return await tasks.paceStores(file.bytes)
+    }
+    await tasks.inCommand(async () => {
+      const rows = await folder.readData(file)
+      await this.state.confirm()
+      await ingestFile({ link, tasks, commitTs }, file.kind, rows)
+    })
+  }
 }
 
+interface Writing {
+  readonly tasks: Tasks
+  readonly access: StoreAccess | undefined
+  readonly commitTs: Ts
+}
+
+const isDelete = ({ kind }: Pick<ListedFile, 'kind'>): boolean => kind === 'delete'
+
 /** Interleaves files as `lanes` ascending runs, so that parallel tasks use different regions: a region ingests one file at a time. */
-function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
+function interleaved(files: readonly ListedFile[], lanes: number): ListedFile[] {
   const laneLength = Math.ceil(files.length / lanes)
   return [...files.entries()]
     .sort(([left], [right]) => (left % laneLength) - (right % laneLength))
@@ -403,9 +416,11 @@ function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
 }
 
 /** Puts the keys and reads them back. The target may have other etcd keys too. */
-async function restoreEtcdKeys(link: ClusterLink, { folder, files }: FileSet): Promise<void> {
-  for (const file of files) {
-    const rows = (await folder.readData(file)).unpack().filter(({ key }) => textKey(key) !== restoreRecordKey)
+async function restoreEtcdKeys(link: ClusterLink, pieces: FileSet): Promise<void> {
+  for (const file of (await Promise.all(pieces.map(listFiles))).flat()) {
+    const rows = (await file.piece.folder.readData(file))
+      .unpack()
+      .filter(({ key }) => textKey(key) !== restoreRecordKey)
     if (rows.length === 0) continue
     await link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of(rows) })
     const unseen = new Map(rows.map(({ key, value }) => [textKey(key), value]))

@@ -24,7 +24,9 @@ export const destroyableRanges: readonly KeyRange[] = dataRanges.txn.flatMap(ran
   cutRange(range, [prefixRange(sharedSpace).start, prefixRange(sharedSpace).end]),
 )
 
-export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, key[0] === 0x72 || key[0] === 0x78 ? 4 : 1)
+/** The length of a space's prefix, by its first byte. */
+export const spaceBytesOf = (first: number | undefined): number => (first === 0x72 || first === 0x78 ? 4 : 1)
+export const spaceOf = (key: Uint8Array): Uint8Array => key.subarray(0, spaceBytesOf(key[0]))
 
 /** Where a restore keeps its record, in the last raw keyspace. */
 export const restorePrefix = 'karst-restore/'

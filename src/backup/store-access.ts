@@ -52,10 +52,12 @@ export class StoreAccess {
    * The location for a store's request. Get it anew each time, because credentials expire.
    * @param folder  a backup in the location that was checked
    */
-  async target({ storage, name }: BackupFolder): Promise<ExportTarget | undefined> {
+  async target({ storage, name, dataPath }: BackupFolder): Promise<ExportTarget | undefined> {
     const location = await storage.location?.()
     const waitMs = Math.max(transferWaitMs, this.#link.timeoutMs)
-    return location && { ...location, ...this.#token, folder: `${name}/data`, waitMs }
+    if (location === undefined) return undefined
+    const { tokenPath, token } = this.#token
+    return { directory: location.directory, s3: location.s3, tokenPath, token, folder: `${name}/${dataPath}`, waitMs }
   }
 
   /** @returns the stores that responded, or why they cannot use the location */

@@ -1,11 +1,12 @@
 /** Reads the files of a location, and finds those that are lost or damaged. It needs no cluster. */
 import type { Ts } from '../common/ids.js'
-import { chainOf, listBackups, summaryOf, verifyChain } from './catalog.js'
+import { chainOf, listBackups, problemsMax, summaryOf, verifyChain } from './catalog.js'
 import type { Backup, Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
 import { isRestorable, isUnlisted, logAt, logCheckFolder, logFoldersOf, readLogs, timeText } from './log/intervals.js'
 import type { Log, RestorableLog } from './log/intervals.js'
 import { plainBytesOf } from './log/replay.js'
+import { piecesOf, totalOf } from './pieces.js'
 import type { BackupStorage } from './storage/api.js'
 import { Tasks } from './tasks.js'
 import type { WorkOptions } from './tasks.js'
@@ -49,7 +50,7 @@ export async function verifyLocation(
   const chain = await chainOf(storage, name)
   const summary = summaryOf(chain.at(-1)!)
   await check(chain)
-  const files = chain.reduce((sum, { manifest }) => sum + manifest.files.length, 0)
+  const files = totalOf(chain.flatMap(piecesOf), 'files')
 
   const backups =
     name !== undefined && (await logFoldersOf(storage)).length === 0 ? [summary] : await listBackups(storage)
@@ -149,12 +150,11 @@ async function lostLogs(
   return texts.map(text => new BackupError('FileMissing', text))
 }
 
-/** Later problems are not reported, so that a lost folder does not fill the memory or the screen. */
-const problemsMax = 100
+const storesAtOnce = 16
 
 /**
  * Reads every file that a restore from a base at or after `fromTs` may need. It works from one base to the next, so its
- * memory follows the number of files between two bases.
+ * memory follows the number of files that `storesAtOnce` stores have written between two bases.
  */
 async function verifyLog(
   { folder, checkpoint, bases, problems: known }: RestorableLog,
@@ -168,27 +168,30 @@ async function verifyLog(
   const registry = await folder.readSteps(checkpoint, fromTs)
   registry.problems.forEach(report)
   let count = registry.steps.length
-  let checked = new Set<string>()
   const starts = bases.map(({ ts }) => ts).filter(ts => ts >= fromTs)
-  for (const [at, baseTs] of starts.entries()) {
-    const { files, missing } = await folder.select(checkpoint, baseTs, starts[at + 1] ?? checkpoint.checkpointTs)
-    missing.forEach(report)
-    const unread = files.filter(({ name }) => !checked.has(name))
-    checked = new Set(files.map(({ name }) => name))
-    const tasks = new Tasks(options, unread.length)
-    await tasks.run(unread, async file => {
-      try {
-        const { fileGroups } = await folder.readMeta(file)
-        count += 1 + fileGroups.length
-        for (const group of fileGroups) {
-          await folder.readChanges(group, () => {})
-          await tasks.pace(plainBytesOf(group))
+  for (let first = 0; first < checkpoint.heads.length; first += storesAtOnce) {
+    const ofSome = { ...checkpoint, heads: checkpoint.heads.slice(first, first + storesAtOnce) }
+    let checked = new Set<string>()
+    for (const [at, baseTs] of starts.entries()) {
+      const { files, missing } = await folder.select(ofSome, baseTs, starts[at + 1] ?? checkpoint.checkpointTs)
+      missing.forEach(report)
+      const unread = files.filter(({ name }) => !checked.has(name))
+      checked = new Set(files.map(({ name }) => name))
+      const tasks = new Tasks(options, unread.length)
+      await tasks.run(unread, async file => {
+        try {
+          const { fileGroups } = await folder.readMeta(file)
+          count += 1 + fileGroups.length
+          for (const group of fileGroups) {
+            await folder.readChanges(group, () => {})
+            await tasks.pace(plainBytesOf(group))
+          }
+        } catch (error) {
+          if (!isDamage(error)) throw error
+          report(error)
         }
-      } catch (error) {
-        if (!isDamage(error)) throw error
-        report(error)
-      }
-    })
+      })
+    }
   }
   return { files: count, problems: [...problems.values()] }
 }

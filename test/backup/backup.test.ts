@@ -7,8 +7,6 @@ import { chainOf, listBackups, verifyChain } from '../../src/backup/catalog.js'
 import { createBackup } from '../../src/backup/create.js'
 import type { Created, CreateOptions } from '../../src/backup/create.js'
 import { dataName } from '../../src/backup/format.js'
-import type { DataFile } from '../../src/backup/format.js'
-import { splitKeys } from '../../src/backup/presplit.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import type { Restored, RestoreOptions } from '../../src/backup/restore.js'
 import { prefixRange } from '../../src/backup/spaces.js'
@@ -335,20 +333,6 @@ await t.test('timestamps move by at most a day', async t => {
     onCluster(source, link => link.callPd('PdIngest', { afterTs, rows: PackedRows.of([]) })),
     /25 h ahead of PD, at most 24 h/,
   )
-})
-
-await t.test('split keys avoid raw keys among API V1 transactions', async t => {
-  const file = (kind: DataFile['kind'], firstKey: string): DataFile => ({
-    kind,
-    firstKey,
-    bytes: 4 << 20,
-    rows: 1,
-    sha256: '',
-    storedBytes: 1,
-  })
-  t.same(splitKeys([file('put', '78fffffe01'), file('raw', '78fffffe02'), file('put', '78fffffe03')], 3), [
-    encodeBytes(Buffer.from('78fffffe03', 'hex')),
-  ])
 })
 
 await t.test('the rate limit delays tasks', async t => {

@@ -391,3 +391,22 @@ await t.test('every point of a log with several groups is found, also before a g
   t.match(await summaryOf(harmed), { status: 'damaged', toTs: String(at(298)) })
   t.match(await survey(harmed, at(298)), { files: 2 * 199 })
 })
+
+await t.test('verify reads the log of many stores a few stores at a time', async t => {
+  const storage = new MemoryStorage()
+  const log = new LogMaker('', '1', at(0), storage.objects)
+  const change = { key: utf8('k'), startTs: at(0), commitTs: at(2), isDelete: false, value: utf8('v') }
+  const dataPaths: string[] = []
+  for (let storeId = 1; storeId <= 17; storeId++) dataPaths.push((await log.flush(storeId, [change]))[1])
+  log.checkpoint(at(3))
+  await backUp(storage, 1, logName)
+  let heldMax = 0
+  const onProgress = ({ total }: { readonly total: number }): void => {
+    heldMax = Math.max(heldMax, total)
+  }
+  const work = { concurrency: 2, bytesPerSecond: 0, onProgress }
+  t.has(await verifyLocation(storage, undefined, work), { logs: [{ files: 2 * 17 }], failures: { length: 0 } })
+  t.equal(heldMax, 16)
+  storage.objects.delete(dataPaths.at(-1)!)
+  t.match((await verifyLocation(storage, undefined, work)).failures, [{ problems: [{ message: dataPaths.at(-1) }] }])
+})

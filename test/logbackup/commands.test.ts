@@ -209,7 +209,7 @@ await t.test('a backup is neither finished nor resumed across an unsafe recovery
 
   const sizes = storage.sizes.bind(storage)
   storage.sizes = async path => {
-    if (path.endsWith('/parts')) await recoverAfter(await client.pd.tso(1))
+    if (path.endsWith('/parts/0')) await recoverAfter(await client.pd.tso(1))
     return await sizes(path)
   }
   await t.rejects(create(), { code: 'BaseUnusable', message: /lost writes during the backup/ })

@@ -265,7 +265,7 @@ const create: Action = async (storage, options) => {
 }
 
 const list: Action = async (storage, options) => {
-  const backups = await listBackups(storage)
+  const backups = await listBackups(storage, 'quickly')
   const logs: LogSummary[] = []
   for (const log of await readLogs(storage, backups)) logs.push(await summarizeLog(log))
   if (options.json) return printJson({ backups, ...(logs.length > 0 && { logs }) })
@@ -293,6 +293,8 @@ const list: Action = async (storage, options) => {
     )
   }
   for (const { name, problem } of [...backups, ...logs]) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
+  const unchecked = backups.reduce((sum, { uncheckedFiles = 0 }) => sum + uncheckedFiles, 0)
+  if (unchecked > 0) printLine(`${unchecked} data files of large backups were not checked: run \`karst backup verify\``)
   for (const { name, status, to, toTs } of logs)
     if (status === 'damaged' && to !== undefined)
       printLine(`! ${name}: its newest restorable point is ${to} (--to ${toTs!})`)

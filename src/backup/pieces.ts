@@ -1,0 +1,165 @@
+/**
+ * The list of a backup's files, which is read in *pieces*. The manifest of a backup with several sections (sections.ts) names one piece
+ * for each, with its checksum and totals. The files that a manifest lists itself count as one more piece.
+ */
+import { isDamage } from './errors.js'
+import type { BackupError } from './errors.js'
+import { spaceHexOf } from './format.js'
+import type { BackupFolder, DataFile, FileGroup, Manifest, PieceRecord, StoredFile } from './format.js'
+import { inLanes } from './log/log-folder.js'
+
+export interface Piece {
+  /** The folder that has its data files. */
+  readonly folder: BackupFolder
+  readonly groups: readonly FileGroup[]
+  /** Returns the same files in the same order each time. @throws BackupError */
+  readonly read: () => Promise<readonly DataFile[]>
+}
+
+/** A file with its position in a piece. */
+export interface ListedFile extends DataFile {
+  readonly piece: Piece
+  readonly index: number
+}
+
+const checkLanes = 4
+
+/** The folder of the pieces themselves. */
+const piecesFolder = (folder: BackupFolder): BackupFolder => folder.within('pieces')
+const pieceFile = ({ sha256, storedBytes }: PieceRecord): StoredFile => ({ sha256, storedBytes, format: 'json' })
+
+/** Each section has a folder of its own, so that checking its files lists no others. */
+export const sectionFolder = (folder: BackupFolder, section: number): BackupFolder => folder.within(`data/${section}`)
+
+type Totals = { -readonly [Field in keyof FileGroup]: FileGroup[Field] }
+
+function groupsOf(files: readonly DataFile[]): FileGroup[] {
+  const groups = new Map<string, Totals>()
+  let group: Totals | undefined
+  let space = ''
+  for (const file of files) {
+    const { kind, format, firstKey } = file
+    const ownSpace = kind === 'etcd' ? '' : spaceHexOf(file)
+    // Most files are in the group of the one before them.
+    if (group?.kind !== kind || group.format !== format || space !== ownSpace) {
+      space = ownSpace
+      const name = `${kind} ${format} ${space}`
+      group = groups.get(name) ?? {
+        kind,
+        firstKey,
+        files: 0,
+        rows: 0,
+        bytes: 0,
+        storedBytes: 0,
+        ...(format && { format }),
+      }
+      groups.set(name, group)
+    }
+    if (firstKey < group.firstKey) group.firstKey = firstKey
+    group.files++
+    group.rows += file.rows
+    group.bytes += file.bytes
+    group.storedBytes += file.storedBytes + (file.values?.storedBytes ?? 0)
+  }
+  return [...groups.values()]
+}
+
+/** Checks that a section's files are in the location, and writes their list. @throws BackupError */
+export async function writePiece(
+  folder: BackupFolder,
+  section: number,
+  files: readonly DataFile[],
+): Promise<PieceRecord> {
+  for (const problem of await sectionFolder(folder, section).checkSizes(files)) throw problem
+  const { sha256, storedBytes } = await piecesFolder(folder).writeStored(Buffer.from(JSON.stringify(files)), 'json')
+  return { section, sha256, storedBytes, groups: groupsOf(files) }
+}
+
+interface Listed {
+  readonly folder: BackupFolder
+  readonly manifest: Manifest
+}
+
+/** The pieces of a backup. Apart from etcd keys, the keys of a piece are below those of the next. It reads nothing. */
+export function piecesOf({ folder, manifest: { pieces = [], files } }: Listed): Piece[] {
+  const stored = pieces.map(record => ({
+    folder: sectionFolder(folder, record.section),
+    groups: record.groups,
+    read: async () => JSON.parse(String(await piecesFolder(folder).readStored(pieceFile(record)))) as DataFile[],
+  }))
+  return [...stored, { folder, groups: groupsOf(files), read: () => Promise.resolve(files) }]
+}
+
+/**
+ * The pieces with only some of their files, without those that have none of them.
+ * @param isWanted  may depend on the kind and the space
+ */
+export function selectFiles(
+  pieces: readonly Piece[],
+  isWanted: (files: Pick<DataFile, 'kind' | 'firstKey'>) => boolean,
+): Piece[] {
+  return pieces.flatMap(piece => {
+    const groups = piece.groups.filter(isWanted)
+    if (groups.length === 0) return []
+    if (groups.length === piece.groups.length) return piece
+    return { folder: piece.folder, groups, read: async () => (await piece.read()).filter(isWanted) }
+  })
+}
+
+export const groupsIn = (pieces: readonly Pick<Piece, 'groups'>[]): FileGroup[] =>
+  pieces.flatMap(({ groups }) => groups)
+
+export const totalOf = (
+  pieces: readonly Pick<Piece, 'groups'>[],
+  field: 'files' | 'rows' | 'bytes' | 'storedBytes',
+): number => groupsIn(pieces).reduce((sum, group) => sum + group[field], 0)
+
+export const listFiles = async (piece: Piece): Promise<ListedFile[]> =>
+  (await piece.read()).map((file, index) => ({ piece, index, ...file }))
+
+async function firstDamage(check: () => Promise<void>): Promise<BackupError | undefined> {
+  try {
+    await check()
+    return undefined
+  } catch (error) {
+    if (!isDamage(error)) throw error
+    return error
+  }
+}
+
+/** Reads the pieces, and checks that their files exist with the right sizes. @returns the first problem */
+export const checkFiles = (pieces: readonly Piece[]): Promise<BackupError | undefined> =>
+  firstDamage(() =>
+    inLanes(pieces.values(), checkLanes, async ({ folder, read }) => {
+      for (const problem of await folder.checkSizes(await read())) throw problem
+    }),
+  )
+
+/** Checks the sizes of the pieces, and of the files that the manifest lists itself. It reads none of them. @returns the first problem */
+export async function checkQuickly({ folder, manifest: { pieces, files } }: Listed): Promise<BackupError | undefined> {
+  const [problem] = pieces === undefined ? [] : await piecesFolder(folder).checkSizes(pieces.map(pieceFile))
+  return problem ?? (await folder.checkSizes(files))[0]
+}
+
+/** A set of files. It takes one bit for each file of a piece, because a backup can have tens of millions. */
+export class FileMarks {
+  size = 0
+  readonly #bits = new Map<Piece, Uint8Array>()
+
+  add(file: ListedFile): void {
+    if (this.has(file)) return
+    const { piece, index } = file
+    const bits = this.#bits.get(piece) ?? new Uint8Array(Math.ceil(totalOf([piece], 'files') / 8))
+    bits[index >> 3]! |= 1 << (index & 7)
+    this.#bits.set(piece, bits)
+    this.size++
+  }
+
+  has({ piece, index }: ListedFile): boolean {
+    return ((this.#bits.get(piece)?.[index >> 3] ?? 0) & (1 << (index & 7))) !== 0
+  }
+
+  hasAnyOf(piece: Piece): boolean {
+    return this.#bits.has(piece)
+  }
+}
