@@ -24,6 +24,7 @@ export const programs = {
   bench: {
     usual: { path: 'bin/karst.mjs', args: ['bench'], setUp: ['--runtime'] },
     named: {
+      'backup-model': { path: 'dist/bench/backup-model/main.js' },
       dashboard: { path: 'dist/bench/dashboard/main.js', setUp: ['--browser'] },
       micro: { path: 'dist/bench/micro/main.js' },
       'pd-http': { path: 'dist/bench/scenarios/pd-http.js' },
