@@ -1,10 +1,20 @@
 /** Backups of several sections, with real rows. A knob makes a section two regions. */
-import { copyFileSync, cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  cpSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { abandonRestore } from '../../src/backup/abandon.js'
 import { chainOf, listBackups } from '../../src/backup/catalog.js'
 import type { ClusterLink } from '../../src/backup/cluster-link.js'
+import { createContinuous, stopTask } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import type { Created, CreateOptions } from '../../src/backup/create.js'
 import { findChange } from '../../src/backup/foreign-changes.js'
@@ -13,6 +23,7 @@ import type { Plan } from '../../src/backup/format.js'
 import { prune } from '../../src/backup/prune.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import type { Restored, RestoreOptions } from '../../src/backup/restore.js'
+import { restorePoint } from '../../src/backup/restore-point.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
@@ -34,7 +45,8 @@ import { bucket, isolateProcess, S3Server } from './s3-server.js'
 isolateProcess()
 useSteadyClock()
 const root = t.testdir()
-const source = await startCluster({ stores: 1, dataDir: join(root, 'source') })
+const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '200ms' }
+const source = await startCluster({ stores: 1, dataDir: join(root, 'source'), storeConfig })
 const target = await startCluster({ stores: 1, dataDir: join(root, 'target') })
 t.teardown(() => Promise.all([source.close(), target.close()]))
 const client = source.client()
@@ -133,11 +145,16 @@ await t.test('an encrypted backup, and one in S3', async t => {
 
 await t.test('a bad piece or a lost data file is damage, and a restore changes nothing', async t => {
   const folder = join(root, 'damaged', full.name)
-  const inFolder = (name: string, index = 0): string => join(folder, name, readdirSync(join(folder, name))[index]!)
+  const { pieces } = (await chainOf(at('chain'), full.name))[0]!.manifest
+  const pieceAt = (section: number): string => join(folder, 'pieces', `${pieces![section]!.sha256}.json`)
+  const copyChain = (): void => {
+    rmSync(join(root, 'damaged'), { recursive: true, force: true })
+    cpSync(join(root, 'chain'), join(root, 'damaged'), { recursive: true })
+  }
   const cases: readonly (readonly [string, string, (path: string) => void, string, string])[] = [
     ['a missing piece', 'pieces', rmSync, 'FileMissing', 'damaged'],
     ['a truncated piece', 'pieces', path => truncateSync(path, 100), 'ChecksumMismatch', 'damaged'],
-    ['a swapped piece', 'pieces', path => copyFileSync(inFolder('pieces', 1), path), 'ChecksumMismatch', ''],
+    ['a swapped piece', 'pieces', path => copyFileSync(pieceAt(3), path), 'ChecksumMismatch', ''],
     [
       'a changed piece',
       'pieces',
@@ -148,9 +165,8 @@ await t.test('a bad piece or a lost data file is damage, and a restore changes n
     ['a missing data file', 'data/2', rmSync, 'FileMissing', 'complete'],
   ]
   for (const [what, name, change, code, quickStatus] of cases) {
-    rmSync(join(root, 'damaged'), { recursive: true, force: true })
-    cpSync(join(root, 'chain'), join(root, 'damaged'), { recursive: true })
-    const message = inFolder(name)
+    copyChain()
+    const message = name === 'pieces' ? pieceAt(2) : join(folder, name, readdirSync(join(folder, name))[0]!)
     change(message)
     const storage = at('damaged')
     await t.rejects(restore(storage), { code, message }, what)
@@ -162,6 +178,12 @@ await t.test('a bad piece or a lost data file is damage, and a restore changes n
     await t.rejects(create(storage, { isIncremental: true }), { code: 'BaseUnusable' })
   }
   t.match(await checksumOf(target), /^0 rows/)
+
+  t.teardown(emptyTarget)
+  copyChain()
+  rmSync(pieceAt(0))
+  await restore(at('damaged'))
+  t.equal(await checksumOf(target), expected, "a chain does not need a piece that has only its base's raw rows")
 })
 
 await t.test('prune keeps a backup while a newer one lacks a file, and then deletes all of it', async t => {
@@ -232,4 +254,50 @@ await t.test('a resumed backup', async t => {
   await interrupted('split')
   await split(['x\0\0\0g'])
   t.strictSame(await resume('split'), ['3', '3'], 'copies again only the region that was split')
+})
+
+await t.test('regions that split while a backup runs are copied once', async t => {
+  t.teardown(emptyTarget)
+  let splitting: Promise<void> | undefined
+  // The sections have their ranges by the time of the first record.
+  const write: BackupStorage['write'] = async (path, bytes) => {
+    if (path.includes('/parts/')) await (splitting ??= split(['x\0\0\0d2', 'x\0\0\0h2']))
+    await at('splitting').write(path, bytes)
+  }
+  t.has(await create(Object.assign(at('splitting'), { write }), { concurrency: 1 }), { rows: 20 })
+  await restore(at('splitting'))
+  t.equal(await checksumOf(target), expected)
+})
+
+await t.test('as the bases of a log', async t => {
+  const storage = at('logged')
+  const options = { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', usesNodeCredentials: false }
+  const newBase = (): Promise<Created> => inSections(source, link => createContinuous(link, storage, options))
+  const restoreLatest = async (): Promise<string> => {
+    const { name } = await onCluster(target, link =>
+      restorePoint(link, storage, { ...work, withMetadata: true, to: 'latest' }),
+    )
+    t.equal(await checksumOf(target), await checksumOf(source))
+    await emptyTarget()
+    return name
+  }
+  const older = await newBase()
+  await client.transact(txn => txn.put('b1', 'between the bases'))
+  const newer = await newBase()
+  await client.transact(txn => {
+    txn.put('h1', 'after both')
+    txn.delete('e300')
+  })
+  const status = (): ReturnType<typeof karst> => karst(['backup', 'status', '--pd', source.pdAddresses.join()])
+  const pieces = join(root, 'logged', newer.name, 'pieces')
+  const piece = join(pieces, readdirSync(pieces)[0]!)
+  t.match(await status(), { code: 0 })
+  renameSync(piece, join(root, 'piece'))
+  t.match(await status(), { code: 1, out: `the newest base cannot be restored: ${piece} is missing` })
+  await onCluster(source, stopTask)
+  t.has(await prune(storage, { keepMs: 0, isDryRun: false, nowMs: Infinity }), { backups: { length: 0 } })
+  t.equal(await restoreLatest(), older.name, 'a point is restored from the older base while the newer lacks a piece')
+  renameSync(join(root, 'piece'), piece)
+  t.has(await prune(storage, { keepMs: 0, isDryRun: false, nowMs: Infinity }), { backups: [older.name] })
+  t.equal(await restoreLatest(), newer.name)
 })

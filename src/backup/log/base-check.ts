@@ -7,6 +7,7 @@ import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import { chainOf, listBackups, manifestPath, nameOf } from '../catalog.js'
 import { BackupError, isDamage } from '../errors.js'
+import { checkQuickly } from '../pieces.js'
 import type { BackupStorage } from '../storage/api.js'
 import { damageText, isRestorable, readLogs } from './intervals.js'
 import { definitionOf } from './running-log.js'
@@ -57,8 +58,8 @@ async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck
   const chain = await chainOf(storage, nameOf(baseTs))
   // A PD of 0.6.0 also listed the backups that the log did not reach in time.
   if (chain.at(-1)!.manifest.isAheadOfLog === true) return damaged(`the log had not reached backup ${nameOf(baseTs)}`)
-  for (const { folder, manifest } of chain) {
-    const [problem] = await folder.checkSizes(manifest.files)
+  for (const backup of chain) {
+    const problem = await checkQuickly(backup)
     if (problem !== undefined) return damaged(problem.message)
   }
   return {}
@@ -67,7 +68,7 @@ async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck
 /** For a log whose bases PD does not know. It finds them as a restore does. */
 async function checkAnyBase(storage: BackupStorage, { folder, logKey }: TaskDefinition): Promise<BaseCheck> {
   if (logKey !== undefined) return { baseUnchecked: 'PD does not know its name, and the location is encrypted' }
-  const log = (await readLogs(storage, await listBackups(storage))).find(one => one.folder.name === folder)
+  const log = (await readLogs(storage, await listBackups(storage, 'quickly'))).find(one => one.folder.name === folder)
   const last = log?.damaged.at(-1)
   if (log !== undefined && isRestorable(log)) return {}
   return damaged(last === undefined ? `no complete backup lies in the interval of ${folder}` : damageText(last))
