@@ -13,7 +13,7 @@ import { isHistoryBroken } from './history-check.js'
 import { sameVersions } from './key-digest.js'
 import { checkOwner, writeIdentity } from './location.js'
 import { confirmBase, continuousTask, joinLog, runningLog } from './log/running-log.js'
-import { checkFiles, checkQuickly, piecesOf } from './pieces.js'
+import { checkFiles, piecesOf } from './pieces.js'
 import { RestoreState } from './restore-state.js'
 import { cutSections } from './sections.js'
 import { dataRanges } from './spaces.js'
@@ -113,8 +113,8 @@ export async function createBackup(
       files: [...files, ...(await copyEtcdKeys(link, folder))],
       ...(pieces && { pieces }),
     }
-    // The files of each piece were checked before it was written.
-    const problem = await checkQuickly({ folder, manifest })
+    // The first sections may be hours old, and `list` and `status` will not look for their files.
+    const problem = await checkFiles(piecesOf({ folder, manifest }))
     if (problem !== undefined) throw problem
     // Check again: if a restore has begun or another cluster has taken the location meanwhile, the files must not be used.
     await checkNotRestoring(link)

@@ -73,10 +73,11 @@ t.test('a backup of 600 regions', async t => {
   const { link, storage, backup } = await backUp(t, 600)
   const { steps, spaces } = contentsOf([backup])
   const files = 600 * filesPerRegion
+  t.equal(storage.piecesRead, 3, 'is checked once before its manifest is written')
   t.has(await listBackups(storage, 'quickly'), [
     { status: 'complete', bytes: files * sstFileBytes, uncheckedFiles: files },
   ])
-  t.equal(storage.piecesRead, 0, 'is created and listed without reading a piece')
+  t.equal(storage.piecesRead, 3, 'is listed without reading a piece')
   await listBackups(storage)
   t.equal(storage.listedMax, 256 * filesPerRegion, 'is checked one section at a time')
 

@@ -256,6 +256,19 @@ await t.test('a resumed backup', async t => {
   t.strictSame(await resume('split'), ['3', '3'], 'copies again only the region that was split')
 })
 
+await t.test('a backup fails if a finished section loses its files, and the next run copies them again', async t => {
+  let written = 0
+  const write: BackupStorage['write'] = async (path, bytes) => {
+    await at('lost').write(path, bytes)
+    const [name, folder] = path.split('/')
+    if (folder === 'pieces' && ++written === 4) rmSync(join(root, 'lost', name!, 'data/2'), { recursive: true })
+  }
+  await t.rejects(create(Object.assign(at('lost'), { write })), { code: 'FileMissing', message: /data\/2\// })
+  t.has(await listBackups(at('lost')), [{ status: 'incomplete' }])
+  t.has(await create(at('lost')), { isResumed: true })
+  t.has(await listBackups(at('lost')), [{ status: 'complete', rows: 20 }])
+})
+
 await t.test('regions that split while a backup runs are copied once', async t => {
   t.teardown(emptyTarget)
   let splitting: Promise<void> | undefined
