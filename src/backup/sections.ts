@@ -35,7 +35,8 @@ export async function cutSections(link: ClusterLink): Promise<Sections> {
   let filled = 0
   for await (const page of link.regionPages(allData))
     for (const { startKey } of page) {
-      if (filled >= regions) {
+      // After a merge, a page can begin before the last cut.
+      if (filled >= regions && toHex(startKey) > (cuts.at(-1) ?? toHex(allData.start))) {
         cuts.push(toHex(startKey))
         filled = 0
       }

@@ -4,6 +4,7 @@ import type { Test } from 'tap'
 import { filesPerRegion, ModelLink, ModelStorage, rowsPerFile } from '../../bench/backup-model/model.js'
 import { chainOf, listBackups, problemsMax, verifyChain } from '../../src/backup/catalog.js'
 import type { Backup } from '../../src/backup/catalog.js'
+import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { contentsOf } from '../../src/backup/contents.js'
 import { createBackup } from '../../src/backup/create.js'
 import { BackupFolder, sstFileBytes } from '../../src/backup/format.js'
@@ -11,6 +12,7 @@ import type { DataFile, Manifest } from '../../src/backup/format.js'
 import { piecesOf } from '../../src/backup/pieces.js'
 import { splitKeys } from '../../src/backup/presplit.js'
 import { prune } from '../../src/backup/prune.js'
+import { cutSections } from '../../src/backup/sections.js'
 import { visitSegments } from '../../src/backup/segments.js'
 import { prefixRange } from '../../src/backup/spaces.js'
 import { Tasks } from '../../src/backup/tasks.js'
@@ -94,6 +96,16 @@ t.test('a backup of 600 regions', async t => {
   const { start, end } = prefixRange(sharedSpace)
   t.equal(ranges.length, files)
   t.ok([...starts, toHex(end)].join() === [toHex(start), ...ends].join(), 'is compared without a gap between pieces')
+})
+
+t.test('sections do not overlap if regions merge between two pages', async t => {
+  const page = (...starts: string[]): object[] => starts.map(start => ({ startKey: Buffer.from(start, 'hex') }))
+  const link = {
+    env: {},
+    splitSizes: () => Promise.resolve({ ...usualSizes, bytes: 64 * 2 ** 30 }),
+    regionPages: () => [page('', '74', '75'), page('74', '76'), page('', '77')],
+  }
+  t.strictSame((await cutSections(link as never as ClusterLink)).cuts, ['74', '75', '76', '77'])
 })
 
 t.test('verify names a limited number of files', async t => {
