@@ -7,6 +7,7 @@ import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import { chainOf, listBackups, manifestPath, nameOf } from '../catalog.js'
 import { BackupError, isDamage } from '../errors.js'
+import { checkQuickly } from '../pieces.js'
 import type { BackupStorage } from '../storage/api.js'
 import { damageText, isRestorable, readLogs } from './intervals.js'
 import { definitionOf } from './running-log.js'
@@ -61,8 +62,8 @@ async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck
   const chain = await chainOf(storage, nameOf(baseTs))
   // A PD of 0.6.0 also listed the backups that the log did not reach in time.
   if (chain.at(-1)!.manifest.isAheadOfLog === true) return damaged(`the log had not reached backup ${nameOf(baseTs)}`)
-  for (const { folder, manifest } of chain) {
-    const [problem] = await folder.checkSizes(manifest.files)
+  for (const backup of chain) {
+    const problem = await checkQuickly(backup)
     if (problem !== undefined) return damaged(problem.message)
   }
   return {}
@@ -72,7 +73,7 @@ async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck
 async function checkAnyBase(storage: BackupStorage, definition: TaskDefinition): Promise<BaseCheck> {
   if (lacksKey(storage, definition)) return withoutKey
   const { folder } = definition
-  const log = (await readLogs(storage, await listBackups(storage))).find(one => one.folder.name === folder)
+  const log = (await readLogs(storage, await listBackups(storage, 'quickly'))).find(one => one.folder.name === folder)
   const last = log?.damaged.at(-1)
   if (log !== undefined && isRestorable(log)) return {}
   return damaged(last === undefined ? `no complete backup lies in the interval of ${folder}` : damageText(last))
