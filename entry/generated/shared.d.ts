@@ -48,13 +48,13 @@ interface OptionNames {
     /** The call must not fail, and has nothing to protect. */
     readonly ignoresFence?: boolean;
     /** A lock in place of these options is meant as a fence, and not only as the source of a `signal`. */
-    readonly isCommit?: boolean;
+    readonly writes?: boolean;
 }
 declare class Warnings {
     #private;
     constructor(sink?: WarningSink);
     /** The same warnings for the calls of a fenced transaction, which may repeat the fences that it enforces. */
-    fenced(isEnforced: (fence: unknown) => boolean): Warnings;
+    fenced(fences: unknown): Warnings;
     has(code: WarningCode): boolean;
     /** Reports a warning, unless the same text was reported before. */
     readonly warn: WarningSink;
@@ -1268,7 +1268,7 @@ interface SchedulerStatus {
     /** The result of the scheduler's last run. */
     readonly verdict: string;
 }
-/** The progress of a store that is being filled or drained. */
+/** The progress of a store that is being filled or drained, or whose replicas are being rebuilt because it is lost. */
 interface StoreProgress {
     readonly percent: number;
     /** The estimated time left. Negative if unknown, because nothing has moved recently. */
@@ -1530,6 +1530,9 @@ interface TxnRequests {
     /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
     SurveyLocks: {
         readonly maxTs: Ts;
+        /** Only the regions that touch these spans: the start and end of each, ascending and disjoint. Absent: all keys. */
+        readonly spans?: readonly Uint8Array[] | undefined;
+        readonly wantsDigests?: boolean | undefined;
     };
     /** Between stores: the log index that a replica must have applied to serve these reads. */
     KvReadIndex: InRegion & ObtainsTs & {
@@ -1576,9 +1579,10 @@ interface TxnRequests {
     };
 }
 interface TxnResponses {
-    /** The start and end of each range, in engine keys. */
+    /** The start and end of each range, in engine keys; or, if requested, a digest of them for each span (meta/cover-digest.ts). */
     SurveyLocks: {
         readonly clean: readonly Uint8Array[];
+        readonly digests?: Uint8Array | undefined;
     };
     /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
     KvGet: WithKeyErrors & WithReadTs & Explainable & {
@@ -2315,9 +2319,12 @@ interface TransferLeaderRequest {
 }
 interface ListPeersRequest {
     readonly regionId: number;
+    readonly regionIds?: readonly number[] | undefined;
+    readonly suspectsMax?: number | undefined;
 }
 interface ListPeersResponse {
     readonly peers: readonly (PeerInfo)[];
+    readonly isFiltered?: boolean | undefined;
 }
 interface SyncLogBackupRequest {
     readonly incarnation: number;
@@ -2400,9 +2407,12 @@ interface PutStoreRequest {
 }
 interface GetStoresRequest {
     readonly allowsFollower?: boolean | undefined;
+    readonly storeId?: number | undefined;
 }
 interface StoresResponse {
     readonly stores: readonly (StoreMeta)[];
+    readonly silentMs?: number | undefined;
+    readonly isPreparing?: boolean | undefined;
 }
 interface StoreHeartbeatResponse {
     readonly stores: readonly (StoreMeta)[];
@@ -2426,6 +2436,7 @@ interface StoreHeartbeatResponse {
     readonly registry?: Uint8Array | undefined;
     readonly resourceControl?: ResourceControl$1 | undefined;
     readonly recoveredMs?: number | undefined;
+    readonly storesDigest?: number | undefined;
 }
 interface PollOperatorsResponse {
     readonly operators: readonly (ReceivedOperator)[];
@@ -2437,6 +2448,7 @@ interface StoreHeartbeatRequest {
     readonly tsoBoundMs: number;
     readonly position?: NonNullable<Requests['PutStore']['position']> | undefined;
     readonly registryRevision?: number | undefined;
+    readonly storesDigest?: number | undefined;
 }
 interface RegionHeartbeatRequest {
     readonly beats: readonly (RegionBeat)[];
@@ -2680,6 +2692,7 @@ interface GetHistoryResponse {
 }
 interface SyncRegistryRequest {
     readonly revision: number;
+    readonly recoveredMs?: number | undefined;
 }
 interface SchedulingResponse {
     readonly isPaused: boolean;
@@ -2993,9 +3006,12 @@ interface ListLockWaitsResponse {
 }
 interface SurveyLocksRequest {
     readonly maxTs: bigint;
+    readonly spans?: readonly Uint8Array[] | undefined;
+    readonly wantsDigests?: boolean | undefined;
 }
 interface SurveyLocksResponse {
     readonly clean: readonly Uint8Array[];
+    readonly digests?: Uint8Array | undefined;
 }
 interface KvReadIndexRequest {
     readonly context: RequestContext;
@@ -4122,6 +4138,7 @@ interface ClusterHealth {
     readonly regions: number;
     readonly withoutLeader: number;
     readonly withMissingReplicas: number;
+    /** A replica that is down counts only in `withDownReplicas`, although it falls behind too. */
     readonly withPendingReplicas: number;
     readonly withDownReplicas: number;
     readonly withExtraReplicas: number;
@@ -4245,8 +4262,13 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly context: RequestContext;
         readonly toStoreId: StoreId;
     };
+    /** Region 0: all replicas, unless a filter is set. A store of 0.6.0 or earlier ignores the filters. */
     ListPeers: {
         readonly regionId: RegionId;
+        /** Only the replicas of these regions. */
+        readonly regionIds?: readonly number[] | undefined;
+        /** Only up to this many replicas whose region may have a voter that is stuck behind its leader. */
+        readonly suspectsMax?: number | undefined;
     };
     GetEvents: EventQuery;
     ReportEvents: EventReport;
@@ -4273,8 +4295,10 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly position?: PdPosition | undefined;
     };
     /** `allowsFollower`: a member that does not lead responds from its own copy. */
+    /** storeId: only this store. A leader of 0.6.0 or earlier returns all. */
     GetStores: {
         readonly allowsFollower?: boolean | undefined;
+        readonly storeId?: number | undefined;
     };
     /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
     StoreHeartbeat: {
@@ -4283,6 +4307,8 @@ interface NarrowedRequests extends TxnRequests, BulkRequests, LogBackupRequests,
         readonly tsoBoundMs: number;
         readonly position?: PdPosition | undefined;
         readonly registryRevision?: number | undefined;
+        /** Of the last response, whose list of stores the store has kept. Absent: it needs the list. */
+        readonly storesDigest?: number | undefined;
     };
     /** `led` is set when, with these beats, the store has reported all regions that it leads. */
     RegionHeartbeat: {
@@ -4397,6 +4423,7 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
     TransferLeader: Empty;
     ListPeers: {
         readonly peers: readonly PeerInfo[];
+        readonly isFiltered?: boolean | undefined;
     };
     ListSubscriptions: SubscriptionList;
     GetEvents: EventList;
@@ -4423,10 +4450,15 @@ interface NarrowedResponses extends TxnResponses, BulkResponses, LogBackupRespon
     PutStore: Empty;
     GetStores: {
         readonly stores: readonly StoreMeta[];
+        /** For one store, from the leader: as in its StoreStatus. */
+        readonly silentMs?: number | undefined;
+        readonly isPreparing?: boolean | undefined;
     };
     /** Full stores have too little free space for another write. Low stores are close to that. */
     StoreHeartbeat: {
         readonly stores: readonly StoreMeta[];
+        /** A checksum of the list of stores. If the request had the same, `stores` is empty. */
+        readonly storesDigest?: number | undefined;
         readonly fullStoreIds: readonly StoreId[];
         readonly lowStoreIds: readonly StoreId[];
         /** The features enabled in the cluster (wire/features.ts). */
@@ -4572,7 +4604,11 @@ interface CallOptions {
     readonly limitMs?: number | undefined;
     /** Bulk calls stay in order, and yield to other traffic whatever their size. Any other call may overtake a larger one. */
     readonly isBulk?: boolean;
-    readonly signal?: AbortSignal;
+    readonly signal?: AbortSignal | undefined;
+    /** The channel sets `isUploading` while it holds the request: until there is a connection, or until its last segment is sent. */
+    readonly upload?: {
+        isUploading: boolean;
+    } | undefined;
 }
 /** Makes calls to one address. Connects on first use, and reconnects with backoff and jitter. */
 interface RpcChannel {
@@ -4670,12 +4706,14 @@ interface PdClient {
     /** @param force  tombstone a store even if that loses replicas; with state `up`, bring an offline store back */
     putStore(store: StoreMeta, force?: boolean, instance?: StoreIncarnation): Promise<void>;
     getStores(): Promise<readonly StoreMeta[]>;
+    /** One store, if it exists. A leader of 0.6.0 or earlier returns all stores, and no other field. */
+    getStore(storeId: number): Promise<Responses['GetStores']>;
     /**
      * @param incarnation  the one that the store registered with
      * @param tsoBoundMs  the highest bound from earlier heartbeat responses
      * @returns all stores except tombstones, and the ids of those whose disks are full
      */
-    storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition, registryRevision?: number): Promise<Responses['StoreHeartbeat']>;
+    storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition, registryRevision?: number, storesDigest?: number): Promise<Responses['StoreHeartbeat']>;
     /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
     regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>;
     /** Reports the calling store's progress with the log backup task, and gets that task. */
@@ -4800,6 +4838,26 @@ declare class Counts {
     metrics(): Record<string, number>;
 }
 
+/** A call that waits in the client: for a route, a connection, a place in a window or a retry. */
+interface WaitingCall {
+    /** It must not change between `add` and `delete`. */
+    readonly deadlineMs: number;
+    onDeadline(): void;
+    onClientClosed(): void;
+}
+/**
+ * Ends waiting calls at their deadlines, or when the client is closed. Those whose deadlines fall into the same millisecond share a
+ * timer. Most calls of a large burst wait, and a timer for each would cost about as much as sending it.
+ */
+declare class CallDeadlines {
+    #private;
+    /** @param onClose  the callbacks that run when the client is closed, which stops its timers */
+    constructor(env: Env, onClose: Set<() => void>);
+    add(call: WaitingCall): void;
+    /** It does nothing if the call's deadline has been reported. */
+    delete(call: WaitingCall): void;
+}
+
 /** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
 declare class Route {
     #private;
@@ -4881,6 +4939,8 @@ interface Place {
 interface Search {
     readonly place: Place;
     readonly done: (route: Route | undefined, error: unknown) => void;
+    /** Set if the cache has the route when the search's turn comes. */
+    cached: Route | undefined;
 }
 /** Looks up routes in the cache, then in PD. Concurrent misses share a few requests to PD. */
 declare class RouteFinder {
@@ -5053,13 +5113,13 @@ interface QueuedCall {
     readonly writes: boolean;
     /** Its position among the requests of a transaction, scan or batch. */
     readonly stage: 'only' | 'first' | 'later';
-    /** Called once, unless the call is removed first: with true if it may be sent, and with false if it is too late for that. */
-    readonly resume: (isInTime: boolean) => void;
-}
-interface QueueEntry {
-    readonly call: QueuedCall;
-    previous: QueueEntry | undefined;
-    next: QueueEntry | undefined;
+    /** `onTurn` is called once, unless the call is removed first: with true if it may be sent, and with false if it is too late for that. */
+    readonly owner: {
+        onTurn(isInTime: boolean): void;
+    };
+    /** Its neighbours. Only the queue uses them. */
+    previous: QueuedCall | undefined;
+    next: QueuedCall | undefined;
 }
 
 /** What one request has shown. */
@@ -5150,10 +5210,10 @@ declare class Lane {
     leave(rank: Rank, bytes: number): void;
     /** Records that a call sends a request this long after its first, under the same deadline. */
     onLaterStep(afterMs: number, nowMs: number): void;
-    /** @returns undefined if the call is refused */
-    enqueue(call: QueuedCall): QueueEntry | undefined;
+    /** @returns false if the call is refused */
+    enqueue(call: QueuedCall): boolean;
     /** Removes a call that has ended while it was queued. */
-    withdraw(entry: QueueEntry): void;
+    withdraw(call: QueuedCall): void;
     /** Records that a call has run out of time, in the queue or after it was sent. */
     onExpired(limitMs: number): void;
     /** Gives the free places to queued calls. */
@@ -5386,6 +5446,7 @@ interface CallParts {
     readonly localStores: LocalStores;
     readonly retries: RetryPauses;
     readonly refusals: Refusals;
+    readonly deadlines: CallDeadlines;
     readonly counts: Counts;
     readonly tracing?: Tracing | undefined;
     readonly isMaintenance?: boolean | undefined;
@@ -5397,7 +5458,7 @@ declare class Gate {
     /** @param version  the check is repeated whenever this changes */
     constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>, version?: () => number);
     get isOpen(): boolean;
-    /** Rejects with the error of the check. */
+    /** Resolves once the present version has passed the check, or rejects with the error of its check. */
     open(): Promise<void>;
     /** Like `open`, within the limits of a request. @returns its settings, with the time that is left */
     pass(settings: CallSettings): Promise<CallSettings>;
@@ -5798,6 +5859,8 @@ interface Attempt {
     readonly onEnd?: OnTxnEnd | undefined;
     /** Sorted wire keys to lock before the first read, because an earlier attempt lost a write conflict. */
     readonly contended: readonly Uint8Array[];
+    /** Its pessimistic locks get a short default TTL, because it is retried with a long one if it loses them. */
+    readonly hasShortLocks?: boolean;
     /** Why the transaction ended, if neither `commit` nor `rollback` ended it. */
     interruption?: KarstError | undefined;
     pendingCommit?: Promise<unknown> | undefined;
@@ -6235,7 +6298,10 @@ interface TxnOptions extends FenceOption {
     readonly withinMs?: number;
     /** Aborts the running operation and all later ones. Call `rollback` to end the transaction itself. */
     readonly signal?: AbortSignal;
-    /** How long its locks remain if this process dies. Default 20 s if it is pessimistic, and otherwise 3 to 5 s. Minimum 1 s. */
+    /**
+     * How long its locks remain if this process dies or stalls. Default 20 s, or 3 s for an optimistic commit. `transact` uses 5 to 7 s
+     * instead of 20 s until an attempt has lost its locks. Minimum 1 s.
+     */
     readonly lockTtlMs?: number;
     /** A transaction that holds locks and is unused for this long is rolled back with a warning. Default 60 s. */
     readonly idleMs?: number;
