@@ -17,7 +17,7 @@ export const logGcKnobs = {
   /** How many of the regions that pin the oldest segments a small store truncates per run. */
   oldestMin: knob('store.log-gc.oldest', { usual: 64, least: 1 }),
 }
-/** A large store truncates 1/n of its regions per run. Spread writes make all of them pin a segment, and it is freed only after the last. */
+/** A large store truncates 1/n of its regions per run. Under spread writes, a segment is freed only after all of them. */
 const oldestShare = 8
 
 type Shared = Pick<
@@ -46,7 +46,8 @@ interface Check {
  * engine has flushed it and, up to a limit, no follower needs it.
  *
  * A run visits the regions that pin an oversized log, and then those with long logs. It works in slices, so that ten thousand busy
- * regions neither block a turn nor wait long. A region with nothing to truncate is skipped until something relevant changes, and one with a short log until it grows.
+ * regions neither block a turn nor wait long. A region with nothing to truncate is skipped until something relevant changes,
+ * and one with a short log until it grows.
  */
 export class LogGc {
   readonly #limits: KnobValues<typeof logGcKnobs>

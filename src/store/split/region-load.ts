@@ -95,7 +95,7 @@ export class RegionLoad {
     return below > 0 && below < sampled.length ? border : undefined
   }
 
-  /** Call it once a second, for `flow`. @param version  the epoch version. Totals from before a split are dropped: they cover other keys. */
+  /** Call it once a second. @param version  the epoch version. Totals from before a split are dropped: they cover other keys. */
   average(atMs: number, version: number): void {
     const marks = this.#marks
     if (version !== this.#version && marks.length > 0) {

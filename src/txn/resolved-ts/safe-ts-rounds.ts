@@ -17,7 +17,7 @@ import type { Timestamps } from '../timestamps.js'
 export const advanceMsDefault = 900
 /** The time for a response. It grows with the regions led here, because a timeout costs both stores a full update. */
 const responseMsMax = { base: 500, perRegion: 0.5 }
-/** No stream has sequence 0, so a store rejects this message. It shows that a silent store is back, before a full update is built for it. */
+/** No stream has sequence 0, so a store rejects this message. It shows that a silent store is back, before a full update is built. */
 const probe: Requests['TellSafeTs'] = { sequence: 0, isAll: false, closedTs: tsZero, changes: [] }
 /** The most changes in one message. A round with more sends several, each after the response to the one before. */
 const messageChanges = knob('txn.safe-ts.changes', { usual: 8_192, least: 1 })
