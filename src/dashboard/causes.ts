@@ -67,15 +67,22 @@ function otherCauses(
   health: ClusterHealth,
   silent: ReadonlySet<number>,
 ): (readonly [kind: string, count: number, text: string])[] {
-  // Drop the problems of an unresponsive store's disk and clock, because the last report may be out of date.
-  const isStale = ({ kind, storeIds = [] }: ClusterHealth['problems'][number]): boolean =>
-    problemRowOf(kind).plural !== undefined && storeIds.some(id => silent.has(id))
+  // Drop the problems of an unresponsive store's disk, clock and replicas, because the last report may be out of date.
+  const isStale = ({ kind, storeIds = [] }: ClusterHealth['problems'][number]): boolean => {
+    const row = problemRowOf(kind)
+    if (row.plural !== undefined) return storeIds.some(id => silent.has(id))
+    return row.total !== undefined && storeIds.length > 0 && storeIds.every(id => silent.has(id))
+  }
   const problems = health.problems.filter(one => !problemRowOf(one.kind).isSummarized && !isStale(one))
   return [...new Set(problems.map(one => one.kind))].map(kind => {
     const row = problemRowOf(kind)
     const ofKind = problems.filter(one => one.kind === kind)
-    const count = row.total === undefined ? ofKind.length : health[row.total]
+    // PD lists only the first problems, so the stale ones cannot be subtracted from its total.
+    const hasStale = health.problems.some(one => one.kind === kind && isStale(one))
+    const count = row.total === undefined || hasStale ? ofKind.length : health[row.total]
     const first = ofKind[0]!.text
+    if (hasStale && row.total !== undefined && health.problemCount > health.problems.length)
+      return [kind, count, `${first} (and possibly more like it)`]
     if (count <= 1) return [kind, 1, first]
     if (row.plural === undefined) return [kind, count, `${first} (and ${count - 1} more like it)`]
     const noun = ofKind.some(one => one.member !== undefined) ? 'processes' : 'stores'

@@ -36,8 +36,11 @@ export function problemLines(
   { problems, problemCount, health }: ListedProblems,
   stoppedRegions: ReadonlyMap<number, number>,
 ): string[] {
+  const downRegions = new Set(problems.filter(({ kind }) => kind === down).map(({ subject }) => subject))
   const groups = new Map<string, Group>()
   for (const [at, { kind, subject, text, advice, storeIds = [] }] of problems.entries()) {
+    // A replica that does not respond also falls behind.
+    if (kind === pending && downRegions.has(subject)) continue
     const grouping = groupings[kind]
     for (const store of storeIds.length > 0 && kind !== pending ? storeIds.map(String) : ['']) {
       const key = grouping === undefined ? String(at) : `${kind} ${store}`

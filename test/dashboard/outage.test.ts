@@ -58,29 +58,30 @@ t.test('a PD member is not mistaken for the store with its id', async t => {
   )
 })
 
-t.test("a dead store's replicas do not count as lagging, also beyond the problems that PD lists", async t => {
-  const { model } = await boardOf(3, 600)
-  const [dead, slow] = model.stores
-  model.kill(dead!)
-  for (const [at, region] of model.regions.entries()) {
-    const lagging = at < 2 ? [dead!, slow!] : [dead!]
-    model.groups.change(region, {
-      pending: lagging.map(one => region.peers.find(peer => peer.storeId === one.storeId)!),
-    })
-  }
-  model.run(25_000)
-  const health = model.pd.leadership.health.describe()
-  t.has(health, { withDownReplicas: 600, withPendingReplicas: 2 })
+t.test('a lagging replica is a cause, unless its store does not respond', async t => {
+  const problems = [{ kind: 'region-pending-replicas', subject: 10, storeIds: [2], text: 'lags' }]
+  const kindsWithout = (storeId: number) =>
+    causesOf({
+      health: { problems, holes: 0, withPendingReplicas: 1 } as unknown as ClusterHealth,
+      availability: { unavailable: 0, underReplicated: 0, examples: [] },
+      stores: [{ storeId, condition: 'down' }] as never,
+      members: [],
+    }).map(({ kind }) => kind)
+  t.strictSame(kindsWithout(3), ['stores-silent', 'region-pending-replicas'])
+  t.strictSame(kindsWithout(2), ['stores-silent'])
+  problems[0]!.storeIds.push(3)
+  t.strictSame(kindsWithout(2), ['stores-silent', 'region-pending-replicas'])
+})
+
+t.test("a list that PD has cut gives no total for lagging replicas, which would include a dead store's", async t => {
+  const problems = [2, 3].map(id => ({ kind: 'region-pending-replicas', subject: id, storeIds: [id], text: 'lags' }))
   const causes = causesOf({
-    health,
+    health: { problems, problemCount: 900, holes: 0, withPendingReplicas: 900 } as unknown as ClusterHealth,
     availability: { unavailable: 0, underReplicated: 0, examples: [] },
-    stores: [{ storeId: dead!.storeId, condition: 'down' }] as never,
+    stores: [{ storeId: 3, condition: 'down' }] as never,
     members: [],
   })
-  t.has(
-    causes.find(one => one.kind === 'region-pending-replicas'),
-    { count: 2 },
-  )
+  t.has(causes.at(-1), { count: 1, text: 'lags (and possibly more like it)' })
 })
 
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {

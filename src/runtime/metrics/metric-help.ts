@@ -158,7 +158,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_regions_with_extra_replicas: 'Regions with more voters than their placement rules specify.',
   pd_regions_misplaced: 'Regions that violate their placement rules; karst ctl placement check lists them.',
   pd_regions_with_missing_replicas: 'Regions with fewer voters than max-replicas.',
-  pd_regions_with_pending_replicas: 'Regions with a replica that responds but has not caught up.',
+  pd_regions_with_pending_replicas: 'Regions with a replica that has not caught up.',
   pd_regions_without_leader: 'Regions that have no known leader.',
   pd_regions_to_scatter: 'Regions with a scatter request that is not finished yet.',
   pd_scheduler_operators: 'Operators in progress, by scheduler.',

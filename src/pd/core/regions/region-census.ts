@@ -40,14 +40,10 @@ export const problemsMax = 100
 /** The number of violations that a placement check lists, and of the regions from which listed problems are chosen. */
 const violationsMax = 1_000
 
-/** A replica that does not respond also falls behind. It counts only as down. */
-const laggingStoresOf = ({ pendingStores, downStores }: RegionVerdict): readonly number[] =>
-  pendingStores.filter(store => !downStores.includes(store))
-
 const countedBy = {
   withoutLeader: verdict => !verdict.hasLeader,
   withMissingReplicas: verdict => verdict.voters < verdict.votersWanted,
-  withPendingReplicas: verdict => laggingStoresOf(verdict).length > 0,
+  withPendingReplicas: verdict => verdict.pendingStores.length > 0,
   withDownReplicas: verdict => verdict.downStores.length > 0,
   withExtraReplicas: verdict => verdict.voters > verdict.votersWanted,
   misplaced: verdict => verdict.violations.length > 0,
@@ -74,8 +70,7 @@ export type VerdictOf = (id: RegionId) => RegionVerdict | undefined
 const placementText = (id: RegionId, { violations }: RegionVerdict): string => `region ${id}: ${violations.join('; ')}`
 
 function problemsOf(id: RegionId, verdict: RegionVerdict): KnownProblem[] {
-  const { hasLeader, voters, votersWanted, votersMatched, downStores } = verdict
-  const lagging = laggingStoresOf(verdict)
+  const { hasLeader, voters, votersWanted, votersMatched, downStores, pendingStores } = verdict
   const found: KnownProblem[] = []
   const add = (kind: ProblemKind, text: string, storeIds?: readonly number[]): void => {
     found.push({ kind, subject: id, text, ...(storeIds && { storeIds }) })
@@ -96,7 +91,8 @@ function problemsOf(id: RegionId, verdict: RegionVerdict): KnownProblem[] {
       `region ${id}: the replica on store ${downStores.join(', ')} does not respond`,
       downStores,
     )
-  if (lagging.length > 0) add('region-pending-replicas', `region ${id} has a replica that has not caught up`, lagging)
+  if (pendingStores.length > 0)
+    add('region-pending-replicas', `region ${id} has a replica that has not caught up`, pendingStores)
   return found
 }
 
