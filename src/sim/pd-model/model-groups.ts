@@ -2,7 +2,7 @@ import { peerId, regionId } from '../../common/ids.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { sameEpoch } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import { routinePerReport } from '../../store/heartbeat/region-heartbeats.js'
+import { routineInTurn } from '../../store/heartbeat/region-heartbeats.js'
 import type { Operator, RegionBeat } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 import type { Scheduler } from '../scheduler.js'
@@ -146,15 +146,14 @@ export class ModelGroups {
   /** Adds the regions to `store.changed` that a periodic report includes, as store/heartbeat/region-heartbeats.ts chooses them. */
   planReport(store: ModelStore): void {
     const isAnyDead = [...this.stores.values()].some(one => !one.isAlive)
-    const routine: { readonly region: ModelRegion; readonly atMs: number }[] = []
+    const routine: { readonly region: ModelRegion; readonly atMs: number; readonly hasDown: boolean }[] = []
     for (const region of store.led) {
       const down = isAnyDead ? this.#downOf(region).length : 0
       const reported = this.#reported.get(region) ?? { atMs: 0, down: 0 }
       if (region.pending.length > 0 || down !== reported.down) store.changed.add(region)
-      else if (down > 0 || region.writes > 0) routine.push({ region, atMs: reported.atMs })
+      else if (down > 0 || region.writes > 0) routine.push({ region, atMs: reported.atMs, hasDown: down > 0 })
     }
-    for (const { region } of routine.sort((left, right) => left.atMs - right.atMs).slice(0, routinePerReport))
-      store.changed.add(region)
+    for (const { region } of routineInTurn(routine)) store.changed.add(region)
   }
 
   heartbeatOf(region: ModelRegion): RegionBeat {

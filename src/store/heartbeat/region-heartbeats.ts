@@ -27,7 +27,7 @@ const busyShare = 30
 const sizeShare = 8
 /** Regions that are resent to a new PD leader with each report, even if the digest matches. */
 export const resentPerReport = 64
-/** Regions with routine news that are sent with each report. Those that have waited longest come first. */
+/** Regions with routine news that are sent with each report, and as many again with a replica that is down. */
 export const routinePerReport = 64
 /** Writes change the size of a small region by any share, so they count only from 1/n of the split size on. */
 const writtenSizeShare = 256
@@ -37,6 +37,15 @@ const writtenSizeShare = 256
  * down or lagging.
  */
 type News = 'none' | 'routine' | 'important'
+
+/**
+ * Chooses the routine news of one report: what has waited longest. Regions with a replica that is down take turns among themselves,
+ * because PD replaces such a replica only once it hears how long it has been down.
+ */
+export function routineInTurn<T extends { readonly atMs: number; readonly hasDown: boolean }>(all: readonly T[]): T[] {
+  const sorted = [...all].sort((left, right) => left.atMs - right.atMs)
+  return [true, false].flatMap(hasDown => sorted.filter(one => one.hasDown === hasDown).slice(0, routinePerReport))
+}
 
 const areSamePeers = (left: readonly PeerRef[], right: readonly PeerRef[]): boolean =>
   left.length === right.length && left.every(({ peerId }, at) => peerId === right[at]!.peerId)
@@ -103,14 +112,16 @@ export class RegionHeartbeats {
   report(): void {
     this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
-    const routine: { readonly peer: Peer; readonly atMs: number }[] = []
+    const routine: { readonly peer: Peer; readonly atMs: number; readonly hasDown: boolean }[] = []
     for (const peer of this.#shared.peers.values()) {
       const news = peer.isLeader ? this.#newsOf(peer, now) : 'none'
       if (news === 'important') this.#due.add(peer)
-      else if (news === 'routine') routine.push({ peer, atMs: this.#reported.get(peer)!.atMs })
+      else if (news === 'routine') {
+        const { atMs, heartbeat } = this.#reported.get(peer)!
+        routine.push({ peer, atMs, hasDown: heartbeat.downPeers.length > 0 })
+      }
     }
-    for (const { peer } of routine.sort((left, right) => left.atMs - right.atMs).slice(0, routinePerReport))
-      this.#due.add(peer)
+    for (const { peer } of routineInTurn(routine)) this.#due.add(peer)
     this.#hasReported = true
     this.#retellSome()
   }

@@ -5,7 +5,7 @@ import { regionId } from '../../../src/common/ids.js'
 import { resentPerReport, routinePerReport } from '../../../src/store/heartbeat/region-heartbeats.js'
 import { StoreCluster } from '../kit.js'
 import { LeasedStores } from '../liveness/kit.js'
-import { names } from '../situation-kit.js'
+import { names, Stores } from '../situation-kit.js'
 
 const intervalMs = 1_000
 
@@ -140,4 +140,22 @@ t.test('with store leases too; a new size and a replica that is down do not wait
   world.runFor(intervalMs)
   t.equal(reportedRegions.length, routinePerReport, 'that it stays down is routine')
   t.same(stores.fatal, [])
+})
+
+t.test('a replica that is down on a live store does not wait behind the regions that were written to', async t => {
+  const [stores, keys] = [new Stores(3), names('k', 140)]
+  stores.on(1).store!.splitRegion(stores.context(stores.region()), keys.map(utf8), () => {})
+  stores.link()
+  stores.world.runFor(intervalMs)
+  const id = stores.at(keys[0]!)
+  stores.keeps = ({ regionId: of, from, to }) => of === id && (from.storeId === 3 || to.storeId === 3)
+  for (let left = 12; left > 0; left--) {
+    stores.mustPut(keys[0]!, 'v')
+    stores.world.runFor(intervalMs)
+  }
+  t.equal(stores.beats.get(regionId(id))!.downPeers.length, 1)
+  t.strictSame(
+    reportsAfterWrites(stores, keys, 3).map(ids => ids.includes(id)),
+    [true, true, true],
+  )
 })
