@@ -1,10 +1,15 @@
 // PD's work follows what changes and what can be scheduled. Each test counts it at two sizes of a cluster.
 import t from 'tap'
 import { regionId, storeId } from '../../src/common/ids.js'
+import { markOf } from '../../src/meta/led-regions.js'
 import type { PdConfig } from '../../src/pd/config.js'
+import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
 import { WaitingRegions } from '../../src/pd/core/waiting-regions.js'
+import { Routes } from '../../src/pd/regions/routes.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
+import { TestEnv, World } from './kit.js'
 import { Model } from './model-kit.js'
+import { beat, peer } from './samples.js'
 
 const sizes = [600, 2_400]
 
@@ -119,4 +124,39 @@ t.test('no event checks more regions than a slice, however many have to be seen'
     t.ok(work.checks - from >= regions, 'a changed setting has all regions checked')
     t.equal(most, 128)
   }
+})
+
+t.test('a replica that is down and behind counts as pending too, as in 0.6.0', async t => {
+  const model = filled(6, { maxStoreDownMs: 600_000 })
+  const region = model.regions[0]!
+  model.groups.change(region, { pending: region.peers.filter(one => one !== region.leader).slice(0, 1) })
+  model.kill(model.groups.storeOf(region.pending[0]!))
+  model.run(25_000)
+  t.equal(model.pd.leadership.health.describe().withPendingReplicas, 1)
+})
+
+t.test('the census hears of a region that is gone when a new leader takes over its inherited tree', async t => {
+  const [confirmed, inherited] = [new RegionTree(), new RegionTree()]
+  const merged = beat({ id: 1, version: 5, peers: [peer(11, 1)] })
+  inherited.putHeartbeat(merged)
+  const routes = new Routes(new TestEnv(new World(1), 'pd'), 2, { confirmed, inherited })
+  confirmed.putHeartbeat(beat({ id: 2, start: 'm', version: 4, peers: [peer(21, 1)] }))
+  const changed: number[] = []
+  confirmed.onChange = id => changed.push(id)
+  const digest = markOf(merged.region.regionId, merged.region.epoch, merged.leader.peerId, merged.term) >>> 0
+  t.ok(routes.onDigest({ storeId: storeId(1), count: 1, digest }))
+  t.equal(confirmed.byId(regionId(2)), undefined)
+  t.strictSame(changed, [2])
+})
+
+t.test('the patrol notices that a store can take replicas again, even if it still must not lead', async t => {
+  const model = filled(6)
+  const [{ scheduler }, [store]] = [model.pd.leadership, model.first]
+  model.steer('add', `evict-leader-${store.storeId}`)
+  const seen = [true, false].map(isStopping => {
+    store.isStopping = isStopping
+    model.run(12_000)
+    return scheduler.circumstances(scheduler.storeViews())
+  })
+  t.not(seen[0], seen[1])
 })

@@ -1,5 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
-import type { StoreId } from '../../common/ids.js'
+import type { RegionId, StoreId } from '../../common/ids.js'
 import { knob, knobValues } from '../../common/knobs.js'
 import type { KnobValues } from '../../common/knobs.js'
 import type { LedRegions } from '../../wire/messages.js'
@@ -29,6 +29,8 @@ export class Routes {
   #matched = new Map<StoreId, LedRegions>()
   /** All stores whose digest has matched. */
   readonly #vouching = new Set<StoreId>()
+  /** Confirmed regions of which the inherited tree has a newer record, or a successor. */
+  readonly #outdated = new Set<RegionId>()
   #walk: Timer | undefined
   #isAdopting = false
 
@@ -45,7 +47,7 @@ export class Routes {
     this.#confirmed.onPut = (record, before) => {
       if (this.#isAdopting) return
       this.feed.note(record, this.#inherited?.byId(record.regionId) ?? before)
-      this.#inherited?.putRecord(record)
+      if (this.#inherited?.putRecord(record) === 'stale') this.#outdated.add(record.regionId)
     }
   }
 
@@ -84,6 +86,8 @@ export class Routes {
   /** Takes over the whole tree. Copying a million regions would take many seconds and double the memory. */
   #adoptAll(inherited: RegionTree): void {
     this.#walk?.cancel()
+    // `become` reports no changes, and a walk does not meet a region that is gone, so the census would go on counting it.
+    for (const id of this.#outdated) this.#confirmed.forget(id)
     this.#confirmed.become(inherited)
     this.#inherited = undefined
   }

@@ -131,12 +131,13 @@ export class ReplicaScheduler {
 
   /** A fingerprint of the checker's inputs, apart from the regions and the replicated state. */
   circumstances(views: ReadonlyMap<StoreId, StoreView>): string {
-    const { leadsNot, settings } = this.#port
+    const { leadsNot, isBarred, settings } = this.#port
     const stores = [...views].map(([id, { standing, isBusy }]) => [
       standing.liveness,
       isBusy,
       standing.isShortOfSpace,
       leadsNot(id) === undefined,
+      isBarred(id),
       this.#badStores.isPaused(id, this.#nowMs),
       this.#port.liveness.statsOf(id)?.unstableStoreIds?.join(' '),
     ])
