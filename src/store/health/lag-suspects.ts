@@ -29,7 +29,7 @@ export function lagSuspects(shared: Shared, signs: LagSigns, countMax: number): 
 function doubtsVoter({ env, config }: Shared, { isLinked }: LagSigns, leader: Peer): boolean {
   const { node, region } = leader
   const isSilent = (peerId: PeerId): boolean =>
-    !leader.isDormant && !leader.isAlive(peerId, env.clock.monotonicMs(), config.electionTicksMin * config.tickMs)
+    !leader.isAlive(peerId, env.clock.monotonicMs(), config.electionTicksMin * config.tickMs)
   return (region?.peers ?? []).some(
     one =>
       votes(one) &&
