@@ -142,6 +142,7 @@ t.test('an exception fails one request of a client, cached or cold, and releases
       })
       return { cancel: () => {} }
     }
+    const scanLater = engine.scanLater.bind(engine)
     const cold = (): 'cold' => 'cold'
     const faults = {
       cached: { tryGet: bug, tryMultiGet: bug, tryScan: bug },
@@ -151,7 +152,9 @@ t.test('an exception fails one request of a client, cached or cold, and releases
         tryScan: cold,
         getLater: poisoned,
         multiGetLater: poisoned,
-        scanLater: poisoned,
+        // A store heartbeat may fall into the request's time. Its probe is not part of the request.
+        scanLater: (...args: Parameters<Engine['scanLater']>) =>
+          args[0].isOnce === true ? scanLater(...args) : poisoned(...args),
       },
     }
     const snapshot = engine.snapshot.bind(engine)
@@ -173,7 +176,8 @@ t.test('an exception fails one request of a client, cached or cold, and releases
 )
 
 t.test('callbacks that run inside the turn of a store cannot stop it', async t => {
-  const cluster = new StoreCluster(3)
+  // The lease must lapse, so that the first read needs a ReadIndex round.
+  const cluster = new StoreCluster(3, 1, { storeLeases: false })
   cluster.bootstrap(3)
   const store = cluster.elect().store!
   const [context, range] = [cluster.context(cluster.region()), singleKey(utf8('k'))]

@@ -27,7 +27,8 @@ const isSwapped = ({ result }: { result?: Result<unknown, ServerError> }): boole
   result?.ok === true && decodeCasResult((result.value as Uint8Array[])[0]!).swapped
 
 t.test('a write is answered, and read, when the engine has it, not when the engine was given it', t => {
-  const cluster = new StoreCluster(3)
+  // The lease must lapse, so that the late read needs a ReadIndex round.
+  const cluster = new StoreCluster(3, 1, { storeLeases: false })
   const leader = leaderOf(cluster)
   const before = applied(leader)
   leader.isStalled = true
