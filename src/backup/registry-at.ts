@@ -21,6 +21,8 @@ export interface RegistryAt {
   readonly removed: ReadonlySet<number>
   /** The newest state that the location has. */
   readonly latest: Registry
+  /** The source's newest timestamp in the location. */
+  readonly latestTs: Ts
   /** False if the log lacks changes since the base, so that rows may be in keyspaces whose names are not known. */
   readonly isComplete: boolean
   /** The files of the point's own log that cannot be read. */
@@ -74,7 +76,7 @@ export async function pastGrants({ folder: { storage }, manifest: { clusterId } 
 async function latestState({
   folder: { storage, name },
   manifest: base,
-}: Backup): Promise<Pick<RegistryAt, 'latest' | 'warnings'>> {
+}: Backup): Promise<Pick<RegistryAt, 'latest' | 'latestTs' | 'warnings'>> {
   const problems: BackupError[] = []
   let newest = base
   for (const folder of (await backupFolders(storage)).filter(one => one.name > name)) {
@@ -87,6 +89,7 @@ async function latestState({
     break
   }
   let steps: readonly RegistryStep[] = []
+  let latestTs = BigInt(newest.ts) as Ts
   for (const log of await logFoldersOf(storage)) {
     if (log.name < (newest.log ?? '')) continue
     const { checkpoint, problems: unread } = await log.readCheckpoint()
@@ -94,12 +97,13 @@ async function latestState({
     if (checkpoint === undefined && unread.length === 0 && (await hasSteps(log)))
       problems.push(log.missing('checkpoints/*.json'))
     if (checkpoint?.clusterId !== base.clusterId) continue
+    latestTs = laterTs(latestTs, checkpoint.checkpointTs)
     const read = await log.readSteps(checkpoint, laterTs(BigInt(newest.ts) as Ts, checkpoint.fromTs))
     steps = [...steps, ...read.steps]
     problems.push(...read.problems.slice(0, 1))
   }
   const warnings = problems.map(({ message }) => `it is not known which grants were withdrawn later: ${message}`)
-  return { latest: stateAt(newest, steps, tsMax), warnings }
+  return { latest: stateAt(newest, steps, tsMax), latestTs, warnings }
 }
 
 /** @param point  absent for the backup itself @throws BackupError */

@@ -13,7 +13,6 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import { gcPauseBarrier, gcPauseOwners, rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import type { PointRecord, RestoreRecord } from '../meta/files/restore-record.js'
 import type { Ts } from '../common/ids.js'
-import { PdRefusedError } from '../pd/api.js'
 import { chainOf, listBackups, nameOf } from './catalog.js'
 import type { Summary } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
@@ -29,7 +28,7 @@ import type { LogInterval, ReplayPorts } from './log/replay.js'
 import { restorableOf } from './log/restorable.js'
 import { writeChanges } from './log/write-changes.js'
 import { checkFiles, piecesOf } from './pieces.js'
-import { checkKeyView, passTimestamp, Restore } from './restore.js'
+import { checkKeyView, Restore } from './restore.js'
 import type { Restored, RestoreOptions } from './restore.js'
 import { RestoreState } from './restore-state.js'
 import { destroyableRanges } from './spaces.js'
@@ -89,11 +88,7 @@ export async function restorePoint(
   }).catch((error: unknown) => failAtHole(log, error))
   await restore.registry.check(() => keyspacesOfLog(interval, destructions))
   const checkMs = link.router.nowMs - startedMs
-  await passTimestamp(link, toTs)
-  // New fencing tokens must also exceed those from after the point, unless the source's clock has jumped far ahead since.
-  await passTimestamp(link, log.checkpoint.checkpointTs).catch((error: unknown) => {
-    if (!(error instanceof PdRefusedError)) throw error
-  })
+  await restore.passSource(toTs)
   // Checking the log can take minutes, and the next steps destroy whatever a client has written meanwhile.
   if (!isResumed) await restore.checkEmpty(earlier, true)
 

@@ -123,7 +123,7 @@ export async function checkKeyView(link: ClusterLink, { keyView }: Manifest): Pr
 }
 
 /** Moves PD's timestamps past `afterTs`. */
-export async function passTimestamp(link: ClusterLink, afterTs: Ts): Promise<void> {
+async function passTimestamp(link: ClusterLink, afterTs: Ts): Promise<void> {
   // The request is repeated because a new PD leader forgets it.
   do {
     await link.callPd('PdIngest', { afterTs, rows: noRows })
@@ -328,9 +328,18 @@ export class Restore {
     }
   }
 
+  /** Moves PD's timestamps past the restored point, and past the source's later ones, so that fencing tokens keep increasing. */
+  async passSource(pointTs: Ts): Promise<void> {
+    await passTimestamp(this.#link, pointTs)
+    // PD refuses that if the source's clock has jumped far ahead since the point.
+    await passTimestamp(this.#link, this.registryAt.latestTs).catch((error: unknown) => {
+      if (!(error instanceof PdRefusedError)) throw error
+    })
+  }
+
   /** One commit timestamp for each step, above the backup's and above whatever the target once held and has deleted. */
   async #newTimestamps(): Promise<string> {
-    await passTimestamp(this.#link, BigInt(this.#backup.manifest.ts) as Ts)
+    await this.passSource(BigInt(this.#backup.manifest.ts) as Ts)
     return String(await this.#link.pd.tso(this.#contents.steps.length))
   }
 

@@ -28,6 +28,14 @@ t.test('tenants get their own rows and grants on a second site', async t => {
   }
 })
 
+t.test(
+  'fencing tokens increase after the restore of an earlier state, although the source was ahead of its clock',
+  async t => {
+    const { faults } = await mustPass(t, 'disaster', 220_132, false, true)
+    t.same([faults.pd, faults.site], [1, 1])
+  },
+)
+
 t.test('a watch advances although its client has cached routes from before a rewind', async t => {
   const { faults } = await mustPass(t, 'disaster', 7_900_431, false, true)
   t.ok(faults.rewindDeclared)
