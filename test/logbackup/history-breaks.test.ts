@@ -403,7 +403,6 @@ t.test('a store that is cut off from PD does not stop the recovery of the region
 
 t.test('stores of 0.6.0 keep the time after their TSO gaps, where a rebuilt PD finds it', t =>
   play(t, { ...rareHeartbeats, storeVersion: '0.6.0' }, async c => {
-    // eslint-disable-next-line @typescript-eslint/unbound-method -- `capture` calls it on the view
     const heard = t.capture(ClusterView.prototype, 'learn', ClusterView.prototype.learn)
     await loseMajority(c)
     t.equal(await recover(c, ['store-2', 'store-3']), 'finished')
