@@ -141,6 +141,8 @@ export class Restore {
   readonly registryAt: RegistryAt
   readonly state: RestoreState
   #hasNeighbours = false
+  /** The source's clock has jumped so far ahead since the point that PD refuses to follow. */
+  #isSourceAhead = false
   #verified: FileMarks | undefined
   /** The restore's record, which `claim` sets. */
   record!: RestoreRecord
@@ -270,6 +272,11 @@ export class Restore {
     await this.state.confirm()
     const start = { beganTs: writtenTs, pointTs: BigInt(this.record.ts) as Ts }
     const warnings = await beginHistory(this.#link, this.#hasNeighbours ? this.registry.keyspaces : ['all'], start)
+    if (this.#isSourceAhead)
+      warnings.push(
+        `the source's timestamps later reached ${timeText(this.registryAt.latestTs)}, which is over 24 hours ahead of the target's. ` +
+          "New fencing tokens are lower than the source's last ones, so reset the systems that compare them",
+      )
     if (withMetadata && keyspace === undefined) {
       await restoreEtcdKeys(this.#link, this.#contents.etcd)
       warnings.push(...(await restorePlacement(this.#link.pd, this.#backup.manifest.placement)))
@@ -331,9 +338,9 @@ export class Restore {
   /** Moves PD's timestamps past the restored point, and past the source's later ones, so that fencing tokens keep increasing. */
   async passSource(pointTs: Ts): Promise<void> {
     await passTimestamp(this.#link, pointTs)
-    // PD refuses that if the source's clock has jumped far ahead since the point.
     await passTimestamp(this.#link, this.registryAt.latestTs).catch((error: unknown) => {
       if (!(error instanceof PdRefusedError)) throw error
+      this.#isSourceAhead = true
     })
   }
 

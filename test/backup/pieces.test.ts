@@ -304,6 +304,12 @@ await t.test('as the bases of a log', async t => {
   const status = (): ReturnType<typeof karst> => karst(['backup', 'status', '--pd', source.pdAddresses.join()])
   const pieces = join(root, 'logged', newer.name, 'pieces')
   const piece = join(pieces, readdirSync(pieces)[0]!)
+  const data = readdirSync(join(root, 'logged', newer.name), { recursive: true, encoding: 'utf8' })
+    .map(path => join(root, 'logged', newer.name, path))
+    .find(path => path.endsWith('.sst'))!
+  renameSync(data, join(root, 'data'))
+  t.match(await status(), { code: 1, out: `the newest base cannot be restored: ${data} is missing` })
+  renameSync(join(root, 'data'), data)
   t.match(await status(), { code: 0 })
   renameSync(piece, join(root, 'piece'))
   t.match(await status(), { code: 1, out: `the newest base cannot be restored: ${piece} is missing` })

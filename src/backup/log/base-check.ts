@@ -7,7 +7,7 @@ import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import { chainOf, listBackups, manifestPath, nameOf } from '../catalog.js'
 import { BackupError, isDamage } from '../errors.js'
-import { checkQuickly } from '../pieces.js'
+import { checkFiles, checkQuickly, piecesOf, totalOf } from '../pieces.js'
 import type { BackupStorage } from '../storage/api.js'
 import { damageText, isRestorable, readLogs } from './intervals.js'
 import { definitionOf } from './running-log.js'
@@ -25,6 +25,9 @@ export type OpenLocation = (location: StorageLocation) => Promise<BackupStorage 
 
 /** 0.5.0 recorded no bases. Until the next one, `baseTs` is only the checkpoint at which the list begins. */
 export const isBaseUnknown = ({ baseTs, bases }: LogTask): boolean => baseTs !== tsZero && String(baseTs) === bases?.[0]
+
+/** A larger base has only its pieces checked, because looking for every file would take minutes. */
+const checkedFilesMax = 100_000
 
 const damaged = (reason: string): BaseCheck => ({ baseDamage: `the newest base cannot be restored: ${reason}` })
 
@@ -50,7 +53,7 @@ export async function checkBase(task: LogTask, open: OpenLocation): Promise<Base
     const name = nameOf(baseTs)
     if (!folders.includes(name) || !(await storage.sizes(name)).has(manifestPath))
       return damaged(`${storage.describe(`${name}/${manifestPath}`)} is missing`)
-    return lacksKey(storage, definition) ? withoutKey : await checkFiles(storage, baseTs)
+    return lacksKey(storage, definition) ? withoutKey : await checkChain(storage, baseTs)
   } catch (error) {
     if (isDamage(error)) return damaged(error.message)
     if (!(error instanceof BackupError)) throw error
@@ -58,15 +61,21 @@ export async function checkBase(task: LogTask, open: OpenLocation): Promise<Base
   }
 }
 
-async function checkFiles(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck> {
+async function checkChain(storage: BackupStorage, baseTs: Ts): Promise<BaseCheck> {
   const chain = await chainOf(storage, nameOf(baseTs))
   // A PD of 0.6.0 also listed the backups that the log did not reach in time.
   if (chain.at(-1)!.manifest.isAheadOfLog === true) return damaged(`the log had not reached backup ${nameOf(baseTs)}`)
+  const files = totalOf(
+    chain.flatMap(backup => piecesOf(backup)),
+    'files',
+  )
+  const isTooLarge = files > checkedFilesMax
   for (const backup of chain) {
-    const problem = await checkQuickly(backup)
+    const problem = await (isTooLarge ? checkQuickly(backup) : checkFiles(piecesOf(backup)))
     if (problem !== undefined) return damaged(problem.message)
   }
-  return {}
+  if (!isTooLarge) return {}
+  return { baseUnchecked: `it has ${files} files, more than ${checkedFilesMax}: run \`karst backup verify\`` }
 }
 
 /** For a log whose bases PD does not know. It finds them as a restore does. */
