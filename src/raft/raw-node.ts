@@ -336,6 +336,11 @@ export class RawNode {
     step(this.#raft, message({ type: MessageType.Unreachable, from: id }))
   }
 
+  /** On a leader: steps down now, unless a quorum has responded since the last check. */
+  checkQuorum(): void {
+    step(this.#raft, message({ type: MessageType.CheckQuorum }))
+  }
+
   /** On a leader that sends no heartbeats: reports whether a member counts as having responded since the last quorum check. */
   reportActive(id: NodeId, isActive: boolean): void {
     const progress = this.#raft.tracker.get(id)

@@ -14,14 +14,14 @@ export interface PairTiming {
 /** Identifies a session or an epoch. It has 52 random bits and is never 0, so that no process repeats one of an earlier process. */
 export const drawId = (random: Random): number => 1 + random.below(2 ** 26) * 2 ** 26 + random.below(2 ** 26)
 
-/**
- * Whether the other store has been silent for an election timeout. Like Raft's, it is extended for distance, for a store with
- * slower settings, and by a late tick, which runs before the input that arrived during a pause is read.
- */
-export function isSilent({ timing, ticks, rttMs }: PairTiming, sinceTick: number, theirElectionMs = Infinity): boolean {
+/** How long the other store has been silent. A late tick does not count: it runs before the input that arrived during a pause is read. */
+export const silentTicks = ({ ticks }: PairTiming, sinceTick: number): number =>
+  ticks.now - sinceTick - Math.min(1, ticks.lag)
+
+/** The election timeout of a pair. Like Raft's, it is extended for distance, and for a store with slower settings. */
+export function timeoutTicks({ timing, rttMs }: PairTiming, theirElectionMs = Infinity): number {
   const theirTicks = Math.min(theirElectionMs, commonTiming.electionMs) / timing.tickMs
-  const timeoutTicks = Math.max(timing.electionTicks, theirTicks) + slackTicksFor(rttMs() / timing.tickMs)
-  return ticks.now - sinceTick - Math.min(1, ticks.lag) >= timeoutTicks
+  return Math.max(timing.electionTicks, theirTicks) + slackTicksFor(rttMs() / timing.tickMs)
 }
 
 /** The interval of lease heartbeats. It is shortened so that each response arrives a tick before the previous support expires. */

@@ -80,8 +80,13 @@ export class StoreLeases {
     let support = this.#received.get(storeId)
     if (support === undefined) {
       const recheck = (id: RegionId): void => this.#wakes.add(id)
-      const wake = (id: RegionId): void => void this.#wakes.wakeNow(id)
-      support = new SupportReceived({ ...this.#timingOf(storeId), env: this.#shared.env, recheck, wake })
+      const checkQuorum = (id: RegionId): void => {
+        // A leader that is awake has its own checks, which count Raft's responses.
+        const woken = this.#wakes.wakeNow(id)
+        woken?.node.checkQuorum()
+        if (woken?.hasWork === true) this.#markDirty(woken)
+      }
+      support = new SupportReceived({ ...this.#timingOf(storeId), env: this.#shared.env, recheck, checkQuorum })
       this.#received.set(storeId, support)
     }
     return support

@@ -4,7 +4,7 @@ import { noticesMax } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
-import { drawId, isSilent } from './lease-timing.js'
+import { drawId, silentTicks, timeoutTicks } from './lease-timing.js'
 import type { PairTiming } from './lease-timing.js'
 
 interface Ports extends PairTiming {
@@ -45,7 +45,7 @@ export class SupportGiven {
   get hasExpired(): boolean {
     const { ticks, timing } = this.#ports
     if (this.#seemsDead) return ticks.now + 1 >= this.#contactTick + timing.leaseTicks
-    return isSilent(this.#ports, this.#contactTick, this.#theirElectionMs)
+    return silentTicks(this.#ports, this.#contactTick) >= timeoutTicks(this.#ports, this.#theirElectionMs)
   }
 
   onLinkDown(): void {

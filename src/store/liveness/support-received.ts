@@ -2,11 +2,13 @@ import type { Env } from '../../common/env.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
 import { noticesMax, releaseOf } from '../../wire/lease-heartbeat.js'
 import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
-import { drawId, intervalTicks, isSilent } from './lease-timing.js'
+import { drawId, intervalTicks, silentTicks, timeoutTicks } from './lease-timing.js'
 import type { PairTiming } from './lease-timing.js'
 
 /** The most heartbeats with notices that await a response. Further notices wait, at most one for each region. */
 const batchesMax = 4
+/** Raft's quorum check also takes up to two election timeouts. With one, a sudden long round trip would depose every leader at once. */
+const contactTimeouts = 2
 
 /** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
 export interface FollowerPromise {
@@ -33,7 +35,8 @@ interface Ports extends PairTiming {
   readonly env: Pick<Env, 'clock' | 'random'>
   /** The leader of this region must check whether it may stay quiet. */
   readonly recheck: (id: RegionId) => void
-  readonly wake: (id: RegionId) => void
+  /** The leader of this region has no quorum of promises any more. */
+  readonly checkQuorum: (id: RegionId) => void
 }
 
 /**
@@ -65,7 +68,7 @@ export class SupportReceived {
     this.startSession()
   }
 
-  /** Whether the store has responded within an election timeout. */
+  /** Whether the store has responded within two election timeouts. */
   get isInContact(): boolean {
     return this.#epoch !== 0
   }
@@ -100,7 +103,11 @@ export class SupportReceived {
   /** @returns the heartbeat to send in this tick, if one is due or there are notices */
   tick(): LeaseHeartbeat | undefined {
     const { ticks, timing, env } = this.#ports
-    if (this.isInContact && isSilent(this.#ports, this.#respondedTick)) this.startSession()
+    if (
+      this.isInContact &&
+      silentTicks(this.#ports, this.#respondedTick) >= contactTimeouts * timeoutTicks(this.#ports)
+    )
+      this.#loseContact()
     const clockTick = ticks.now + ticks.missed
     const hasNotices = this.#due.size > 0 && this.#inFlight.length < batchesMax
     const isDue = clockTick + ticks.lag >= this.#sentClockTick + intervalTicks(this.#ports, this.#leaseMs)
@@ -179,8 +186,12 @@ export class SupportReceived {
     this.#sessionStartMs = clock.monotonicMs()
     this.#enterEpoch(0)
     this.#due.clear()
-    // A leader without a quorum must step down soon: the followers that it still reaches elect no other before.
-    for (const [id, { leader }] of this.#promises) if (!leader.hasQuorum) this.#ports.wake(id)
+  }
+
+  /** A leader without a quorum must step down now: the followers that it still reaches elect no other before. */
+  #loseContact(): void {
+    this.startSession()
+    for (const [id, { leader }] of this.#promises) if (!leader.hasQuorum) this.#ports.checkQuorum(id)
   }
 }
 

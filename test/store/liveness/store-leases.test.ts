@@ -351,6 +351,17 @@ for (const [what, isLost] of Object.entries(lastMessages)) {
   })
 }
 
+t.test('a round trip that suddenly grows to 1.4 s on all links causes no election', async t => {
+  const stores = new LeasedStores(keys)
+  const before = stores.figure('raft_elections_total')
+  stores.keeps = envelope => {
+    stores.world.after(700, () => stores.deliver([envelope]))
+    return true
+  }
+  stores.watch(8_000)
+  t.strictSame([stores.figure('raft_elections_total'), stores.figure('store_leaders')], [before, keys.length + 1])
+})
+
 t.test('with a round trip longer than the lease, regions stay quiet and reads use ReadIndex', async t => {
   const stores = new LeasedStores()
   stores.mustPut('a', 'v')
