@@ -327,6 +327,30 @@ await t.test('backups of one cluster, from the first until GC has passed them', 
   })
 })
 
+await t.test(
+  "the restore of an earlier backup passes the source's later timestamps, or says that it cannot",
+  async t => {
+    const [from, to] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
+    t.teardown(() => Promise.all([from.close(), to.close()]))
+    const storage = at('ahead')
+    const backUpAfter = (hours: bigint): Promise<Created> =>
+      onCluster(from, async link => {
+        const afterTs = ((await link.pd.tso(1)) + ((hours * 3_600_000n) << 18n)) as Ts
+        await link.callPd('PdIngest', { afterTs, rows: PackedRows.of([]) })
+        await waitFor('the new time', patienceMs, async () => (await link.pd.tso(1)) > afterTs || undefined)
+        return await createBackup(link, storage, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test' })
+      })
+    const first = await backUpAfter(0n)
+    const restoreFirst = (): Promise<Restored> =>
+      onCluster(to, link => restoreBackup(link, storage, { ...work, withMetadata: false, name: first.name }))
+    const second = await backUpAfter(2n)
+    t.strictSame((await restoreFirst()).warnings, [])
+    t.ok((await to.client().pd.tso(1)) > BigInt(second.ts))
+    for (const hours of [20n, 20n]) await backUpAfter(hours)
+    t.match((await restoreFirst()).warnings, [/over 24 hours ahead of the target's/])
+  },
+)
+
 await t.test('timestamps move by at most a day', async t => {
   const afterTs = ((await client.pd.tso(1)) + ((25n * 3_600_000n) << 18n)) as Ts
   await t.rejects(
