@@ -80,27 +80,25 @@ export class Health {
     return this.#census.has(id)
   }
 
-  /** Brings a region's part of the totals up to date. It may no longer exist. */
-  recount(id: RegionId, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
-    this.#census.update(id, this.#verdictOf(id, stores))
-  }
-
-  #verdictOf(id: RegionId, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): RegionVerdict | undefined {
-    const region = this.#port.tree.byId(id)
-    return region && this.#classify(region, stores)
+  /** Brings a region's part of the totals up to date. @param region  its current record; undefined if it no longer exists */
+  recount(id: RegionId, region: RegionRecord | undefined, stores: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
+    this.#census.update(id, region && this.#classify(region, stores))
   }
 
   #verdicts(): VerdictOf {
     const stores = new Lazy(this.#port.stores)
-    return id => this.#verdictOf(id, stores)
+    return id => {
+      const region = this.#port.tree.byId(id)
+      return region && this.#classify(region, stores)
+    }
   }
 
   #recountIfSmall(): void {
     const { tree, stores, nowMs } = this.#port
     if (tree.size > recountedRegionsMax) return
     const views = new Lazy(stores)
-    tree.walk(({ regionId }) => {
-      this.recount(regionId, views)
+    tree.walk(region => {
+      this.recount(region.regionId, region, views)
       return true
     })
     this.countedAsOf(nowMs())

@@ -96,7 +96,7 @@ export class RegionPatrol {
       const id = changed ?? this.#nextOfStores()
       if (id === undefined) return this.#walk(left, views)
       const region = tree.byId(id)
-      if (changed !== undefined || region === undefined) health.recount(id, views)
+      if (changed !== undefined || region === undefined) health.recount(id, region, views)
       else this.#check(region, views)
     }
     return true
@@ -130,7 +130,7 @@ export class RegionPatrol {
   }
 
   #check(region: RegionRecord, views: Views): void {
-    this.#port.health.recount(region.regionId, views)
+    this.#port.health.recount(region.regionId, region, views)
     this.#port.scheduler.consider(region, views)
   }
 }
