@@ -62,6 +62,20 @@ t.test('waiting regions take turns by store, and the most urgent queue comes fir
   )
 })
 
+t.test(
+  'of the stores whose turn is next, the one that sends least goes first, and a busy one keeps its turn',
+  async t => {
+    const waiting = new WaitingRegions()
+    const ids = Array.from({ length: 40 }, (_, at) => at + 1)
+    for (const id of ids) waiting.add(1, regionId(id), storeId(id))
+    waiting.onTick(store => (store === 1 ? 4 : 0))
+    t.strictSame(
+      ids.map(() => waiting.shift(1)),
+      [...ids.slice(1, 16), 1, ...ids.slice(16)],
+    )
+  },
+)
+
 t.test('a repair scores the stores about once for each replica', async t => {
   for (const regions of [60, 240]) {
     const model = filled(regions, { replicaScheduleLimit: 4 })

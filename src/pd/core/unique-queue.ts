@@ -19,6 +19,14 @@ export class UniqueQueue<T> {
     this.#items.delete(item)
   }
 
+  /** Sorts the first `count` items by ascending rank, and keeps the order of equal ones. Its cost grows with the whole queue. */
+  sortFront(count: number, rankOf: (item: T) => number): void {
+    const rest = [...this.#items]
+    const front = rest.splice(0, count).sort((left, right) => rankOf(left) - rankOf(right))
+    this.#items.clear()
+    for (const item of [...front, ...rest]) this.add(item)
+  }
+
   shift(): T | undefined {
     if (this.#items.size === 0) return undefined
     const item = this.#front.next().value

@@ -8,12 +8,18 @@ export const otherSteps = -1
 const attemptsGained = 16
 export const attemptsMax = 64
 
+/** The waiting regions that one store leads. */
+interface Lane {
+  readonly store: StoreId | undefined
+  readonly ids: UniqueQueue<RegionId>
+}
+
 /** The regions of one urgency. Their leaders' stores take turns, because regions of one store tend to wait for the same stores. */
 class Queue {
   attempts = attemptsMax
   readonly #storeOf = new Map<RegionId, StoreId | undefined>()
-  readonly #byStore = new Map<StoreId | undefined, UniqueQueue<RegionId>>()
-  readonly #turns = new UniqueQueue<UniqueQueue<RegionId>>()
+  readonly #byStore = new Map<StoreId | undefined, Lane>()
+  readonly #turns = new UniqueQueue<Lane>()
 
   get size(): number {
     return this.#storeOf.size
@@ -21,24 +27,32 @@ class Queue {
 
   add(id: RegionId, store: StoreId | undefined): void {
     if (this.#storeOf.has(id)) return
-    const ids = this.#byStore.get(store) ?? new UniqueQueue()
+    const lane = this.#byStore.get(store) ?? { store, ids: new UniqueQueue<RegionId>() }
     this.#storeOf.set(id, store)
-    this.#byStore.set(store, ids)
-    this.#turns.add(ids)
-    ids.add(id)
+    this.#byStore.set(store, lane)
+    this.#turns.add(lane)
+    lane.ids.add(id)
   }
 
   delete(id: RegionId): void {
-    if (this.#storeOf.has(id)) this.#byStore.get(this.#storeOf.get(id))?.delete(id)
+    if (this.#storeOf.has(id)) this.#byStore.get(this.#storeOf.get(id))?.ids.delete(id)
     this.#storeOf.delete(id)
   }
 
+  /**
+   * A free slot goes to the first region that is tried, so the stores that send the fewest snapshots go first. Only as many stores are
+   * sorted as one tick has attempts for. Otherwise idle stores whose regions cannot be placed would take every turn.
+   */
+  preferIdle(sendingOf: (store: StoreId) => number): void {
+    this.#turns.sortFront(attemptsGained, ({ store }) => (store === undefined ? 0 : sendingOf(store)))
+  }
+
   shift(): RegionId | undefined {
-    for (let ids = this.#turns.shift(); ids !== undefined; ids = this.#turns.shift()) {
-      const id = ids.shift()
+    for (let lane = this.#turns.shift(); lane !== undefined; lane = this.#turns.shift()) {
+      const id = lane.ids.shift()
       if (id === undefined) continue
       this.#storeOf.delete(id)
-      this.#turns.add(ids)
+      this.#turns.add(lane)
       return id
     }
     return undefined
@@ -91,8 +105,12 @@ export class WaitingRegions {
     queue.attempts = Math.min(attemptsMax, queue.attempts + attemptsGained)
   }
 
-  onTick(): void {
-    for (const urgency of this.#queues.keys()) this.refill(urgency)
+  /** @param sendingOf  the number of new replicas that get their snapshot from a store */
+  onTick(sendingOf: (store: StoreId) => number): void {
+    for (const [urgency, queue] of this.#queues) {
+      this.refill(urgency)
+      if (urgency !== otherSteps && queue.size > 0) queue.preferIdle(sendingOf)
+    }
   }
 
   #queue(urgency: number): Queue {

@@ -191,7 +191,7 @@ export class ReplicaScheduler {
   onTick(nowMs: number): void {
     const waiting = this.#waiting
     const views = new Lazy(() => this.storeViews())
-    waiting.onTick()
+    waiting.onTick(store => this.learners.from(store))
     for (const urgency of waiting.urgencies) {
       for (
         let left = Math.min(attemptsMax, waiting.sizeOf(urgency));
