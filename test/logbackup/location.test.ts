@@ -380,6 +380,29 @@ t.test('a log that release 0.5.0 began is continued', t =>
   }),
 )
 
+t.test('an older copy that is mounted just before a checkpoint is written does not pass for the location', t =>
+  withMounts(t, oneStore, async (c, mounts) => {
+    const { log } = mounts
+    await log.start(c, directory)
+    const olderCopy = new Map(log.bucket.files)
+    await put(c, 'flushed')
+    await log.catchUp(c)
+    mounts.beforeWrite = path => {
+      if (!path.endsWith('.json')) return
+      mounts.mount(olderCopy)
+      mounts.beforeWrite = undefined
+    }
+    await c.until('a checkpoint in the copy', () => mounts.strayWrites > 0, 120_000)
+    await put(c, 'later')
+    await c.sleep(5_000)
+    t.match((await c.pd.controlLogBackup({})).problems.join(), /is not the location of the task/)
+    t.equal(mounts.strayWrites, 1)
+    mounts.restore()
+    await log.catchUp(c)
+    t.same(await log.rows(), { flushed: 'v', later: 'v' })
+  }),
+)
+
 t.test("a task of br log writes only beside its cluster's backupmeta, and not behind a later checkpoint", t =>
   withMounts(t, oneStore, async (c, mounts) => {
     const { bucket, settings } = mounts.log

@@ -79,6 +79,10 @@ export class LocationGuard {
   #sparesLeft: number
   /** It stays while checks fail, so that a file system which caches for a long time can catch up with it. */
   #neededTs: Ts | undefined
+  /** The last file of this run's last flush. */
+  #flushedPath: string | undefined
+  /** Files that a directory lacked right after a checkpoint was written there. That write has made an older copy look current. */
+  #neededPaths: readonly string[] = []
   /** The newest checkpoint that was in the location at the first check, or that this run has written. */
   storedTs = tsZero
   /** The `registryTs` of the last checkpoint that this run has written. */
@@ -106,18 +110,26 @@ export class LocationGuard {
     if (files.length === 0) return
     if (directory !== undefined) await this.#check({ paths: files.map(({ path }) => path) })
     this.#head = layout.head
+    this.#flushedPath = files.at(-1)!.path
   }
 
   /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
   async writeCheckpoint(task: LogTask): Promise<void> {
-    const { layout, directory } = this.#ports
+    const { layout, directory, peek } = this.#ports
     const file = layout.checkpointFile(task)
+    // Pruning may have deleted the file, so it is required after the write only if it is there before.
+    const flushed = directory === undefined ? undefined : this.#flushedPath
+    const paths = flushed !== undefined && (await peek(flushed)) !== undefined ? [flushed] : []
     await this.#check({ heads: task.heads })
     await this.#writeSteps(layout.registryFiles?.(task) ?? [])
     if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
     await this.#writeWithSpare(file)
-    if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
+    if (directory !== undefined)
+      await this.#check({ storedTs: task.checkpointTs, paths }).catch((error: unknown) => {
+        this.#neededPaths = paths
+        throw error
+      })
     this.storedTs = task.checkpointTs
     this.storedRegistryTs = task.registryTs
     this.#writtenSteps.clear()
@@ -154,7 +166,11 @@ export class LocationGuard {
   async #check({ storedTs = tsZero, heads = [], paths = [] }: Partial<Expected>): Promise<void> {
     const { storeId, task, storeIds } = this.#ports
     this.#neededTs ??= laterTs(task().storedTs, this.storedTs)
-    const expected = { storedTs: laterTs(storedTs, this.#neededTs), heads: [this.#head, ...heads], paths }
+    const expected = {
+      storedTs: laterTs(storedTs, this.#neededTs),
+      heads: [this.#head, ...heads],
+      paths: [...paths, ...this.#neededPaths],
+    }
     // Two checkpoint files are usually enough, however many stores there are.
     if (this.#newestId === undefined || (await this.#lackOf([storeId, this.#newestId], expected)) !== undefined) {
       for (const id of await storeIds()) this.#storeIds.add(id)
@@ -166,6 +182,7 @@ export class LocationGuard {
         )
     }
     this.#neededTs = undefined
+    if (this.#neededPaths.every(path => expected.paths.includes(path))) this.#neededPaths = []
   }
 
   /** @returns what shows that the storage is not the location; undefined if it is */
