@@ -48,6 +48,8 @@ t.test('a write waits for the own log, for followers, or for the engine', t =>
     delaySyncs(cluster, followers, 200)
     t.same(await slowDuring(cluster, () => raw.put('b', 'v')), ['RawPut b: replicate'])
     delaySyncs(cluster, followers, 0)
+    // A background write may have begun a slow sync.
+    await cluster.sleep(200)
     cluster.machine('store-1').disk.stalledUntil = cluster.now + 500
     t.same(await slowDuring(cluster, () => raw.put('c', 'v')), ['RawPut c: apply'])
     const { requests, slow } = await vitalsOf(cluster)
@@ -108,7 +110,8 @@ t.test('a transaction waits for a lock, or for the latch of one that writes', t 
 )
 
 t.test('a read waits until the leader is confirmed', t =>
-  play(t, shape, async cluster => {
+  // With leases between stores, an idle leader still has its lease.
+  play(t, { ...shape, store: { storeLeases: false } }, async cluster => {
     const { raw } = cluster.client()
     await raw.put('k', 'v')
     await cluster.sleep(2_000)

@@ -74,6 +74,8 @@ await t.test(
         const peer = region.peers.find(one => one.storeId !== storeId)!
         await c.pd.addOperator({ kind: 'transferLeader', ...place, peer })
         await c.until('another leader', async () => !(await isLeader()))
+        // Its first report lists the followers as pending.
+        await c.sleep(1_000)
       }
       await c.pd.addOperator({
         kind: 'removePeer',

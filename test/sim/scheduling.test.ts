@@ -59,15 +59,19 @@ async function cluster(stores: number, pd = 1) {
   return { world, env, run, within, figure, client: connectFrom(env, world.pdAddresses, { pdTimeoutMs: 2_000 }) }
 }
 
-t.test('a fourth store is filled while all regions hibernate; then they hibernate again, without polling', async t => {
-  const { world, within, figure } = await cluster(4)
+t.test('a fourth store is filled while all regions are quiet; then they are quiet again, without polling', async t => {
+  const { world, run, within, figure } = await cluster(4)
   const isAsleep = (): boolean => figure('store_regions_asleep').join() === figure('store_regions').join()
   t.ok(await within(9_000, isAsleep))
   t.same(figure('store_regions').sort(), [0, 12, 12, 12])
   t.ok(await within(20_000, () => figure('store_regions').every(count => count === 9)), figure('store_regions').join())
-  t.ok(await within(20_000, isAsleep))
+  const { dispatch } = world.pdHosts[0]!.pd!.leadership!
+  t.ok(await within(20_000, () => isAsleep() && dispatch.pollMs === 0))
+  // Regions are quiet between the steps of an operator too, so this must last.
+  await run(5_000)
+  t.ok(isAsleep())
   t.ok(Math.max(...figure('store_leaders')) <= 5, figure('store_leaders').join())
-  t.equal(world.pdHosts[0]!.pd!.leadership!.dispatch.pollMs, 0)
+  t.equal(dispatch.pollMs, 0)
   t.same(world.complaints, [])
 })
 
