@@ -4138,7 +4138,6 @@ interface ClusterHealth {
     readonly regions: number;
     readonly withoutLeader: number;
     readonly withMissingReplicas: number;
-    /** A replica that is down counts only in `withDownReplicas`, although it falls behind too. */
     readonly withPendingReplicas: number;
     readonly withDownReplicas: number;
     readonly withExtraReplicas: number;
