@@ -345,7 +345,7 @@ await t.test(
       onCluster(to, link => restoreBackup(link, storage, { ...work, withMetadata: false, name: first.name }))
     const second = await backUpAfter(2n)
     t.strictSame((await restoreFirst()).warnings, [])
-    t.ok((await to.client().pd.tso(1)) > BigInt(second.ts))
+    t.ok((await to.client().pd.tso(1)) > BigInt(second.ts!))
     for (const hours of [20n, 20n]) await backUpAfter(hours)
     t.match((await restoreFirst()).warnings, [/over 24 hours ahead of the target's/])
   },
