@@ -119,17 +119,14 @@ export class LocationGuard {
     const file = layout.checkpointFile(task)
     // Pruning may have deleted the file, so it is required after the write only if it is there before.
     const flushed = directory === undefined ? undefined : this.#flushedPath
-    const paths = flushed !== undefined && (await peek(flushed)) !== undefined ? [flushed] : []
+    const wasThere = flushed !== undefined && (await peek(flushed)) !== undefined
     await this.#check({ heads: task.heads })
     await this.#writeSteps(layout.registryFiles?.(task) ?? [])
     if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
     await this.#writeWithSpare(file)
-    if (directory !== undefined)
-      await this.#check({ storedTs: task.checkpointTs, paths }).catch((error: unknown) => {
-        this.#neededPaths = paths
-        throw error
-      })
+    if (wasThere && (await peek(flushed)) === undefined) this.#neededPaths = [flushed]
+    if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
     this.storedTs = task.checkpointTs
     this.storedRegistryTs = task.registryTs
     this.#writtenSteps.clear()
