@@ -273,6 +273,21 @@ t.test('backups stay bases after a new PD leader, beyond the limit of the list, 
   }),
 )
 
+t.test('a checkpoint that another cluster has left only in a spare file ends the log at a start', t =>
+  withMounts(t, oneStore, async (c, { log }) => {
+    await log.start(c)
+    await log.catchUp(c)
+    const { path } = log.bucket.writes.findLast(write => write.path.endsWith('.json'))!
+    c.kill('store-1')
+    await c.sleep(5_000)
+    const ahead = { ...log.checkpoint!, checkpointTs: await c.pd.tso(1) }
+    log.bucket.files.set(path.replace(/\.json$/, '-2.json'), encodeCheckpoint(ahead, plainCodec))
+    await c.startStore('store-1')
+    await c.sleep(5_000)
+    t.match((await c.pd.controlLogBackup({})).task!.endReason, /the location is ahead of this cluster/)
+  }),
+)
+
 t.test('a failed write of a checkpoint that arrives late takes no point away', t =>
   withMounts(t, oneStore, async (c, mounts) => {
     const { log } = mounts

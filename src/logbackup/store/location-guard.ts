@@ -63,6 +63,8 @@ const spares = { writes: 64, files: 4 } as const
 /** The number of the registry's files that are written at a time. */
 const stepLanes = 8
 
+const sparePath = (path: string, spare: number): string => path.replace(/(?=\.\w+$)/, `-${spare}`)
+
 const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
 
 export class LocationGuard {
@@ -150,7 +152,7 @@ export class LocationGuard {
   async #writeWithSpare(file: LogFile): Promise<void> {
     const { write } = this.#ports
     try {
-      if (this.#sparesLeft > 0) await write({ ...file, path: file.path.replace(/(?=\.\w+$)/, `-${this.#spare}`) })
+      if (this.#sparesLeft > 0) await write({ ...file, path: sparePath(file.path, this.#spare) })
       await write(file)
       this.#sparesLeft = Math.max(0, this.#sparesLeft - 1)
     } catch (error) {
@@ -189,7 +191,11 @@ export class LocationGuard {
     const [markerStart, found] = await Promise.all([peek(marker.path), this.#readCheckpoints(storeIds)])
     if (markerStart !== undefined && !marker.isOwn(markerStart)) return `its ${marker.path} is that of another cluster`
     if (markerStart === undefined && !(await this.#mayLackMarker(found))) return `it has no ${marker.path}`
-    await this.#checkWriters(found)
+    // A cluster that was stopped between the two writes of a checkpoint has left it only in a spare file.
+    const spareFiles = Array.from({ length: this.hasPassed ? 0 : spares.files }, (_, spare) =>
+      this.#readCheckpoints(storeIds, spare),
+    )
+    await this.#checkWriters([...found, ...(await Promise.all(spareFiles)).flat()])
     const lack = directory === undefined ? undefined : await this.#missingOf(found, expected)
     if (lack !== undefined) return lack
     if (markerStart === undefined && marker.bytes !== undefined) await write({ path: marker.path, bytes: marker.bytes })
@@ -200,10 +206,11 @@ export class LocationGuard {
     return undefined
   }
 
-  async #readCheckpoints(storeIds: readonly number[]): Promise<Found[]> {
+  async #readCheckpoints(storeIds: readonly number[], spare?: number): Promise<Found[]> {
     const { layout, read } = this.#ports
     const reads = [...new Set(storeIds)].map(async storeId => {
-      const bytes = await read(layout.checkpointPath(storeId))
+      const path = layout.checkpointPath(storeId)
+      const bytes = await read(spare === undefined ? path : sparePath(path, spare))
       const checkpoint = bytes && layout.readCheckpoint(bytes)
       return bytes === undefined || checkpoint === undefined ? [] : [{ ...checkpoint, storeId, bytes }]
     })
