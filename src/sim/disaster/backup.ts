@@ -15,6 +15,7 @@ import { engineKeyOf, textOfKey } from '../../verify/transactions/txn-keys.js'
 import { pause } from '../cluster/drill.js'
 import { describeState } from '../cluster/run.js'
 import { OracleFailure } from '../failure.js'
+import { PdRefusedError } from '../../pd/api.js'
 import { Bucket, plainCodec } from '../log-backup/bucket.js'
 import { replay } from '../log-backup/replay.js'
 import type { SimRandom } from '../random.js'
@@ -87,12 +88,19 @@ export class Backup {
       const { task } = await pd.controlLogBackup({})
       await pd.controlLogBackup({ action: 'stop', revision: task?.revision ?? 0n })
     })
-    const startTs = await world.now()
-    this.#folder = `log-${nameOf(startTs)}`
+    let startTs: Ts | undefined = await world.now()
     // Stores make more checks in a directory than in an object store.
     const backend = this.#random.chance(0.5) ? { local: { path: '/backups' } } : { noop: {} }
-    const info = encodeContinuousTask(backend, startTs, this.#folder)
-    await world.command('backup create', ({ pd }) => pd.controlLogBackup({ action: 'start', info, startTs }))
+    await world.command('backup create', async ({ pd }) => {
+      startTs ??= await pd.tso(1)
+      this.#folder = `log-${nameOf(startTs)}`
+      const info = encodeContinuousTask(backend, startTs, this.#folder)
+      await pd.controlLogBackup({ action: 'start', info, startTs }).catch((error: unknown) => {
+        // A rebuilt PD refuses until its features are on. The operator then runs the command again, which takes a new timestamp.
+        if (error instanceof PdRefusedError && error.error.kind === 'Unimplemented') startTs = undefined
+        throw error
+      })
+    })
     world.note('newLog', this.#folder)
     await this.catchUp(false)
     await this.takeBase()
