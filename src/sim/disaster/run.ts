@@ -181,11 +181,11 @@ class Drill {
 
     const [before, mayFailedBelow] = [timelines.current, consumers.mayFailBelow]
     timelines.branch(await world.now(), { ...before, start: { ts: tsMax, rows: new Map() } })
-    // One store of three voters takes no majority with it, so nothing may fail.
-    if (lost.length > 1 || world.infos().some(({ info }) => info.region.peers.length !== 3))
-      consumers.mayFailBelow = tsMax
     // Such a region has lost its quorum with one store. The log then ends, even if replaying a promotion brings the quorum back.
     const hasFewVoters = world.infos().some(({ info }) => info.region.peers.filter(votes).length < 3)
+    // One store of three voters takes no majority with it, so nothing may fail.
+    if (lost.length > 1 || hasFewVoters || world.infos().some(({ info }) => info.region.peers.length !== 3))
+      consumers.mayFailBelow = tsMax
     const ranges = await recoverUnsafely(world, ids, random.pick([Infinity, random.between(0, 1_500)])!)
     if (!replacesFirst) replace()
     if (ranges === 0) {
