@@ -90,7 +90,8 @@ export class SimNetwork {
   #listen(env: SimEnv, address: string, accept: Listening['accept']): Promise<Listener> {
     const bound = address.endsWith(':0') ? `${address.slice(0, -1)}${this.#nextPort++}` : address
     if (this.#listeners.has(bound)) return Promise.reject(new Error(`EADDRINUSE: ${bound}`))
-    this.#listeners.set(bound, { env, accept })
+    // A process that was killed as it started still runs its pending promise reactions, but must hold no port.
+    if (!env.isDead) this.#listeners.set(bound, { env, accept })
     return Promise.resolve({
       address: bound,
       close: () => {
