@@ -127,7 +127,8 @@ export class LocationGuard {
     if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
     await this.#writeWithSpare(file)
-    if (wasThere && (await peek(flushed)) === undefined) this.#neededPaths = [flushed]
+    // A read that fails proves nothing, so the next check must find the file too.
+    if (wasThere && (await peek(flushed).catch(() => undefined)) === undefined) this.#neededPaths = [flushed]
     if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
     this.storedTs = task.checkpointTs
     this.storedRegistryTs = task.registryTs
