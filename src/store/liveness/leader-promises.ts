@@ -1,4 +1,4 @@
-import { isJoint } from '../../common/cluster/region.js'
+import { haveMajority, isJoint } from '../../common/cluster/region.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { logIndex } from '../../common/ids.js'
 import type { PeerId, RegionId, StoreId, Term } from '../../common/ids.js'
@@ -18,6 +18,7 @@ interface Leader {
   readonly state: ReplicaState | undefined
   readonly hasOwnWork: boolean
   readonly damagedMembers: ReadonlySet<PeerId>
+  readonly lastContactMs: ReadonlyMap<PeerId, number>
   noteAlive(id: PeerId, atMs: number): void
 }
 
@@ -150,6 +151,25 @@ export class LeaderPromises {
     this.#isQuiet = false
     if (isUrgent) this.#leader.node.resume()
     else this.#leader.node.restartTimers()
+  }
+
+  /**
+   * Steps down unless a quorum responds. Call it when a follower's store has lost contact.
+   *
+   * Raft's own check would be late for a leader that woke during the silence: waking restarted its timer, and counted the stores
+   * that were still in contact as active. It remains the only check while a quorum sends Raft messages.
+   */
+  checkQuorum(): void {
+    const { node, lastContactMs } = this.#leader
+    const isResponsive = ({ peerId }: PeerRef): boolean =>
+      this.#promises.every(
+        ({ follower, support }) =>
+          follower !== peerId || support.isInContact || support.isRecent(lastContactMs.get(peerId) ?? -Infinity),
+      )
+    if (!this.isCurrent || (!this.isQuiet && haveMajority(this.#members, isResponsive))) return
+    this.wake({ isUrgent: true })
+    this.#reportActivity()
+    node.checkQuorum()
   }
 
   /** A leader that skips ticks gets no Raft responses. A follower that has promised then counts as responding whenever its store does. */

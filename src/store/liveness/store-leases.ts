@@ -80,16 +80,19 @@ export class StoreLeases {
     let support = this.#received.get(storeId)
     if (support === undefined) {
       const recheck = (id: RegionId): void => this.#wakes.add(id)
-      const checkQuorum = (id: RegionId): void => {
-        // A leader that is awake has its own checks, which count Raft's responses.
-        const woken = this.#wakes.wakeNow(id)
-        woken?.node.checkQuorum()
-        if (woken?.hasWork === true) this.#markDirty(woken)
-      }
+      const checkQuorum = (id: RegionId): void => this.#checkQuorum(id)
       support = new SupportReceived({ ...this.#timingOf(storeId), env: this.#shared.env, recheck, checkQuorum })
       this.#received.set(storeId, support)
     }
     return support
+  }
+
+  #checkQuorum(id: RegionId): void {
+    const peer = this.#shared.peers.get(id)
+    if (peer?.promises === undefined) return
+    peer.promises.checkQuorum()
+    this.#shared.timetable.plan(peer)
+    if (peer.hasWork) this.#markDirty(peer)
   }
 
   #timingOf(storeId: StoreId): PairTiming {

@@ -83,6 +83,12 @@ export class SupportReceived {
     return this.#promises.size === 0 && this.#due.size === 0 && this.#inFlight.length === 0
   }
 
+  /** Whether a time is less than the pair's election timeout ago. */
+  isRecent(atMs: number): boolean {
+    const { env, timing } = this.#ports
+    return env.clock.monotonicMs() - atMs < timeoutTicks(this.#ports) * timing.tickMs
+  }
+
   add(promise: FollowerPromise): void {
     this.#promises.set(promise.leader.regionId, promise)
   }

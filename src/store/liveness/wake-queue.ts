@@ -31,23 +31,18 @@ export class WakeQueue {
   }
 
   tick(): void {
-    const { now } = this.#shared.timetable.ticks
+    const { peers, timetable } = this.#shared
+    const { now } = timetable.ticks
     for (const [peer, since] of this.#awake)
       if (peer.promises?.isQuiet !== false || now - since >= placeTicksMax) this.#awake.delete(peer)
     for (const id of this.#waiting) {
       if (this.#awake.size === placesMax) return
       this.#waiting.delete(id)
-      const peer = this.wakeNow(id)
-      if (peer !== undefined) this.#awake.set(peer, now)
+      const peer = peers.get(id)
+      if (peer?.isLeader !== true || !peer.isDormant) continue
+      peer.wake()
+      timetable.plan(peer)
+      this.#awake.set(peer, now)
     }
-  }
-
-  /** Wakes a leader without a place. @returns undefined if the replica is awake or does not lead */
-  wakeNow(id: RegionId): Peer | undefined {
-    const peer = this.#shared.peers.get(id)
-    if (peer?.isLeader !== true || !peer.isDormant) return undefined
-    peer.wake()
-    this.#shared.timetable.plan(peer)
-    return peer
   }
 }

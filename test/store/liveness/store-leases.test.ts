@@ -288,6 +288,50 @@ for (const [what, { withinMs, strike }] of Object.entries(failures)) {
   })
 }
 
+const requests: Record<string, (stores: LeasedStores) => void> = {
+  write: stores => void stores.put(stores.on(1), 'a', 'v'),
+  read: stores => stores.on(1).store!.read(stores.context(stores.region()), wholeRegion, () => {}),
+}
+for (const [what, request] of Object.entries(requests)) {
+  t.test(`a ${what} does not delay the step-down of a leader whose store cannot receive`, async t => {
+    const leaders = [600, 1_200, 1_700].map(afterMs => {
+      const stores = new LeasedStores()
+      stores.hold(one => one.to.storeId === 1)
+      stores.watch(afterMs)
+      request(stores)
+      stores.watch(2_100 - afterMs)
+      return stores.figure('store_leaders')
+    })
+    t.strictSame(leaders, [0, 0, 0])
+  })
+
+  t.test(`a leader that a ${what} wakes stays if its followers respond again in time`, async t => {
+    const elections = [600, 1_200, 1_700].map(afterMs => {
+      const stores = new LeasedStores()
+      const before = stores.figure('raft_elections_total')
+      const held = stores.hold(one => one.to.storeId === 1)
+      stores.watch(afterMs)
+      request(stores)
+      stores.watch(1_750 - afterMs)
+      stores.keeps = undefined
+      stores.deliver(held)
+      stores.watch(5_000)
+      return [stores.figure('raft_elections_total') - before, stores.holders()]
+    })
+    t.strictSame(elections, Array(3).fill([0, [1]]))
+  })
+}
+
+t.test('an awake leader stays when its store loses contact, if a quorum sends Raft responses', async t => {
+  const stores = new LeasedStores()
+  const before = stores.term(stores.on(1))
+  // The write cannot commit, so the leader stays awake and sends Raft heartbeats.
+  stores.hold(one => one.to.storeId === 1 && (isLeaseEnvelope(one) || one.message.type === MessageType.AppendResponse))
+  stores.put(stores.on(1), 'a', 'v')
+  stores.watch(6_000)
+  t.strictSame([stores.leader()?.id, stores.term(stores.on(1))], [1, before])
+})
+
 t.test('a reconnection withdraws no epoch, and a link that fails one way causes no election', async t => {
   const stores = new LeasedStores()
   const before = stores.term(stores.on(1))
@@ -359,6 +403,21 @@ t.test('a round trip that suddenly grows to 1.4 s on all links causes no electio
     return true
   }
   stores.watch(8_000)
+  t.strictSame([stores.figure('raft_elections_total'), stores.figure('store_leaders')], [before, keys.length + 1])
+})
+
+t.test('leaders that wake just after the round trip has grown to 1.4 s stay', async t => {
+  const stores = new LeasedStores(keys)
+  const before = stores.figure('raft_elections_total')
+  stores.keeps = envelope => {
+    stores.world.after(700, () => stores.deliver([envelope]))
+    return true
+  }
+  for (const key of keys) {
+    stores.put(stores.on(1), key, 'v', stores.region(stores.at(key)))
+    stores.watch(100)
+  }
+  stores.watch(6_000)
   t.strictSame([stores.figure('raft_elections_total'), stores.figure('store_leaders')], [before, keys.length + 1])
 })
 
