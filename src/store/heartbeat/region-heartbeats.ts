@@ -8,6 +8,7 @@ import type { KnobValues } from '../../common/knobs.js'
 import type { ReceivedOperator, RegionBeat } from '../../wire/messages.js'
 import { downPeersOf, hasDownPeers, pendingPeersOf } from '../peer/followers.js'
 import type { Peer } from '../peer/peer.js'
+import { busyPerSecond } from '../split/region-load.js'
 import { bytesOf, sizeOf } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
 
@@ -19,9 +20,6 @@ const knobs = {
 }
 
 type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'timetable'>
-
-/** A region counts as busy, and is reported for load balancing, at 1/n of the request rate that triggers a split. */
-const busyShare = 30
 
 /** The relative change (1/n) of a region's size that is reported to PD. */
 const sizeShare = 8
@@ -185,7 +183,7 @@ export class RegionHeartbeats {
     if (region !== peer.region || term !== peer.node.term) return 'important'
     if (unknownOperator || peer.hasUnknownOperator) return 'important'
     // PD tracks the progress of non-voting peers. A busy region may outgrow its size before it is measured again.
-    const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
+    const isBusy = (peer.load?.perSecond ?? 0) > busyPerSecond(this.#shared.config.splitRequestsMin)
     if (isBusy || region.peers.some(one => one.role !== 'voter')) return 'important'
     const isWritten = reported.visibleIndex !== peer.state?.visibleIndex
     if (!isWritten && downPeers.length + pendingPeers.length === 0 && !hasDownPeers(peer, now)) return 'none'

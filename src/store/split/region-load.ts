@@ -8,8 +8,13 @@ const samplesMax = 20
 const imbalanceMax = 0.25
 /** The flow is averaged over this many seconds. */
 const flowSeconds = 5
-/** Keys are sampled from 1/n of the rate at which a region is hot. Requests that are spread over thousands of regions copy none. */
-const sampledShare = 30
+
+/**
+ * The requests per second above which a region is busy: its keys are sampled, and PD gets its load with every report. Requests that are
+ * spread over thousands of regions cause neither.
+ * @param hotMin  the rate at which a region is split
+ */
+export const busyPerSecond = (hotMin: number): number => Math.floor(hotMin / 30)
 
 const noFlow: Flow = { reads: 0, writes: 0, writtenBytes: 0 }
 
@@ -47,7 +52,7 @@ export class RegionLoad {
 
   /** @param hotMin  the requests per second at which a region is hot */
   constructor(hotMin = 0) {
-    this.#unsampled = Math.floor(hotMin / sampledShare)
+    this.#unsampled = busyPerSecond(hotMin)
   }
 
   // Hot path: measure changes with bench get, bench put.
@@ -78,7 +83,7 @@ export class RegionLoad {
     this.#writesBefore = this.#writes
     this.#requests = this.#writes = 0
     if (this.#replicaReadSeconds > 0) this.#replicaReadSeconds--
-    this.#unsampled = Math.floor(hotMin / sampledShare)
+    this.#unsampled = busyPerSecond(hotMin)
     if (this.perSecond < hotMin) {
       if (this.#hotSeconds > 0) this.#keys.length = this.#hotSeconds = 0
       if (this.#sampled.length > 0) this.#sampled.length = 0
