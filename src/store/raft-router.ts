@@ -16,7 +16,7 @@ import type { Turn } from './turn.js'
 const logEach = 1_000
 
 export interface RouterPorts {
-  readonly shared: Pick<StoreShared, 'counters' | 'disks' | 'env' | 'guarded' | 'neighbours' | 'timetable'>
+  readonly shared: Pick<StoreShared, 'counters' | 'disks' | 'env' | 'guarded' | 'neighbours' | 'peers' | 'timetable'>
   readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly hibernation: Hibernation
@@ -89,19 +89,31 @@ export class RaftRouter {
   }
 
   onLinkDown(storeId: StoreId): void {
-    const { shared, turn, hibernation, leases } = this.#ports
+    const { shared, leases } = this.#ports
     shared.neighbours.onLinkDown(storeId)
     leases.onLinkDown(storeId)
     shared.guarded(() => {
-      hibernation.onLinkDown(storeId, peer => {
-        turn.markDirty(peer)
-      })
+      for (const peer of shared.peers.values()) this.#reportLinkDown(peer, storeId)
     })
+  }
+
+  /** The store may be down, so leaders probe their followers there, and followers of a leader there campaign early. */
+  #reportLinkDown(peer: Peer, storeId: StoreId): void {
+    const { shared, turn, hibernation } = this.#ports
+    if (peer.isLeader) {
+      const lost = peer.region?.peers.filter(one => one.storeId === storeId) ?? []
+      if (lost.length > 0) hibernation.wake(peer)
+      for (const { peerId } of lost) peer.node.reportUnreachable(peerId)
+      if (peer.hasWork) turn.markDirty(peer)
+    } else if (peer.leaderRef?.storeId === storeId) {
+      peer.wake()
+      peer.driver.campaignEarly(shared.env.random.below(3))
+      shared.timetable.plan(peer)
+    }
   }
 
   onLinkUp(storeId: StoreId, features: bigint): void {
     this.#ports.leases.onLinkUp(storeId, features)
     this.#ports.shared.neighbours.onLinkUp(storeId)
-    this.#ports.hibernation.onLinkUp(storeId)
   }
 }

@@ -259,12 +259,8 @@ class Store implements StoreApi {
   }
 
   lagSuspects(countMax: number): readonly PeerInfo[] {
-    const { ingests, hibernation } = this.#parts
-    const suspects = lagSuspects(
-      this.#shared,
-      { hasLostEntries: peer => ingests.snapshots.hasLostEntries(peer), isLinked: id => hibernation.isLinked(id) },
-      countMax,
-    )
+    const { ingests } = this.#parts
+    const suspects = lagSuspects(this.#shared, peer => ingests.snapshots.hasLostEntries(peer), countMax)
     return suspects.map(peer => peerInfo(peer, this.#shared.log))
   }
 

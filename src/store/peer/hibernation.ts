@@ -8,10 +8,11 @@ import { sleepIndexIn } from './heartbeat-signals.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
-type Shared = Pick<StoreShared, 'config' | 'deps' | 'disks' | 'elections' | 'env' | 'peers' | 'timetable'>
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'disks' | 'elections' | 'neighbours' | 'timetable'>
 
 /**
- * Lets idle groups hibernate, as in TiKV: the leader sends no heartbeats, and the followers expect none.
+ * Lets idle groups hibernate, as in TiKV: the leader sends no heartbeats, and the followers expect none. Leases between stores
+ * (liveness/) succeed it. It remains for regions with a replica on a release before 0.7.0, and for stores that turn those leases off.
  *
  *   idle leader, all members caught up ─► heartbeat: "sleep at index i?" ─► each member sleeps and confirms ─► the leader sleeps
  *
@@ -22,41 +23,12 @@ type Shared = Pick<StoreShared, 'config' | 'deps' | 'disks' | 'elections' | 'env
  */
 export class Hibernation {
   readonly #shared: Shared
-  readonly #linked = new Set<StoreId>()
 
   constructor(shared: Shared) {
     this.#shared = shared
   }
 
-  // --- connections --------------------------------------------------------------------------------------------------
-
-  isLinked(storeId: StoreId): boolean {
-    return this.#linked.has(storeId)
-  }
-
-  onLinkUp(storeId: StoreId): void {
-    this.#linked.add(storeId)
-  }
-
-  /** The store may be down. Leaders wake and send heartbeats until the group sleeps again. Followers of a leader there campaign early. */
-  onLinkDown(storeId: StoreId, onWork: (peer: Peer) => void): void {
-    this.#linked.delete(storeId)
-    const { peers, timetable, env } = this.#shared
-    for (const peer of peers.values()) {
-      if (peer.isLeader) {
-        const lost = peer.region?.peers.filter(one => one.storeId === storeId) ?? []
-        if (lost.length > 0) this.#wake(peer)
-        for (const { peerId } of lost) peer.node.reportUnreachable(peerId)
-        if (peer.hasWork) onWork(peer)
-      } else if (peer.leaderRef?.storeId === storeId) {
-        peer.wake()
-        peer.driver.campaignEarly(env.random.below(3))
-        timetable.plan(peer)
-      }
-    }
-  }
-
-  #wake(peer: Peer): void {
+  wake(peer: Peer): void {
     if (!peer.isAsleep) return
     peer.wake()
     this.#shared.timetable.plan(peer)
@@ -81,8 +53,9 @@ export class Hibernation {
   #isSettled(peer: Peer): boolean {
     const { region, node, state } = peer
     if (region === undefined || state?.visibleIndex !== node.lastIndex || isJoint(region.peers)) return false
-    if (peer.isUnsettled || node.timeoutNowSent) return false
-    if (!region.peers.every(one => one.peerId === peer.peerId || this.#linked.has(one.storeId))) return false
+    if (isUnsettled(peer) || node.timeoutNowSent) return false
+    if (!region.peers.every(one => one.peerId === peer.peerId || this.#shared.neighbours.isLinked(one.storeId)))
+      return false
     return region.peers.every(one => node.matchOf(one.peerId) === node.lastIndex)
   }
 
@@ -91,7 +64,7 @@ export class Hibernation {
   /** Wakes the replica for any message but a hibernation heartbeat. Call it before the message is stepped. */
   beforeStep(peer: Peer, message: Message): void {
     if (!peer.isAsleep || isSleepRequest(peer, message)) return
-    this.#wake(peer)
+    this.wake(peer)
     const { leaderRef: leader, isLeader, peerId, node } = peer
     if (message.type !== MessageType.PreVote || isLeader || leader === undefined) return
     // Perhaps only the candidate has lost its connection to the leader. Wake the leader, whose heartbeats then renew the vote guard.
@@ -126,11 +99,14 @@ export class Hibernation {
       node.lead === message.from &&
       node.committed === node.lastIndex &&
       state?.visibleIndex === node.lastIndex &&
-      !peer.isUnsettled &&
-      this.#linked.has(leaderStore)
+      !isUnsettled(peer) &&
+      this.#shared.neighbours.isLinked(leaderStore)
     )
   }
 }
+
+const isUnsettled = ({ hasOwnWork, damagedMembers, hasPendingReplicas }: Peer): boolean =>
+  hasOwnWork || damagedMembers.size > 0 || hasPendingReplicas
 
 const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequestAt(peer, message, peer.sleepIndex)
 

@@ -38,8 +38,6 @@ interface Neighbour {
   silentPolls: number
   /** The silent polls since it was last stable or linked. Occasional requests on another connection reset only `silentPolls`. */
   missedPolls: number
-  /** Whether the Raft link to it is up. */
-  isLinked: boolean
   /** The polls since it first connected. */
   polls: number
 }
@@ -48,6 +46,7 @@ interface Neighbour {
 export class Neighbours {
   readonly #shared: NeighboursHolder
   readonly #known = new Map<StoreId, Neighbour>()
+  readonly #linked = new Set<StoreId>()
   /** The stores whose connection was interrupted recently, as of the last poll. */
   unstable: readonly StoreId[] = []
   /** The longest round-trip time to any neighbouring store. */
@@ -64,6 +63,10 @@ export class Neighbours {
   /** The round-trip time to a store; 0 if it has not been measured. */
   rttMs(id: StoreId): number {
     return this.#known.get(id)?.rttMs ?? 0
+  }
+  /** Whether the Raft link to a store is up. */
+  isLinked(id: StoreId): boolean {
+    return this.#linked.has(id)
   }
   isStable(id: StoreId): boolean {
     return this.#known.get(id)?.stability.isStable(this.#nowMs) !== false
@@ -100,24 +103,20 @@ export class Neighbours {
   }
 
   onLinkUp(id: StoreId): void {
+    this.#linked.add(id)
     if (this.#shared.deps.topology === undefined) return
     let one = this.#known.get(id)
     if (one === undefined) {
       const stability = new Stability(this.#shared.config.stableMs ?? storeLimits.stableMs)
-      this.#known.set(
-        id,
-        (one = { stability, rttMs: 0, receivedBytes: 0, silentPolls: 0, missedPolls: 0, isLinked: true, polls: 0 }),
-      )
+      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPolls: 0, missedPolls: 0, polls: 0 }))
     }
     one.missedPolls = 0
-    one.isLinked = true
     this.#measure(id, one)
     this.farthestMs = Math.max(this.farthestMs, one.rttMs)
   }
 
   onLinkDown(id: StoreId): void {
-    const one = this.#known.get(id)
-    if (one !== undefined) one.isLinked = false
+    this.#linked.delete(id)
     this.#interrupted(id)
   }
 
@@ -136,7 +135,7 @@ export class Neighbours {
       this.#measure(id, one)
       one.polls++
       if (one.silentPolls === silentPollsMax) this.#interrupted(id)
-      const isOverdue = !one.isLinked && one.silentPolls === silentPollsMax && one.missedPolls >= forgottenPolls
+      const isOverdue = !this.isLinked(id) && one.silentPolls === silentPollsMax && one.missedPolls >= forgottenPolls
       if ((isOverdue || one.silentPolls % redialPolls === redialPolls - 1) && this.#sharesRegion(id))
         this.#shared.deps.links.redial?.(id)
       if ((isOverdue || one.silentPolls % forgottenPolls === forgottenPolls - 1) && !this.#sharesRegion(id))

@@ -439,10 +439,6 @@ export class Peer extends PeerStatus implements Locality {
     return this.#pace.isActive(this.#lastReadMs) || this.#hasPendingReplicas || this.node.leadTransferee !== 0
   }
 
-  /** Whether the peer has pending work that rules out hibernation. */
-  get isUnsettled(): boolean {
-    return this.hasOwnWork || this.damagedMembers.size > 0 || this.#hasPendingReplicas
-  }
   /** Whether the peer has pending work, other than waiting for a member that lags or is damaged. */
   get hasOwnWork(): boolean {
     return (
