@@ -3,7 +3,7 @@
  * the manual. A disaster may lose acknowledged writes and rewind Raft logs, which the oracles of a cluster seed forbid. So the
  * drill has a small world of its own, and checks only what backups and consumers make of it.
  */
-import { haveMajority, votes } from '../../common/cluster/region.js'
+import { haveMajority } from '../../common/cluster/region.js'
 import { composeTs } from '../../common/ids.js'
 import { laterTs, tsMax } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../verify/transactions/txn-keys.js'
@@ -181,17 +181,20 @@ class Drill {
 
     const [before, mayFailedBelow] = [timelines.current, consumers.mayFailBelow]
     timelines.branch(await world.now(), { ...before, start: { ts: tsMax, rows: new Map() } })
-    // Such a region has lost its quorum with one store. The log then ends, even if replaying a promotion brings the quorum back.
-    const hasFewVoters = world.infos().some(({ info }) => info.region.peers.filter(votes).length < 3)
+    // A region with two voters loses its quorum with one of them. The log then ends, even if replaying a promotion brings it back.
+    const hasLostQuorum = world
+      .infos()
+      .map(({ info }) => info.region.peers)
+      .some(peers => peers.length > 0 && !haveMajority(peers, ({ storeId }) => !ids.includes(storeId)))
     // One store of three voters takes no majority with it, so nothing may fail.
-    if (lost.length > 1 || hasFewVoters || world.infos().some(({ info }) => info.region.peers.length !== 3))
+    if (lost.length > 1 || hasLostQuorum || world.infos().some(({ info }) => info.region.peers.length !== 3))
       consumers.mayFailBelow = tsMax
     const ranges = await recoverUnsafely(world, ids, random.pick([Infinity, random.between(0, 1_500)])!)
     if (!replacesFirst) replace()
     if (ranges === 0) {
       timelines.rejoin()
       consumers.mayFailBelow = mayFailedBelow
-      return hasFewVoters
+      return hasLostQuorum
     }
     world.note(ranges === 1 ? 'recoveredOneRange' : 'recoveredRanges')
     this.#workload.stop()
