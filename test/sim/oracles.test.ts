@@ -284,6 +284,14 @@ t.test('leases', async t => {
       leases.onSent('b', region, vote(6), 1_102)
     })
   })
+  await t.test('a leader that sends TimeoutNow has no lease in that term', async t => {
+    const sent = message({ type: MessageType.TimeoutNow, from: 1, to: 3, term: 4 })
+    watch().checkTransfer(region, sent, { node: 'a', term: 4, mayRead: false })
+    watch().checkTransfer(region, sent, { node: 'a', term: 5, mayRead: true })
+    breaks(t, 'a transfer ends the lease', () => {
+      watch().checkTransfer(region, sent, { node: 'a', term: 4, mayRead: true })
+    })
+  })
   await t.test('no read is served in an older term', async t => {
     const claims = [
       { node: 'a', term: 4, mayRead: true },

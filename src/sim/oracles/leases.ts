@@ -96,6 +96,17 @@ export class LeaseWatch {
     )
   }
 
+  /** Checks a leader that sends TimeoutNow. The leases would overlap only if it then missed the target's campaign, which is rare. */
+  checkTransfer(regionId: number, { term }: Message, leader: LeaseClaim): void {
+    if (!leader.mayRead || leader.term !== term) return
+    throw new OracleFailure(
+      'a transfer ends the lease',
+      file,
+      `region ${regionId}: ${leader.node} may read by its lease of term ${term}, although it has sent TimeoutNow`,
+      [regionId],
+    )
+  }
+
   /** @param leaderTerm  the highest term in which a leader has been seen */
   checkClaims(regionId: number, leaderTerm: number, claims: Iterable<LeaseClaim>): void {
     for (const { node, term, mayRead } of claims) {

@@ -66,6 +66,12 @@ interface SeenPeer {
 const votersOf = ({ region }: PeerInfo, ...roles: readonly PeerRole[]): readonly PeerRef[] =>
   region.peers.filter(peer => roles.includes(peer.role))
 
+const claimOf = ({ host, info }: { readonly host: StoreMachine; readonly info: PeerInfo }): LeaseClaim => ({
+  node: host.node.name,
+  term: info.term,
+  mayRead: info.leaseValid,
+})
+
 /** Derives the configuration from the peer roles independently of the store's own conversion. */
 function confOf(info: PeerInfo): ConfState {
   const ids = (...roles: readonly PeerRole[]): PeerInfo['peerId'][] => votersOf(info, ...roles).map(peer => peer.peerId)
@@ -170,6 +176,9 @@ export class ClusterOracles {
     checkPromise(node.name, regionId, message, disk.durable)
     this.#removals.onSent(node.name, regionId, message, disk.log, disk.durable)
     this.leases.onSent(node.name, regionId, message, this.view.nowMs())
+    if (message.type === MessageType.TimeoutNow)
+      for (const info of host.store?.peers(regionId) ?? [])
+        this.leases.checkTransfer(regionId, message, claimOf({ host, info }))
     const term = this.safety.onSent(node.name, regionId, message, disk.log)
     if (term !== undefined) this.#newLeaders.push({ host, regionId, message })
     if (message.type === MessageType.Heartbeat && !this.#amnesic.has(to.peerId)) {
@@ -238,9 +247,7 @@ export class ClusterOracles {
   }
 
   #checkLeases(regionId: RegionId): void {
-    const claims = this.view
-      .infosOf(regionId)
-      .map(({ host, info }): LeaseClaim => ({ node: host.node.name, term: info.term, mayRead: info.leaseValid }))
+    const claims = this.view.infosOf(regionId).map(claimOf)
     this.leases.checkClaims(regionId, this.safety.leaderTerm(regionId), claims)
   }
 
