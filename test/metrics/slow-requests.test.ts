@@ -109,8 +109,22 @@ t.test('a transaction waits for a lock, or for the latch of one that writes', t 
   }),
 )
 
-t.test('a read waits until the leader is confirmed', t =>
-  // With leases between stores, an idle leader still has its lease.
+t.test('a read waits until the leader is confirmed, once the support of the other stores has expired', t =>
+  play(t, shape, async cluster => {
+    const { raw } = cluster.client()
+    await raw.put('k', 'v')
+    await cluster.sleep(2_000)
+    cluster.cut('store-1', followers)
+    void cluster.sleep(750).then(() => {
+      cluster.links.heal()
+    })
+    t.same(await slowDuring(cluster, () => raw.get('k')), [])
+    await cluster.sleep(350)
+    t.same(await slowDuring(cluster, () => raw.get('k')), ['RawGet k: confirm'])
+  }),
+)
+
+t.test('without leases between stores, a read waits until an idle leader is confirmed', t =>
   play(t, { ...shape, store: { storeLeases: false } }, async cluster => {
     const { raw } = cluster.client()
     await raw.put('k', 'v')

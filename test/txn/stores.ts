@@ -50,6 +50,8 @@ export class TxnStores {
   readonly safeTsUpdates: Requests['TellSafeTs'][] = []
   /** The store that each of them was sent to. */
   readonly safeTsTargets: StoreId[] = []
+  /** The time for which a store's responses to other stores are on their way. Default: half a millisecond. */
+  readonly responseMs = new Map<StoreId, number>()
   /** The interval between rounds of safe timestamps. */
   advanceMs = advanceMsDefault
   #logical = 0
@@ -164,7 +166,7 @@ export class TxnStores {
           request,
           result => {
             if (!cluster.isCut(to.id, from.id))
-              from.env.setTimer(0.5, () => {
+              from.env.setTimer(this.responseMs.get(to.id) ?? 0.5, () => {
                 end({ answered: true, result })
               })
           },
