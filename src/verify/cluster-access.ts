@@ -1,5 +1,8 @@
-import { utf8 } from '../common/encoding/bytes.js'
+import { compareBytes, concatBytes, equalBytes, utf8 } from '../common/encoding/bytes.js'
+import { encodeBytes } from '../common/encoding/memcomparable.js'
 import type { RegionId, StoreId } from '../common/ids.js'
+import { isBeforeEnd } from '../common/keys/key-range.js'
+import { userKey } from '../mvcc/keys.js'
 import { engineKeyOf, wireKey } from '../rawkv/codec.js'
 import { openConnection } from '../client/connect/connection.js'
 import type { Connection } from '../client/connect/connection.js'
@@ -8,10 +11,12 @@ import { noLog } from '../runtime/process/logging.js'
 import type { PeerInfo } from '../wire/messages.js'
 import { isAlive } from './process-cluster.js'
 import type { NodeProcess, ProcessCluster } from './process-cluster.js'
-import { waitFor } from './waiting.js'
+import { patienceMs, waitFor } from './waiting.js'
 
 /** Replicas per region in the clusters that these runs start. */
 export const replicas = 3
+/** The keys of one split request. All its new regions hold their elections at once. */
+const splitKeysMax = 128
 
 export const engineKeyOfText = (key: string): Uint8Array => engineKeyOf(wireKey(0, utf8(key)))
 
@@ -76,6 +81,37 @@ export async function waitReplicated(connection: Connection, stores: number, tim
     },
     50,
   )
+}
+
+/**
+ * Splits a cluster's only region into `regions`. The boundaries come just after the workload's engine keys, in turn, so the keys are in
+ * as many regions as possible, and the regions beyond their number get no requests.
+ */
+export function splitAround(connection: Connection, keys: readonly Uint8Array[], regions: number): Promise<void> {
+  const boundaryOf = (at: number): Uint8Array =>
+    encodeBytes(concatBytes(userKey(keys[at % keys.length]!), utf8(`#${at}`)))
+  return splitAt(
+    connection,
+    Array.from({ length: regions - 1 }, (_, at) => boundaryOf(at)),
+  )
+}
+
+/** Splits at the engine keys, and waits until PD knows the leader of each region that starts at one. */
+export async function splitAt(connection: Connection, boundaries: readonly Uint8Array[]): Promise<void> {
+  const sorted = boundaries.toSorted(compareBytes)
+  for (const [at, key] of sorted.entries()) {
+    await waitFor(`split ${at + 1} of ${sorted.length}`, patienceMs, async () => {
+      const route = await connection.pd.getRegion(key)
+      if (route?.leader === undefined) return undefined
+      const { leader, region } = route
+      if (equalBytes(region.startKey, key)) return true
+      const store = (await connection.pd.getStores()).find(one => one.storeId === leader.storeId)
+      const context = { regionId: region.regionId, epoch: region.epoch, peerId: leader.peerId, timeoutMs: 10_000 }
+      const keys = sorted.slice(at, at + splitKeysMax).filter(one => isBeforeEnd(one, region.endKey))
+      await connection.channel(store?.address ?? '').call('SplitRegion', { context, keys }, { timeoutMs: 10_000 })
+      return undefined
+    })
+  }
 }
 
 /** Waits until every replica has applied what its leader had committed at the first poll. */

@@ -1,5 +1,5 @@
 import type { Connection } from '../client/connect/connection.js'
-import { connectTo, engineKeyOfText, replicas, waitReplicated, waitServing } from './cluster-access.js'
+import { connectTo, engineKeyOfText, replicas, splitAround, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import type { HistoryLine } from './history.js'
 import { checkRegister } from './linearizability/register.js'
@@ -31,6 +31,8 @@ export interface RunOptions {
   readonly clients: number
   /** The number of registers, lists or accounts. */
   readonly keys: number
+  /** The number of regions that a new cluster is split into before the workload starts. Default: 1. */
+  readonly regions?: number | undefined
   readonly faults: readonly FaultKind[]
   readonly seed: number
   readonly historyPath: string | undefined
@@ -73,6 +75,8 @@ export async function runRegisterCheck(options: RegisterRunOptions): Promise<Reg
     await waitServing(first, patienceMs)
     if (options.cluster !== undefined) await waitReplicated(first, replicas, patienceMs)
     const keys = registerKeys(options)
+    const engineKeys = keys.map(overTxns === undefined ? engineKeyOfText : engineKeyOfTxn)
+    await splitAround(first, engineKeys, options.regions ?? 1)
     const stop = new AbortController()
     const clientOf = (at: number): RegisterClient =>
       overTxns === undefined
@@ -89,12 +93,7 @@ export async function runRegisterCheck(options: RegisterRunOptions): Promise<Reg
     })
     let faults: readonly FaultReport[]
     try {
-      faults = await faultsMeanwhile(
-        options,
-        first,
-        recorder,
-        keys.map(overTxns === undefined ? engineKeyOfText : engineKeyOfTxn),
-      )
+      faults = await faultsMeanwhile(options, first, recorder, engineKeys)
       await waitServing(first, patienceMs)
     } finally {
       stop.abort()

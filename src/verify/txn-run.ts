@@ -1,4 +1,4 @@
-import { connectTo, replicas, waitReplicated, waitServing } from './cluster-access.js'
+import { connectTo, replicas, splitAround, waitReplicated, waitServing } from './cluster-access.js'
 import { HistoryRecorder } from './history.js'
 import { checkBank } from './isolation/bank.js'
 import { checkExactReads } from './isolation/exact-reads.js'
@@ -83,6 +83,7 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
   try {
     await waitServing(connection, patienceMs)
     if (options.cluster !== undefined) await waitReplicated(connection, replicas, patienceMs)
+    await splitAround(connection, keysOf(options).map(engineKeyOf), options.regions ?? 1)
     if (workload instanceof BankWorkload) {
       await waitFor('the initial account balances', patienceMs, async () =>
         (await workload.open(source(0))) ? true : undefined,

@@ -42,6 +42,7 @@ interface RegisterFlags extends CommonFlags {
   readonly every?: number
   readonly clients: number
   readonly keys: number
+  readonly regions?: number
   readonly faults?: readonly FaultKind[]
   readonly transactions?: boolean
   readonly hosts?: Hosts
@@ -63,6 +64,7 @@ const help = `
 Examples:
   karst verify register                                     a temporary cluster, 20 s of kills and pauses
   karst verify register --seconds 60 --faults kill-leader,pause-leader
+  karst verify register --regions 1000 --keys 200           most regions are idle when their stores fail
   karst verify register --pd 127.0.0.1:2379                 an existing cluster, without faults
   karst verify register --history run.jsonl --json          save the history, and print JSON
   karst verify append --seconds 60 --faults all             list-append transactions under all faults
@@ -216,7 +218,13 @@ const workload = (
   keys = 8,
   kinds?: readonly FaultKind[],
 ): Command =>
-  timed(command, faults, clients, kinds).option('--keys <n>', 'number of keys', wholeNumber(1, 10_000), keys)
+  timed(command, faults, clients, kinds)
+    .option('--keys <n>', 'number of keys', wholeNumber(1, 10_000), keys)
+    .addOption(
+      new Option('--regions <n>', 'split the new cluster into this many regions around the keys (default: 1)')
+        .argParser(wholeNumber(1, 30_000))
+        .conflicts('pd'),
+    )
 
 const timed = (
   command: Command,
@@ -258,6 +266,7 @@ const optionsOf = (
   rounds: flags.rounds,
   everyMs: flags.every,
   clients: flags.clients,
+  regions: flags.regions,
   faults: flags.faults ?? (cluster === undefined ? [] : faults),
   seed,
   historyPath: flags.history,

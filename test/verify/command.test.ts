@@ -73,6 +73,7 @@ t.test('invalid usage is reported', async t => {
   const cases: readonly (readonly [RegExp, readonly string[]])[] = [
     [/unknown fault "earthquake"/, ['register', '--faults', 'earthquake']],
     [/--faults needs a cluster that this command starts/, ['register', '--pd', '127.0.0.1:1', '--faults', 'kill']],
+    [/'--regions <n>' cannot be used with option '--pd/, ['bank', '--pd', '127.0.0.1:1', '--regions', '2']],
     [/whole number/, ['kills', '--rounds', 'many']],
     [/host:port/, ['register', '--pd', 'nowhere']],
     [/required option/, ['check']],
@@ -126,9 +127,15 @@ t.test('register with own processes and faults', async t => {
     '5',
     '--faults',
     'kill-leader,pause',
+    '--regions',
+    '12',
+    '--folder',
+    join(folder, 'split'),
     '--json',
   )
   t.equal(run.code, 0, run.out + run.err)
+  const logs = [0, 1, 2].map(at => readFileSync(join(folder, 'split', `store-${at}.log`), 'utf8')).join()
+  t.match(logs, /store\.recovered.*regions\W+12\b/, 'the restarted store has 12 regions')
   const report = JSON.parse(run.out) as { verdict: string; faults: { kind: string; bit: boolean }[] }
   t.same(
     [report.verdict, report.faults.map(fault => [fault.kind, fault.bit])],
