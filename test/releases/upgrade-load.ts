@@ -5,7 +5,12 @@ import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import { rowsOfScan } from './stored-contents.js'
 
 const [writers, tellers, accounts, openingBalance] = [8, 3, 10, 1_000]
+const probedKeysMax = 100
 const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString()
+
+/** Keys that the writers reach one after another. As boundaries, they leave most regions idle at any time. */
+export const keysOfSteps = (count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `load/${at % writers}/${100 + Math.floor(at / writers)}`)
 
 export async function checkRawRows(
   { raw }: KarstClient,
@@ -24,6 +29,7 @@ export class UpgradeLoad {
   /** Acknowledged raw writes. */
   readonly rows = new Map<string, string>()
   readonly #client: KarstClient
+  readonly #boundaries: readonly string[]
   readonly #balances = Array<number>(accounts).fill(openingBalance)
   /** Steps completed, by worker. */
   readonly #steps = Array<number>(writers + tellers).fill(0)
@@ -34,15 +40,17 @@ export class UpgradeLoad {
   #transfers = 0
   #isStopped = false
 
-  private constructor(client: KarstClient) {
+  private constructor(client: KarstClient, boundaries: readonly string[]) {
     this.#client = client
+    this.#boundaries = boundaries
   }
 
-  static async start(client: KarstClient): Promise<UpgradeLoad> {
+  /** @param boundaries  the raw keys at which regions start */
+  static async start(client: KarstClient, boundaries: readonly string[]): Promise<UpgradeLoad> {
     await client.transact(async txn => {
       for (let at = 0; at < accounts; at++) await txn.put(`account/${at}`, String(openingBalance))
     })
-    const load = new UpgradeLoad(client)
+    const load = new UpgradeLoad(client, boundaries)
     load.#watch().catch((error: unknown) => {
       if (!load.#endWatch.signal.aborted) load.#errors.push(error)
     })
@@ -67,6 +75,12 @@ export class UpgradeLoad {
       () => this.#errors.length > 0 || this.#steps.every((steps, worker) => steps >= before[worker]! + 20) || undefined,
     )
     assert.ifError(this.#errors[0])
+  }
+
+  /** Reads from every region, because the workers would not notice an idle one that has no leader. */
+  async readAllRegions(): Promise<void> {
+    for (let at = 0; at < this.#boundaries.length; at += probedKeysMax)
+      await this.#client.raw.batchGet(this.#boundaries.slice(at, at + probedKeysMax))
   }
 
   async stop(): Promise<void> {

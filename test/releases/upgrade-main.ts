@@ -1,23 +1,27 @@
 /**
- * npm run upgrade [-- COMMIT]: a rolling upgrade of three PD members and three stores from a release (default: the newest) to this tree,
- * under load from that release's client. The stores end up in nodes. Then old clients and command lines run against the result.
+ * npm run upgrade [-- [COMMIT] [--regions N]]: a rolling upgrade of three PD members and three stores from a release (default: the
+ * newest) to this tree, under load from that release's client. The stores end up in nodes. Then old clients and command lines run
+ * against the result.
  * From 0.5.0 on, all folders are encrypted, and a continuous backup runs throughout. Exits 1 on any error or lost write.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { startCluster } from '../../src/index.js'
 import type { KarstClient } from '../../src/index.js'
+import { connectTo, engineKeyOfText, splitAt } from '../../src/verify/cluster-access.js'
 import { encryptionSettings, Nodes, runCli, setFlags, writeMasterKey } from './nodes.js'
 import type { Node } from './nodes.js'
 import { buildRelease, currentRoot, isSince, libraryOf, manifestOf, releases } from './releases.js'
 import type { ReleaseName } from './releases.js'
 import { upgradeGateway } from './upgrade-gateway.js'
-import { UpgradeLoad, checkRawRows } from './upgrade-load.js'
+import { UpgradeLoad, checkRawRows, keysOfSteps } from './upgrade-load.js'
 
 const timeoutMs = 60_000
 const splitKeys = ['load/2', 'load/4', 'load/6']
+const regionRange = { min: splitKeys.length + 1, max: 10_000 }
 /** The oldest release to which docs/operate/upgrading.md allows a rollback at any time. A new stored or replicated format ends that. */
 const sameFormatsSince: ReleaseName = '30611a33'
 
@@ -32,6 +36,7 @@ async function restart(node: Node, root: string, load: UpgradeLoad, commandLine?
   await node.start(root, commandLine)
   await node.untilReady()
   await load.progress()
+  await load.readAllRegions()
   const { version, role } = (await (await node.fetch('/status')).json()) as { version: string; role: string }
   assert.equal(version, manifestOf(root).version)
   console.log(`${node.name} runs ${version} as ${role}; ${load.summary}`)
@@ -118,7 +123,18 @@ async function checkContinuousBackup(home: string, nodes: Nodes, load: UpgradeLo
   console.log('the continuous backup that ran during the upgrade has every transaction')
 }
 
-async function run(from: ReleaseName, home: string): Promise<void> {
+/** @returns the keys at which it has split */
+async function split(previous: string, home: string, nodes: Nodes, regions: number): Promise<string[]> {
+  for (const key of splitKeys) await cli(previous, home, nodes, 'ctl', 'region', 'split', '--key', key)
+  // The command splits at one key, and takes a process for it.
+  const more = keysOfSteps(regions - regionRange.min)
+  const connection = connectTo(nodes.pdAddresses, timeoutMs)
+  await splitAt(connection, more.map(engineKeyOfText)).finally(() => connection.close())
+  await nodes.untilReplicated(regions)
+  return [...splitKeys, ...more]
+}
+
+async function run(from: ReleaseName, home: string, regions: number): Promise<void> {
   // No rolling upgrade starts from e87673d, so its client is checked with the release after it.
   const oldestClient = from === '290b2f5' ? 'e87673d' : from
   const [first, previous] = [buildRelease(oldestClient), buildRelease(from)]
@@ -130,9 +146,9 @@ async function run(from: ReleaseName, home: string): Promise<void> {
   try {
     await nodes.start(previous)
     await nodes.untilReplicated()
-    for (const key of splitKeys) await cli(previous, home, nodes, 'ctl', 'region', 'split', '--key', key)
+    const boundaries = await split(previous, home, nodes, regions)
     const client = await connect(previous)
-    const load = await UpgradeLoad.start(client)
+    const load = await UpgradeLoad.start(client, boundaries)
     await load.progress()
     if (isLoggedAndEncrypted) await cli(previous, home, nodes, 'backup', 'create', 'backups', '--continuous')
     await upgrade(nodes, previous, load, isSince(from, sameFormatsSince))
@@ -175,15 +191,23 @@ async function run(from: ReleaseName, home: string): Promise<void> {
 }
 
 const starts = releases.slice(1)
-const [wanted = starts.at(-1)] = process.argv.slice(2)
+const { positionals, values } = parseArgs({ allowPositionals: true, options: { regions: { type: 'string' } } })
+const [wanted = starts.at(-1)] = positionals
+const regions = Number(values.regions ?? regionRange.min)
 const from = starts.find(name => name === wanted)
 if (from === undefined) {
   console.error(`no rolling upgrade starts from "${wanted}". Usage: npm run upgrade [-- ${starts.join('|')}]`)
   process.exit(2)
 }
+if (!Number.isInteger(regions) || regions < regionRange.min || regions > regionRange.max) {
+  console.error(
+    `--regions is "${values.regions}", but must be a whole number from ${regionRange.min} to ${regionRange.max}`,
+  )
+  process.exit(2)
+}
 const home = mkdtempSync(join(tmpdir(), 'karst-upgrade-'))
 try {
-  await run(from, home)
+  await run(from, home, regions)
   await upgradeGateway(from, join(home, 'gateway'))
   rmSync(home, { recursive: true })
 } catch (error) {
