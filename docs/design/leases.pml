@@ -152,7 +152,7 @@ inline receiveHeartbeat(n) {
   knownSequence = n;
   isEpochRunning = true;
   sent[n].responseEpoch = epoch;
-  sent[n].isRefused = false;
+  sent[n].isRefused = isPromised && hasLaterTerm; /* the follower needs its leader, with or without a notice */
   if
   :: sent[n].namedEpoch == epoch && sent[n].notice == RELEASE -> isPromised = false
   :: sent[n].namedEpoch == epoch && sent[n].notice == REQUEST ->
