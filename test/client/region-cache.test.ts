@@ -33,6 +33,28 @@ t.test(
   },
 )
 
+t.test('keys that share a long prefix find their own routes', async t => {
+  for (const length of [62, 63, 64, 65, 5_000]) {
+    const key = (suffix: string): Uint8Array => Buffer.from('k'.repeat(length) + suffix)
+    const cache = new RegionCache()
+    const starts = ['', 'b', 'b\0', 'd']
+    for (const at of [2, 0, 3, 1])
+      cache.insert(
+        { ...makeRegion(at + 1, '', ''), startKey: key(starts[at]!), endKey: key(starts[at + 1] ?? 'f') },
+        undefined,
+      )
+    const probes = ['', 'a', 'b', 'b\0', 'c', 'd', 'e', 'f'].map(key)
+    t.same(
+      probes.map(probe => cache.find(probe)?.region.regionId),
+      [1, 1, 2, 3, 3, 4, 4, undefined],
+    )
+    t.same(
+      probes.map(probe => cache.findBefore(probe)?.region.regionId),
+      [undefined, 1, 1, 2, 3, 3, 4, 4],
+    )
+  }
+})
+
 /** The rules in their plainest words, over a list. */
 class NaiveCache {
   regions: Region[] = []

@@ -1,4 +1,4 @@
-import { compareBytes } from '../../common/encoding/bytes.js'
+import { compareBytes, equalBytes, textKeyAt } from '../../common/encoding/bytes.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { ceilDecoded } from '../../common/encoding/memcomparable.js'
 import { epochIsStale, peerOnStore, regionContains, regionsOverlap, sameEpoch } from '../../common/cluster/region.js'
@@ -7,6 +7,9 @@ import type { RequestContext } from '../../wire/messages.js'
 
 const missRoundsMax = 8
 const doubtedMax = 1_024
+
+/** A key's first bytes as a string. Keys whose heads differ sort as their heads do. */
+const headOf = (key: Uint8Array): string => textKeyAt(key, 0, Math.min(key.length, 64))
 
 /** A cached region and its leader. Only the leader changes. `isCurrent` becomes false when the route is replaced. */
 export class Route {
@@ -130,6 +133,8 @@ export class Route {
 export class RegionCache {
   readonly #routesMax: number
   #routes: Route[] = []
+  /** The head of each route's start key. A search over thousands of routes then has one cache miss for each step, and not four. */
+  #heads: string[] = []
   readonly #byId = new Map<RegionId, Route>()
   readonly #doubted = new Map<RegionId, Epoch>()
 
@@ -182,7 +187,7 @@ export class RegionCache {
       if (other !== known && other.region.epoch.version > region.epoch.version) return undefined
     }
     const route = new Route(region, leader)
-    for (const gone of this.#routes.splice(from, to - from, route)) this.#forget(gone)
+    this.#replace(from, to, route)
     if (known?.isCurrent) this.#remove(known)
     this.#byId.set(region.regionId, route)
     if (this.#routes.length > this.#routesMax) this.#reset(route)
@@ -197,7 +202,7 @@ export class RegionCache {
     const { region, leader } = route
     route.isContradicted = false
     const { from, to } = this.#overlapping(region)
-    for (const gone of this.#routes.splice(from, to - from)) this.#forget(gone)
+    this.#replace(from, to)
     const known = this.#byId.get(region.regionId)
     if (known !== undefined) this.#remove(known)
     this.insert(region, leader)
@@ -245,8 +250,13 @@ export class RegionCache {
 
   #remove(route: Route): void {
     const at = this.#upperBound(route.region.startKey) - 1
-    if (this.#routes[at] === route) this.#routes.splice(at, 1)
-    this.#forget(route)
+    if (this.#routes[at] === route) this.#replace(at, at + 1)
+    else this.#forget(route)
+  }
+
+  #replace(from: number, to: number, ...routes: readonly Route[]): void {
+    this.#heads.splice(from, to - from, ...routes.map(({ region }) => headOf(region.startKey)))
+    for (const gone of this.#routes.splice(from, to - from, ...routes)) this.#forget(gone)
   }
 
   #forget(route: Route): void {
@@ -257,15 +267,20 @@ export class RegionCache {
   #reset(keep: Route): void {
     for (const route of this.#routes) if (route !== keep) this.#forget(route)
     this.#routes = [keep]
+    this.#heads = [headOf(keep.region.startKey)]
   }
 
+  // Hot path: measure changes with bench regions spread.
   /** Number of routes that start at or below `key`. */
   #upperBound(key: Uint8Array): number {
+    const head = headOf(key)
     let low = 0
-    let high = this.#routes.length
+    let high = this.#heads.length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (compareBytes(this.#routes[middle]!.region.startKey, key) <= 0) low = middle + 1
+      const other = this.#heads[middle]!
+      if (other < head || (other === head && compareBytes(this.#routes[middle]!.region.startKey, key) <= 0))
+        low = middle + 1
       else high = middle
     }
     return low
@@ -273,13 +288,7 @@ export class RegionCache {
 
   /** Number of routes that start below `key`. */
   #lowerBound(key: Uint8Array): number {
-    let low = 0
-    let high = this.#routes.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (compareBytes(this.#routes[middle]!.region.startKey, key) < 0) low = middle + 1
-      else high = middle
-    }
-    return low
+    const count = this.#upperBound(key)
+    return count > 0 && equalBytes(this.#routes[count - 1]!.region.startKey, key) ? count - 1 : count
   }
 }
