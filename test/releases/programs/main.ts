@@ -13,7 +13,8 @@ import { combine, confirmSlowdown, describeOutcome, isViolation, verdictOf, wors
 import type { Verdict } from './verdict.js'
 import { runInVirtualTime } from './virtual-time.js'
 
-const realRounds = 3
+/** One run's time varies by a third on a small machine, so a slowdown in the first rounds is measured further. */
+const realRounds = { first: 3, confirming: 9 }
 /** A few random disk reads can decide the time of a program that is this short on a release. It runs on fast disks instead. */
 const shortMs = 300
 const calibrationTolerance = 0.03
@@ -50,11 +51,14 @@ async function compareInVirtualTime(options: Options, whole: Program): Promise<C
 /** The trees take turns, so that a change in the machine's speed affects them alike. */
 async function compareOnProcesses({ subject, releases }: Options, program: Program): Promise<Comparison[]> {
   const runs = new Map<Tree, Outcome[]>([...releases, subject].map(tree => [tree, []]))
-  for (let round = 0; round < realRounds; round++) {
-    for (const [tree, outcomes] of runs)
-      outcomes.push(await runOnProcesses(tree === 'this tree' ? currentRoot : buildRelease(tree), program))
+  const compareAfter = async (rounds: number): Promise<Comparison[]> => {
+    while (runs.get(subject)!.length < rounds)
+      for (const [tree, outcomes] of runs)
+        outcomes.push(await runOnProcesses(tree === 'this tree' ? currentRoot : buildRelease(tree), program))
+    return releases.map(name => ({ name, release: combine(runs.get(name)!), subject: combine(runs.get(subject)!) }))
   }
-  return releases.map(name => ({ name, release: combine(runs.get(name)!), subject: combine(runs.get(subject)!) }))
+  const first = await compareAfter(realRounds.first)
+  return worstOf(first.map(verdictOf)) === 'slower' ? await compareAfter(realRounds.confirming) : first
 }
 
 async function checkCharges(options: Options): Promise<void> {
