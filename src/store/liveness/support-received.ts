@@ -60,6 +60,8 @@ export class SupportReceived {
   #sentClockTick = -Infinity
   #respondedTick = 0
   #respondedAtMs = -Infinity
+  /** `ticks.missed` at the last response. */
+  #respondedMissed = 0
   #untilMs = -Infinity
 
   constructor(ports: Ports) {
@@ -83,10 +85,11 @@ export class SupportReceived {
     return this.#promises.size === 0 && this.#due.size === 0 && this.#inFlight.length === 0
   }
 
-  /** Whether a time is less than the pair's election timeout ago. */
+  /** Whether a time is less than the pair's election timeout ago. The ticks that this process missed during the silence do not count. */
   isRecent(atMs: number): boolean {
-    const { env, timing } = this.#ports
-    return env.clock.monotonicMs() - atMs < timeoutTicks(this.#ports) * timing.tickMs
+    const { env, ticks, timing } = this.#ports
+    const missed = ticks.missed - this.#respondedMissed
+    return env.clock.monotonicMs() - atMs < (timeoutTicks(this.#ports) + missed) * timing.tickMs
   }
 
   add(promise: FollowerPromise): void {
@@ -151,6 +154,7 @@ export class SupportReceived {
     if (epoch !== this.#epoch) this.#enterEpoch(epoch)
     this.#respondedSequence = sequence
     this.#respondedTick = ticks.now
+    this.#respondedMissed = ticks.missed
     this.#respondedAtMs = env.clock.monotonicMs()
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs

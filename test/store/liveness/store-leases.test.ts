@@ -332,6 +332,20 @@ t.test('an awake leader stays when its store loses contact, if a quorum sends Ra
   t.strictSame([stores.leader()?.id, stores.term(stores.on(1))], [1, before])
 })
 
+t.test('an awake leader stays when its store loses contact, although all ticks are later than a timeout', async t => {
+  const stores = new LeasedStores()
+  const before = stores.term(stores.on(1))
+  stores.hold(one => one.to.storeId === 1 && (isLeaseEnvelope(one) || one.message.type === MessageType.AppendResponse))
+  stores.put(stores.on(1), 'a', 'v')
+  stores.watch(1_000)
+  for (const { env } of stores.machines) {
+    const setTimer = env.setTimer.bind(env)
+    env.setTimer = (ms, run) => setTimer(ms < 1 ? ms : ms + 1_500, run)
+  }
+  stores.watch(60_000)
+  t.strictSame([stores.leader()?.id, stores.term(stores.on(1))], [1, before])
+})
+
 t.test('a reconnection withdraws no epoch, and a link that fails one way causes no election', async t => {
   const stores = new LeasedStores()
   const before = stores.term(stores.on(1))
