@@ -53,6 +53,12 @@ const pollMs = 200
 /** A store learns of a task with its next heartbeat, and PD waits for one that is down. */
 const startMs = 30_000
 
+const notUpgraded = 'log backup needs this release on every PD member and store: upgrade them'
+/** A PD that knows the request refuses only `start`, while the feature is off. In a new or rebuilt PD it is off at first. */
+const notEnabled =
+  'PD has not enabled log backup. It does so once every PD member and store has reported to it with release 0.5.0 or later. ' +
+  'Check with `karst ctl status` that all are up, and run this command again'
+
 function describeLocation(location: StorageLocation): string {
   if (location.kind !== 's3') return location.kind === 'noop' ? 'noop://' : location.path
   const { bucket, prefix, endpoint } = location
@@ -70,9 +76,7 @@ const problemsOf = ({ task, problems, failures }: Control): string[] => [
 async function control(pd: PdClient, request: Parameters<PdClient['controlLogBackup']>[0] = {}): Promise<Control> {
   return await pd.controlLogBackup(request).catch((cause: unknown) => {
     if (!(cause instanceof PdRefusedError && cause.error.kind === 'Unimplemented')) throw cause
-    throw new BackupError('TaskFailed', 'log backup needs this release on every PD member and store: upgrade them', {
-      cause,
-    })
+    throw new BackupError('TaskFailed', request.action === 'start' ? notEnabled : notUpgraded, { cause })
   })
 }
 

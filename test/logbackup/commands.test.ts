@@ -2,6 +2,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { join } from 'node:path'
 import t from 'tap'
 import { listBackups } from '../../src/backup/catalog.js'
+import { createContinuous } from '../../src/backup/continuous.js'
 import { createBackup } from '../../src/backup/create.js'
 import type { Created, CreateOptions } from '../../src/backup/create.js'
 import { readLogs } from '../../src/backup/log/intervals.js'
@@ -16,6 +17,7 @@ import { codecOf } from '../../src/kvproto/proto-codec.js'
 import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { announceRecovery } from '../../src/logbackup/announce-recovery.js'
 import { decodeCheckpoint, encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { PdRefusedError } from '../../src/pd/api.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { replay } from '../../src/sim/log-backup/replay.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -55,6 +57,28 @@ async function putTask(to: EtcdClient, info: Sent<StreamBackupTaskInfo>): Promis
   ]
   return await to.kv.call('Txn', { success: puts.map(requestPut => ({ requestPut })) })
 }
+
+await t.test('a PD that has not enabled log backup yet is not mistaken for an older release', async t => {
+  const create = (refuses: (action: string | undefined) => boolean): Promise<Created> =>
+    onCluster(cluster, link => {
+      const control = link.pd.controlLogBackup.bind(link.pd)
+      link.pd.controlLogBackup = request =>
+        refuses(request.action)
+          ? Promise.reject(new PdRefusedError('ControlLogBackup', { kind: 'Unimplemented', what: 'log backup' }))
+          : control(request)
+      const storage = new DirectoryStorage(join(allowed, 'early'))
+      const options = { concurrency: 1, bytesPerSecond: 0, isIncremental: false, holdMs: 0, karstVersion: 'test' }
+      return createContinuous(link, storage, { ...options, usesNodeCredentials: false })
+    })
+  await t.rejects(
+    create(action => action === 'start'),
+    { code: 'TaskFailed', message: /has not enabled log backup.*run this command again/ },
+  )
+  await t.rejects(
+    create(() => true),
+    { code: 'TaskFailed', message: /upgrade them/ },
+  )
+})
 
 await t.test('create --continuous, status and stop', async t => {
   const location = join(allowed, 'karst')
