@@ -118,6 +118,8 @@ export interface MessageStream extends CallContext {
   claim(): ResponseClaim
   /** Queues a response. @param onWritten  called once it has been sent; possibly never, if the call ends first */
   write(message: Uint8Array, onWritten?: () => void): void
+  /** Queues one response that is in several parts, without copying them all at once. Write nothing else until `onWritten`. */
+  writeParts?(parts: readonly Uint8Array[], onWritten: () => void): void
   /** Sends without waiting for other output. @returns true: the message has left, and `onWritten` will not be called */
   writeNow(message: Uint8Array, onWritten: () => void): boolean
   /** Runs `run` after the other input of this event-loop iteration has been handled. */

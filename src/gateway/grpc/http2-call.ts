@@ -59,6 +59,8 @@ export class Http2Call implements MessageStream, StreamListener {
   readonly #timer: Timer | undefined
   /** Messages that have not left, oldest first. */
   readonly #queued: { readonly bytes: number; onWritten: (() => void) | undefined }[] = []
+  /** What is left of the message that `writeParts` has begun, the last part first. */
+  #parts: Uint8Array[] = []
   #receiver: MessageReceiver | undefined
   #abort: AbortController | undefined
   #isHalfClosed = false
@@ -170,6 +172,8 @@ export class Http2Call implements MessageStream, StreamListener {
   }
 
   onWritten(): void {
+    const part = this.#parts.pop()
+    if (part !== undefined && this.#stream.write(part, 0)) return
     const { bytes, onWritten } = this.#queued.shift()!
     if (this.#queued.length > 0) this.#readAtMs = this.#connection.env.clock.monotonicMs()
     this.#connection.responses.onRead(bytes)
@@ -185,17 +189,25 @@ export class Http2Call implements MessageStream, StreamListener {
     this.#write(message, WriteFlag.message, onWritten)
   }
 
+  writeParts(parts: readonly Uint8Array[], onWritten: () => void): void {
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0)
+    const prefix = Buffer.alloc(5)
+    prefix.writeUInt32BE(bytes, 1)
+    if (!this.isEnded) this.#parts = parts.toReversed()
+    this.#write(prefix, 0, onWritten, bytes)
+  }
+
   writeNow(message: Uint8Array, onWritten: () => void): boolean {
     return !this.#write(message, WriteFlag.message | WriteFlag.now, onWritten)
   }
 
-  /** @returns whether the message is queued */
-  #write(message: Uint8Array, flags: number, onWritten: (() => void) | undefined): boolean {
+  /** @param bytes  the size of the whole message @returns whether the message is queued */
+  #write(message: Uint8Array, flags: number, onWritten: (() => void) | undefined, bytes = message.length): boolean {
     this.#stream.respond(responseHeaders)
     if (!this.#stream.write(message, flags)) return false
     if (this.#queued.length === 0) this.#readAtMs = this.#connection.env.clock.monotonicMs()
-    this.#queued.push({ bytes: message.length, onWritten })
-    this.#connection.responses.onSent(message.length)
+    this.#queued.push({ bytes, onWritten })
+    this.#connection.responses.onSent(bytes)
     return true
   }
 
@@ -215,6 +227,7 @@ export class Http2Call implements MessageStream, StreamListener {
     this.#receiver?.onClose()
     // Drop the receiver: the stream stays open until the client ends it, and must not keep the receiver's messages alive.
     this.#receiver = undefined
+    this.#parts = []
     for (const queued of this.#queued) queued.onWritten = undefined
     this.#abort?.abort()
   }

@@ -3,6 +3,7 @@ import type { Clock } from '../../common/env.js'
 import { CallError, decoded, messageOverheadBytes, Status } from './call.js'
 import type { BidiStream, Caller, MessageReceiver, MessageStream } from './call.js'
 import type { Method, Sent } from '../../kvproto/proto-codec.js'
+import { encodeParts, partsOf } from './response-parts.js'
 
 export type UnaryHandler = (request: unknown, caller: Caller) => Promise<Sent<unknown>>
 export type StreamHandler = (...args: unknown[]) => Promise<unknown> | undefined
@@ -66,14 +67,19 @@ export function serveUnary(
   onRequest(call, async message => {
     call.retain(0)
     const claim = call.claim()
-    let encoded: Buffer
+    let encoded: Buffer | Buffer[]
     try {
       const caller = { remote: call.remote, arrivedAtMs: clock.monotonicMs(), bytes: message.length, claim, call }
-      encoded = response.encode(await handler(decoded(request, message), caller))
+      const value = await handler(decoded(request, message), caller)
+      const parts = partsOf(value)
+      encoded =
+        parts === undefined ? response.encode(value) : await encodeParts(parts, part => response.encode(part), call)
     } finally {
       claim.end()
     }
-    call.write(encoded)
+    if (!Array.isArray(encoded)) return call.write(encoded)
+    if (encoded.length <= 1 || call.writeParts === undefined) return call.write(Buffer.concat(encoded))
+    await new Promise<void>(resolve => call.writeParts!(encoded, resolve))
   })
 }
 

@@ -4,6 +4,7 @@ import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import { refuseTenantInV1 } from '../tenant-rules.js'
 import type { V1Keys } from './v1-keys.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { inParts, mapParts, partsOf } from '../grpc/response-parts.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { closedRanges } from '../kv/raw-commands.js'
 import { commandOf } from '../methods.js'
@@ -170,7 +171,10 @@ export function v1PdCalls<Calls extends object>(calls: Calls, keysOf: () => Prom
       const translated = withKeys(request, keys.boundary, copy => {
         setBounds(copy, false, keys.boundary, keys.endBoundary)
       })
-      return regionsOut(await run(translated, caller), keys)
+      const response = await run(translated, caller)
+      const parts = partsOf<object>(response)
+      if (parts === undefined) return regionsOut(response, keys)
+      return inParts<object>(mapParts<object>(parts, part => regionsOut(part as Message, keys))) as Message
     }
   return Object.fromEntries(Object.entries(calls).map(([name, run]) => [name, translating(run as Call)])) as Calls
 }

@@ -13,7 +13,9 @@ import type * as pdpb from '../../kvproto/generated/pdpb.js'
 import type { PDService } from '../../kvproto/generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
-import { pdCall, refusedHeader } from './pd-calls.js'
+import { inParts } from '../grpc/response-parts.js'
+import type { Parts } from '../grpc/response-parts.js'
+import { callErrorOf, pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'
@@ -87,8 +89,7 @@ const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetReg
   ...(route && routeOut(route)),
 })
 
-/** @param heapBytes  the size of the heap at which the process aborts */
-export const regionQueries = (pd: PdClient, port: Port, clock: WallClock, heapBytes = Infinity): Queries => ({
+export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
     const response = storeId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getStore(Number(storeId))
     const store = response?.stores.find(one => one.storeId === Number(storeId))
@@ -110,39 +111,14 @@ export const regionQueries = (pd: PdClient, port: Port, clock: WallClock, heapBy
       regionId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getRegionById(Number(regionId) as RegionId),
     ),
   ),
-  ScanRegions: pdCall(pd, async ({ startKey, endKey, limit }, header) => {
-    const routes = await scanRegions(pd, { startKey, endKey }, limit > 0 ? limit : Infinity, heapBytes)
-    const regions = routes.map(scannedOut)
-    const regionMetas = regions.map(({ region }) => region!)
-    return { header, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
-  }),
-  BatchScanRegions: pdCall(pd, async ({ ranges, limit, containAllKeyRange }, header) => {
-    const mistake = validateRanges(ranges)
-    if (mistake !== undefined)
-      return { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) }
-    const routes = new Map<RegionId, RegionRoute>()
-    const regionsMax = limit > 0 ? limit : Infinity
-    for (const range of ranges) {
-      if (routes.size >= regionsMax) break
-      const taken: RegionRoute[] = []
-      // Scan one more region than needed, because the first may also be the last region of the previous range.
-      for (const route of await scanRegions(pd, range, regionsMax - routes.size + 1, heapBytes)) {
-        if (routes.size >= regionsMax) break
-        routes.set(route.region.regionId, route)
-        taken.push(route)
-      }
-      checkResponseSize(routes.size, heapBytes)
-      if (containAllKeyRange && hasHole(range, taken, routes.size >= regionsMax)) {
-        return {
-          header: refusedHeader(
-            pd.clusterId,
-            'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE',
-            'no region is known for a part of the keys',
-          ),
-        }
-      }
-    }
-    return { header, regions: [...routes.values()].map(scannedOut) }
+  ScanRegions: pdCall(pd, (request, header) => Promise.resolve(inParts(scan(pd, request, header)))),
+  BatchScanRegions: pdCall(pd, (request, header) => {
+    const mistake = validateRanges(request.ranges)
+    return Promise.resolve(
+      mistake === undefined
+        ? inParts(batchScan(pd, request, header))
+        : { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) },
+    )
   }),
 })
 
@@ -165,45 +141,71 @@ export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<Reg
 
 type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 
-/** The heap that a region of three replicas takes while a response is built, plus a third as a margin. */
-const heapBytesPerRegion = 2_048
+/** TiDB, BR and TiCDC scan without a limit. Timestamps wait only for one page, which takes a few milliseconds. */
+const regionsPerPage = 1_024
 
-/** TiDB, BR and TiCDC scan without a limit, so only a response that would abort the process is refused. */
-function checkResponseSize(regions: number, heapBytes: number): void {
-  const responseRegionsMax = Math.floor(heapBytes / heapBytesPerRegion)
-  if (regions <= responseRegionsMax) return
-  throw new CallError(
-    Status.RESOURCE_EXHAUSTED,
-    `the scan covers more than ${responseRegionsMax} regions, which do not fit into PD's heap: ` +
-      'set a limit and continue from the last end key, or raise --max-old-space-size in NODE_OPTIONS',
-  )
-}
-
-/** Lists up to `regionsMax` regions of a range, fetching them from PD page by page. */
-async function scanRegions(
+/** Up to `regionsMax` regions of a range. @throws CallError */
+async function* pagesOf(
   pd: PdClient,
   { startKey, endKey }: Range,
   regionsMax: number,
-  heapBytes: number,
-): Promise<readonly RegionRoute[]> {
-  const routes: RegionRoute[] = []
-  for (let start = startKey; routes.length < regionsMax; ) {
-    const page = await pd.scanRegions(start, endKey, Number.isFinite(regionsMax) ? regionsMax - routes.length : 0)
-    checkResponseSize(routes.push(...page), heapBytes)
+): AsyncGenerator<readonly RegionRoute[], void> {
+  for (let [start, left] = [startKey, regionsMax]; left > 0; ) {
+    const limit = Math.min(left, regionsPerPage)
+    const page = await pd.scanRegions(start, endKey, limit).catch((error: unknown) => {
+      throw callErrorOf(error)
+    })
+    yield page
     const last = page.at(-1)?.region.endKey
-    if (last === undefined || last.length === 0 || !isBeforeEnd(last, endKey)) break
+    if (last === undefined || last.length === 0 || !isBeforeEnd(last, endKey)) return
     start = last
+    left -= page.length
   }
-  return routes
 }
 
-/** @param isCut  the limit ended the scan, so the rest of the range need not be covered */
-function hasHole({ startKey, endKey }: Range, routes: readonly RegionRoute[], isCut: boolean): boolean {
-  let next = startKey
-  for (const { region } of routes) {
-    if (compareBytes(region.startKey, next) > 0) return true
-    next = region.endKey
-    if (next.length === 0) return false
+async function* scan(pd: PdClient, request: pdpb.ScanRegionsRequest, header: Header): Parts<pdpb.ScanRegionsResponse> {
+  let unsent: Header | undefined = header
+  for await (const page of pagesOf(pd, request, request.limit > 0 ? request.limit : Infinity)) {
+    const regions = page.map(scannedOut)
+    const regionMetas = regions.map(({ region }) => region!)
+    yield { header: unsent, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
+    unsent = undefined
   }
-  return !isCut && isBeforeEnd(next, endKey)
+  return undefined
+}
+
+async function* batchScan(
+  pd: PdClient,
+  { ranges, limit, containAllKeyRange }: pdpb.BatchScanRegionsRequest,
+  header: Header,
+): Parts<pdpb.BatchScanRegionsResponse> {
+  let left = limit > 0 ? limit : Infinity
+  /** The last route always stays here, because the next range or page may begin with a newer one of the same region. */
+  const unsent: RegionRoute[] = []
+  for (const range of ranges) {
+    if (left === 0) break
+    /** The regions cover the range below this key; undefined if they reach the end of all keys. */
+    let reached: Uint8Array | undefined = range.startKey
+    let hasHole = false
+    for await (const page of pagesOf(pd, range, left + 1)) {
+      for (const route of page) {
+        if (left === 0) break
+        const { regionId, startKey, endKey } = route.region
+        if (unsent.at(-1)?.region.regionId === regionId) unsent.pop()
+        else left--
+        unsent.push(route)
+        hasHole ||= reached !== undefined && compareBytes(startKey, reached) > 0
+        reached = endKey.length === 0 ? undefined : endKey
+      }
+      if (unsent.length >= regionsPerPage) yield { regions: unsent.splice(0, unsent.length - 1).map(scannedOut) }
+    }
+    // If the limit has ended the scan, the rest of the range need not be covered.
+    hasHole ||= left > 0 && reached !== undefined && isBeforeEnd(reached, range.endKey)
+    if (containAllKeyRange && hasHole) {
+      const reason = 'no region is known for a part of the keys'
+      return { header: refusedHeader(pd.clusterId, 'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE', reason) }
+    }
+  }
+  yield { header, regions: unsent.map(scannedOut) }
+  return undefined
 }

@@ -49,8 +49,6 @@ export interface PdGrpcOptions {
   readonly port?: Port
   /** Whether `security.tidb-hosts` lists an IP address. Default: it lists none. */
   readonly isTidbHost?: (address: string) => boolean
-  /** V8's heap limit, which bounds the response to a scan of regions. Default: none. */
-  readonly heapBytes?: number
   /** This member, and its URL for the port. */
   readonly name: string
   readonly memberId: () => number
@@ -108,7 +106,7 @@ const splitHeader = ({ client }: PdGrpcOptions, header: Header, refusal: string 
   refusal === undefined ? header : refusedHeader(client.pd.clusterId, 'INVALID_VALUE', refusal)
 
 const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regionQueries> & Splits => ({
-  ...regionQueries(options.client.pd, port, options.env.clock, options.heapBytes),
+  ...regionQueries(options.client.pd, port, options.env.clock),
   SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => {
     const { refusal, ...split } = await splitRegions(options, splitKeys)
     return { header: splitHeader(options, header, refusal), ...split }

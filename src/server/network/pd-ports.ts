@@ -1,5 +1,4 @@
 import type { Socket } from 'node:net'
-import { getHeapStatistics } from 'node:v8'
 import type { Env, Network } from '../../common/env.js'
 import type { Port } from '../../gateway/keys/key-view.js'
 import { MemberUrls } from '../../gateway/pd/member-urls.js'
@@ -151,7 +150,6 @@ export class PdPorts implements Pick<Network, 'listen'> {
         const { client, channel } = this.#connect(member)
         return addDiagnostics(
           pdServices({
-            heapBytes: getHeapStatistics().heap_size_limit,
             env: this.#env,
             client,
             channel,
