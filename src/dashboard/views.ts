@@ -1,5 +1,5 @@
 /** The responses that depend on a query. Each throws ApiError. */
-import { invalid, notFound } from '../common/http/api-error.js'
+import { apiErrorOf, invalid, notFound } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
 import { regionId } from '../common/ids.js'
 import { measures } from '../common/cluster/traffic.js'
@@ -71,15 +71,19 @@ export function regionMapOf(leadership: Leadership, silent: ReadonlySet<number>,
   return { tiles, end: borderLabel(end) }
 }
 
-export function explanationOf(leadership: Leadership, query: URLSearchParams): Explained {
+export function explanationOf(leadership: Leadership, query: URLSearchParams): Promise<Explained> {
   const [subject, name] = [
     parameter(query, 'subject').choice(['region', 'store', 'scheduler']),
     query.get('name') ?? '',
   ]
-  const found = explain(leadership, subject, name)
-  if (!found.ok)
-    throw 'reason' in found.error ? invalid(found.error.reason) : notFound(`PD knows no ${subject} ${name}`)
-  return subject === 'region'
-    ? { ...found.value, range: rangeLabel(leadership.tree.byId(regionId(Number(name)))!) }
-    : found.value
+  return new Promise((resolve, reject) => {
+    leadership.inSlices(explain(leadership, subject, name), found => {
+      if (!found.ok)
+        return reject(
+          found.error.kind === 'RegionNotFound' ? notFound(`PD knows no ${subject} ${name}`) : apiErrorOf(found.error),
+        )
+      const range = subject === 'region' && { range: rangeLabel(leadership.tree.byId(regionId(Number(name)))!) }
+      resolve({ ...found.value, ...range })
+    })
+  })
 }

@@ -1,5 +1,6 @@
 import { grantsOf } from '../meta/grants.js'
 import { validateTxnBoundary } from '../common/keys/boundary.js'
+import { failed } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { peerId, regionId } from '../common/ids.js'
@@ -24,6 +25,7 @@ import type { Nodes } from './core/stores/nodes.js'
 import type { Operators } from './core/operators/operators.js'
 import { RegionLabels } from './core/regions/region-labels.js'
 import { RegionTree } from './core/regions/region-tree.js'
+import type { Steps } from './core/steps.js'
 import { StoreLiveness } from './core/stores/store-liveness.js'
 import type { TsoOracle } from './core/tso.js'
 import { FeatureSurvey } from './feature-survey.js'
@@ -37,7 +39,7 @@ import { markNewCluster, ResourceGroups } from './resource-groups.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { RegionPatrol } from './regions/region-patrol.js'
-import { Slices } from './slices.js'
+import { completingMax, Slices } from './slices.js'
 import { historyBreaksOf } from './core/history-breaks.js'
 import { IdService } from './id-service.js'
 import { TsoGapKeeper } from './tso-gap-keeper.js'
@@ -414,10 +416,20 @@ export class Leadership {
     return { operators: all, knowsAll }
   }
 
-  /** Why the store cannot be made a tombstone without force. */
-  tombstoneRefusal(storeId: StoreId): RequestError | undefined {
-    const reason = this.scheduler.tombstoneRefusal(storeId)
-    return reason === undefined ? undefined : invalid(reason)
+  /** Runs a request's check that may have to read many regions. */
+  inSlices<Value>(steps: Steps<Result<Value, ServerError>>, done: (result: Result<Value, ServerError>) => void): void {
+    this.slices.complete(steps, completion => {
+      if (completion.kind === 'done') done(completion.value)
+      else if (completion.kind === 'failed') done(err(failed(completion.reason)))
+      else if (completion.kind === 'ended') done(err(this.#port.notLeader()))
+      else done(err({ kind: 'ServerIsBusy', reason: `${completingMax} checks of regions are running`, backoffMs: 500 }))
+    })
+  }
+
+  /** Fails if the store cannot be made a tombstone without force. */
+  *checkTombstone(storeId: StoreId): Steps<Result<undefined, ServerError>> {
+    const reason = yield* this.scheduler.tombstoneRefusal(storeId)
+    return reason === undefined ? ok(undefined) : err(invalid(reason))
   }
 
   /** Drops the in-memory state of tombstone stores. */

@@ -306,9 +306,24 @@ export class PdServer {
   }
 
   readonly #putStore: LeaderHandler<'PutStore'> = (leadership, request, respond, context) => {
-    const { store, force, incarnation, previous } = request
+    const { store, force } = request
+    if (store.state === 'tombstone' && !force && this.#node.state.stores.get(store.storeId)?.state === 'offline') {
+      return leadership.inSlices(leadership.checkTombstone(store.storeId), checked => {
+        if (checked.ok) this.#proposeStore(leadership, request, respond)
+        else respond(checked)
+      })
+    }
     const refusal = this.#storeRefusal(leadership, request, context)
-    if (refusal !== undefined) return respond(err(refusal))
+    if (refusal === undefined) this.#proposeStore(leadership, request, respond)
+    else respond(err(refusal))
+  }
+
+  #proposeStore(
+    leadership: Leadership,
+    request: Requests['PutStore'],
+    respond: Parameters<RpcHandler<'PutStore'>>[1],
+  ): void {
+    const { store, force, incarnation, previous } = request
     // With force, an administrator brings an offline store back up. Without it, the store is registering.
     const command: PdCommand =
       store.state === 'up' && force
@@ -454,17 +469,14 @@ export class PdServer {
     }
   }
 
-  /** Checks what the state machine cannot know: the caller's role and features, and the replicas that a tombstone would lose. */
+  /** Checks what the state machine cannot know: the caller's role and features. */
   #storeRefusal(
     leadership: Leadership,
-    { store, force }: Requests['PutStore'],
+    { store }: Requests['PutStore'],
     from: RpcHandlerContext,
   ): RequestError | undefined {
     const { storeId, state } = store
-    const { stores } = this.#node.state
     if (state === 'other') return unknownState
-    if (state === 'tombstone' && !force && stores.get(storeId)?.state === 'offline')
-      return leadership.tombstoneRefusal(storeId)
     if (from.role !== 'store') return undefined
     const reason =
       leadership.features.refusal(`store ${storeId}`, from.features, this.#node.state) ??

@@ -174,3 +174,22 @@ t.test('the patrol notices that a store can take replicas again, even if it stil
   })
   t.not(seen[0], seen[1])
 })
+
+t.test('the regions of a rule that cannot be met do not delay the draining of a store', async t => {
+  const tookMs = [0, 3_000].map(others => {
+    const model = new Model(['a', 'a', 'a', 'a', 'a'], {
+      tickMs: 1_000,
+      regionScheduleLimit: 0,
+      leaderScheduleLimit: 0,
+    })
+    const [one, two, three, leaving] = model.first
+    const rare = model.addStore({ zone: 'b' })
+    model.setRules(['voter', 3, 'a'], ['learner', 1, 'b'])
+    model.kill(rare)
+    model.fill(others + 6, at => [one, two, at < others ? three : leaving])
+    model.run(30_000)
+    model.remove(leaving)
+    return model.until('the store is empty', () => leaving.regions === 0, 600_000)
+  })
+  t.ok(tookMs[1]! <= tookMs[0]! + 5_000, `${tookMs.join(' and ')} ms`)
+})

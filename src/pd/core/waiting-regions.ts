@@ -1,8 +1,15 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { UniqueQueue } from './unique-queue.js'
 
-/** The queue for steps that add no replica. The others are numbered by the voters that their regions lack. */
+/** The queue for steps that add no replica. The others are numbered by `urgencyOf`. */
 export const otherSteps = -1
+
+/**
+ * The queue of a region that needs a new replica: by the voters that it lacks, and then by whether it has to replace a replica on a store
+ * that is down or being drained. Otherwise it would share its attempts with all the regions of a rule that cannot be met.
+ */
+export const urgencyOf = (missing: number, hasLostPeer: boolean): number => missing + (hasLostPeer ? 0.5 : 0)
+export const missingIn = (urgency: number): number => Math.floor(urgency)
 
 /** The attempts that a queue gains with each tick and with each operator, and the most that it saves. */
 const attemptsGained = 16

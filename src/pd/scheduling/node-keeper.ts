@@ -1,4 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
+import { ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import { defaultHostParents } from '../../meta/nodes.js'
 import { hasFeature } from '../../wire/features.js'
 import type { PdConfig } from '../config.js'
@@ -56,7 +58,7 @@ export class NodeKeeper {
     if (labels.join() === state().hostParents.join()) this.#checkedRules = config.rules
     else
       this.propose(
-        () => [{ kind: 'changeNodes', change: { kind: 'hostParents', labels } }],
+        checked => checked(ok([{ kind: 'changeNodes', change: { kind: 'hostParents', labels } }])),
         () => {},
       )
   }
@@ -77,13 +79,19 @@ export class NodeKeeper {
   /**
    * Checks and proposes one change at a time, so that each check sees all earlier changes. That also holds across leaders,
    * because a new leader applies the log before it serves.
-   * @param check  returns the commands, or why the change is refused
+   * @param check  passes on the commands, or why the change is refused
    */
-  propose(check: () => readonly PdCommand[] | ServerError, done: Done): void {
+  propose(check: (checked: (result: Result<readonly PdCommand[], ServerError>) => void) => void, done: Done): void {
     if (this.#isChanging) return done(busy)
-    const commands = check()
-    if ('kind' in commands) return done(commands)
     this.#isChanging = true
+    check(result => {
+      if (result.ok) return this.#proposeAll(result.value, done)
+      this.#isChanging = false
+      done(result.error)
+    })
+  }
+
+  #proposeAll(commands: readonly PdCommand[], done: Done): void {
     let left = commands.length
     let error: ServerError | undefined
     for (const command of commands) {

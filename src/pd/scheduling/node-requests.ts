@@ -1,8 +1,11 @@
 /** The actions of ChangeScheduling that PD checks and performs in one step: maintenance, and the removal of a node or store. */
 import type { ServerError } from '../../common/errors.js'
+import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
 import type { NodeAction, SchedulingRequest } from '../../wire/schedule-messages.js'
 import type { PdCommand } from '../core/commands.js'
 import type { PdVoter } from '../core/member-hosts.js'
+import type { Steps } from '../core/steps.js'
 import { noNodeText } from '../core/stores/nodes.js'
 import type { Leadership } from '../leadership.js'
 import { schedulingOff } from './coordinator.js'
@@ -23,21 +26,22 @@ const actions = {
 export const isNodeAction = (action: string): action is NodeAction => Object.hasOwn(actions, action)
 
 /** @returns the commands to propose, or an InvalidArgument error that lists the obstacles */
-export function nodeCommands(
+export function* nodeCommands(
   leadership: Leadership,
   action: NodeAction,
   { scheduler: name, storeId }: SchedulingRequest,
-  voters: readonly PdVoter[],
-): readonly PdCommand[] | ServerError {
-  const { coordinator, nodes } = leadership
+  voters: () => readonly PdVoter[],
+): Steps<Result<readonly PdCommand[], ServerError>> {
+  const { coordinator } = leadership
   const [kind, subject] = actions[action]
-  if (kind !== 'remove' && !coordinator.isPossible) return schedulingOff
+  if (kind !== 'remove' && !coordinator.isPossible) return err(schedulingOff)
   if (subject !== undefined) {
-    const explained = explain(leadership, subject, subject === 'store' ? String(storeId) : name, voters)
-    if (!explained.ok) return explained.error
-    if (explained.value.obstacles.length > 0) return invalid(explained.value.obstacles.join('; '))
+    const explained = yield* explain(leadership, subject, subject === 'store' ? String(storeId) : name, voters)
+    if (!explained.ok) return explained
+    if (explained.value.obstacles.length > 0) return err(invalid(explained.value.obstacles.join('; ')))
   }
-  if (subject === 'store' && storeId !== 0) return [{ kind: 'setStoreState', storeId, state: 'offline' }]
+  if (subject === 'store' && storeId !== 0) return ok([{ kind: 'setStoreState', storeId, state: 'offline' }])
+  const { nodes } = leadership
   const node = nodes.named(name)
-  return node === undefined ? invalid(noNodeText(name, nodes)) : coordinator.nodeKeeper.commandsOf(kind, node)
+  return node === undefined ? err(invalid(noNodeText(name, nodes))) : ok(coordinator.nodeKeeper.commandsOf(kind, node))
 }

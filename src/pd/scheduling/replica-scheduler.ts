@@ -24,11 +24,13 @@ import type { CheckContext, ReplicaStep } from '../core/replica-checker.js'
 import { CopysetMap, voterStoresOf } from '../core/rules/copysets.js'
 import type { SchedulingState } from '../core/schedule/scheduling-state.js'
 import { StoreLimits } from '../core/schedule/store-limits.js'
+import { StepBudget } from '../core/steps.js'
+import type { Steps } from '../core/steps.js'
 import { nodesIn, storeViewOf } from '../core/stores/store-view.js'
 import type { StoreView } from '../core/stores/store-view.js'
 import type { StoreLiveness } from '../core/stores/store-liveness.js'
 import { noSpaceKnown } from '../core/stores/store-space.js'
-import { attemptsMax, otherSteps, WaitingRegions } from '../core/waiting-regions.js'
+import { attemptsMax, missingIn, otherSteps, urgencyOf, WaitingRegions } from '../core/waiting-regions.js'
 
 export interface SchedulerPort {
   readonly env: Env
@@ -211,8 +213,9 @@ export class ReplicaScheduler {
    */
   #mayTry(urgency: number, nowMs: number): boolean {
     if (urgency === otherSteps) return this.operators.checkerHasSlot
-    if (!this.#waiting.hasAttempt(urgency) || this.priority.refusal(urgency, nowMs) !== undefined) return false
-    return this.#mayAdd || !this.priority.isConfirmed(urgency, nowMs)
+    const missing = missingIn(urgency)
+    if (!this.#waiting.hasAttempt(urgency) || this.priority.refusal(missing, nowMs) !== undefined) return false
+    return this.#mayAdd || !this.priority.isConfirmed(missing, nowMs)
   }
 
   /** Revalidates the region's operator before it is sent without a heartbeat. @returns the operator, unless it was cancelled */
@@ -355,29 +358,29 @@ export class ReplicaScheduler {
     const { regionId } = record
     if (this.#port.settings().isPaused) return undefined
     if (this.#lateRegions.isPaused(regionId, nowMs)) return this.#wait(otherSteps, record)
-    const { step, missing, isPostponed } = this.#check(record, views.value, nowMs)
-    if (isPostponed) return this.#wait(missing, record)
+    const { step, urgency, isPostponed } = this.#check(record, views.value, nowMs)
+    const missing = missingIn(urgency)
+    if (isPostponed) return this.#wait(urgency, record)
     const isSaturated = step.kind === 'none' ? step.isSaturated === true : step.kind === 'addLearner' && !this.#mayAdd
     if (isSaturated) {
       this.priority.waits(missing, nowMs)
-      return this.#wait(missing, record)
+      return this.#wait(urgency, record)
     }
     // The store for a learner or for better isolation may be receiving other replicas, which the checker reports only for voters.
-    if (step.kind === 'none' && missing === 0 && this.learners.size > 0) return this.#wait(missing, record)
+    if (step.kind === 'none' && missing === 0 && this.learners.size > 0) return this.#wait(urgency, record)
     if (step.kind === 'none') {
       this.#waiting.delete(regionId)
       return undefined
     }
-    const urgency = step.kind === 'addLearner' ? missing : otherSteps
     // Promoting or removing a learner needs no slot, because it frees one.
     const mayStart =
       step.kind === 'addLearner'
         ? this.#delay(record, step.storeId, views.value) === undefined
         : this.operators.checkerHasSlot || this.learners.has(regionId)
     const plan = mayStart ? this.#planFor(record, step) : undefined
-    if (plan === undefined) return this.#wait(urgency, record)
+    if (plan === undefined) return this.#wait(step.kind === 'addLearner' ? urgency : otherSteps, record)
     this.#waiting.delete(regionId)
-    if (missing !== otherSteps) this.#waiting.refill(missing)
+    if (urgency !== otherSteps) this.#waiting.refill(urgency)
     const [operator] = plan.steps
     if (step.kind === 'addLearner') {
       this.learners.requested(
@@ -402,31 +405,33 @@ export class ReplicaScheduler {
 
   /**
    * Runs the checker, and lets it score the stores only if a new replica could start now.
-   * @returns also the voters that the region lacks, or `otherSteps` if the checker wants no new replica
+   * @returns also the region's queue, which is `otherSteps` if the checker wants no new replica
    */
   #check(
     record: RegionRecord,
     views: ReadonlyMap<StoreId, StoreView>,
     nowMs: number,
-  ): { readonly step: ReplicaStep; readonly missing: number; readonly isPostponed: boolean } {
+  ): { readonly step: ReplicaStep; readonly urgency: number; readonly isPostponed: boolean } {
     const { config } = this.#port
-    let missing = otherSteps
+    let urgency = otherSteps
     let isPostponed = false
     const mayScore = (): boolean => {
-      if (missing !== otherSteps) return !isPostponed
-      missing = missingVoters(record, views, config)
+      if (urgency !== otherSteps) return !isPostponed
+      const missing = missingVoters(record, views, config)
+      const hasLostPeer = record.peers().some(peer => peerViewOf(peer, record, views, config, true).isLost)
+      urgency = urgencyOf(missing, hasLostPeer)
       const from = missing === 0 ? leavingStoreOf(record, views) : undefined
       isPostponed =
-        !this.#mayTry(missing, nowMs) ||
+        !this.#mayTry(urgency, nowMs) ||
         (from !== undefined && this.limits.refusal(from.storeId, 'remove', nowMs) !== undefined)
       if (isPostponed) return false
-      this.#waiting.spend(missing)
+      this.#waiting.spend(urgency)
       this.work.scorings++
       return true
     }
     this.work.checks++
     const step = checkReplicas(record, views, config, this.#around(record, nowMs, mayScore))
-    return { step, missing, isPostponed }
+    return { step, urgency, isPostponed }
   }
 
   /** Why a new replica must wait despite a free slot. A region that is missing a voter does not wait for the store limit. */
@@ -558,11 +563,13 @@ export class ReplicaScheduler {
   }
 
   /** Why the store cannot be made a tombstone without force. */
-  tombstoneRefusal(storeId: StoreId): string | undefined {
+  *tombstoneRefusal(storeId: StoreId): Steps<string | undefined> {
     const { tree, config } = this.#port
     const there = [...tree.byStore.on(storeId)].flatMap(id => tree.byId(id) ?? [])
+    // A store without regions takes one step, so nothing can change between that check and the command.
+    if (there.length >= StepBudget.perStep) yield
     there.sort((left, right) => (left.start < right.start ? -1 : 1))
-    const text = tombstoneWarning(storeId, tombstoneImpact(storeId, there, this.storeViews(), config))
+    const text = tombstoneWarning(storeId, yield* tombstoneImpact(storeId, there, this.storeViews(), config))
     if (text !== undefined || tree.coversAllKeys()) return text
     return `not all regions have reported yet, so PD does not know what store ${storeId} holds; wait, or use --force`
   }

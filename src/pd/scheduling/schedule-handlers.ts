@@ -36,7 +36,7 @@ export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVo
       respond(ok({ regions: hotRegions(leadership) }))
     }),
     Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => {
-      respond(explain(leadership, subject, name, voters()))
+      leadership.inSlices(explain(leadership, subject, name, voters), respond)
     }),
     ScatterRegions: asLeader<'ScatterRegions'>((leadership, request, respond, client) => {
       respond(scatter(leadership, { ...request, holder: isLimited(client) ? holderOf(client) : request.holder }))
@@ -50,8 +50,10 @@ export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVo
       const done = (error: ServerError | undefined): void => {
         respond(error === undefined ? ok({}) : err(error))
       }
-      if (isNodeAction(action))
-        return coordinator.nodeKeeper.propose(() => nodeCommands(leadership, action, request, voters()), done)
+      if (isNodeAction(action)) {
+        const commands = nodeCommands(leadership, action, request, voters)
+        return coordinator.nodeKeeper.propose(checked => leadership.inSlices(commands, checked), done)
+      }
       const change = changeOf(request, coordinator.cluster.settings())
       if (change.ok) coordinator.change(change.value, done)
       else respond(err({ kind: 'InvalidArgument', reason: change.error }))

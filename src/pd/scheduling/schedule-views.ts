@@ -21,6 +21,8 @@ import { pdQuorumObstacles, votersOnHostOf } from '../core/member-hosts.js'
 import type { PdVoter } from '../core/member-hosts.js'
 import { nodeStatuses } from '../core/stores/node-status.js'
 import { noNodeText } from '../core/stores/nodes.js'
+import type { NodeView } from '../core/stores/nodes.js'
+import type { Steps } from '../core/steps.js'
 import { historyMax, noteOf, recordOf } from '../core/operators/operator-history.js'
 import type { Decision } from '../core/schedule/decisions.js'
 import { leaderTargetRefusal, moveDelay, replicaTargetRefusal } from '../core/schedule/filters.js'
@@ -122,15 +124,15 @@ export function hotRegions({ coordinator, flows, routes }: Leadership): readonly
   return [...hot.values()].sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
 }
 
-/** @param voters  PD's own voters, which only the subject `node-stop` needs */
-export function explain(
+/** Run it with `Leadership.inSlices`. @param voters  PD's own voters, which only the subject `node-stop` needs */
+export function* explain(
   leadership: Leadership,
   subject: string,
   name: string,
-  voters: readonly PdVoter[] = [],
-): Explained {
+  voters: () => readonly PdVoter[] = () => [],
+): Steps<Explained> {
   if (subject === 'scheduler') return explainScheduler(leadership, name)
-  if (subject === 'node' || subject === 'node-stop') return explainNode(leadership, name, subject, voters)
+  if (subject === 'node' || subject === 'node-stop') return yield* explainNode(leadership, name, subject, voters)
   if (subject !== 'region' && subject !== 'store') {
     return invalid(`cannot explain ${quoted(subject)}: use region, store, node, node-stop or scheduler`)
   }
@@ -138,7 +140,7 @@ export function explain(
     return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
   return subject === 'region'
     ? explainRegion(leadership, regionId(Number(name)))
-    : explainStore(leadership, storeId(Number(name)))
+    : yield* explainStore(leadership, storeId(Number(name)))
 }
 
 function decisionsOf(coordinator: Coordinator, isWanted: (decision: Decision) => boolean): readonly DecisionRecord[] {
@@ -193,7 +195,7 @@ function explainRegion(leadership: Leadership, id: RegionId): Explained {
   return ok({ facts, obstacles: [], decisions })
 }
 
-function explainStore({ coordinator, health, tree, scheduler: checker }: Leadership, id: StoreId): Explained {
+function* explainStore({ coordinator, health, tree, scheduler: checker }: Leadership, id: StoreId): Steps<Explained> {
   const round = coordinator.round()
   const store = round.stores.get(id)
   if (store === undefined)
@@ -225,25 +227,36 @@ function explainStore({ coordinator, health, tree, scheduler: checker }: Leaders
     coordinator,
     one => one.storeIds.includes(id) || one.rejected.some(named => named.storeId === id),
   )
-  return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, [store])], decisions })
+  const obstacles = [...paused, ...(yield* removalObstacles(round, [store]))]
+  return ok({ facts: [...facts, ...leaving], obstacles, decisions })
 }
 
 /** Explains a node's state and what blocks its removal or, with `node-stop`, what blocks stopping it for a while. */
-function explainNode(
-  { coordinator, health, nodes, tree }: Leadership,
+function* explainNode(
+  leadership: Leadership,
   name: string,
   subject: 'node' | 'node-stop',
-  voters: readonly PdVoter[],
-): Explained {
+  votersNow: () => readonly PdVoter[],
+): Steps<Explained> {
+  const { coordinator, health, tree } = leadership
+  const storesOf = ({ stores }: Round, node: NodeView): StoreSums[] =>
+    node.stores.map(({ storeId: id }) => stores.get(id)!)
+  const checked = leadership.nodes.named(name)
+  if (checked === undefined) return invalid(noNodeText(name, leadership.nodes))
+  const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
+  const first = coordinator.round()
+  const ofRegions = yield* subject === 'node'
+    ? removalObstacles(first, storesOf(first, checked))
+    : stopObstacles(() => coordinator.round(), checked)
+  // Those steps may have taken a while, so everything else is read afterwards.
+  const [{ nodes }, round, voters] = [leadership, coordinator.round(), votersNow()]
   const node = nodes.named(name)
   if (node === undefined) return invalid(noNodeText(name, nodes))
-  const round = coordinator.round()
-  const stores = node.stores.map(({ storeId: id }) => round.stores.get(id)!)
+  const stores = storesOf(round, node)
   const facts = stores.map(store => {
     const { storeId: id, state, liveness, leaders, regions, leaderBar } = storeStatus(coordinator, round, store)
     return `store ${id} is ${state} and ${liveness}, and leads ${leaders} of its ${regions} regions${leaderBar && `; ${leaderBar}`}`
   })
-  const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
   const members = votersOnHostOf(node, nodes.all, voters)
   const isOnHost = ({ subject: { storeId: id, member } }: Finding): boolean =>
     node.stores.some(store => store.storeId === id) || members.some(voter => voter.name === member?.name)
@@ -254,10 +267,10 @@ function explainNode(
       coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : [],
     ),
     ...(subject === 'node'
-      ? obstaclesOf('other', removalObstacles(round, stores))
+      ? obstaclesOf('other', ofRegions)
       : [
           ...obstaclesOf('other', stopBars(health.findings().filter(isOnHost))),
-          ...obstaclesOf('other', stopObstacles(round, node)),
+          ...obstaclesOf('other', ofRegions),
           ...obstaclesOf(
             'pd-quorum',
             pdQuorumObstacles(node, nodes.all, voters, other => plannedAbsence(round, other)),

@@ -11,6 +11,8 @@ import { peerViewOf } from '../peer-view.js'
 import type { PeerView } from '../peer-view.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import type { ReplicaConfig } from '../replica-checker.js'
+import { StepBudget } from '../steps.js'
+import type { Steps } from '../steps.js'
 import type { StoreView } from '../stores/store-view.js'
 import { spaceText } from '../stores/store-space.js'
 
@@ -191,16 +193,18 @@ export interface TombstoneImpact {
   readonly lastCopies: readonly number[]
 }
 
-export function tombstoneImpact(
+export function* tombstoneImpact(
   storeId: StoreId,
   regions: Iterable<RegionRecord>,
   stores: Stores,
   config: ReplicaConfig,
-): TombstoneImpact {
+): Steps<TombstoneImpact> {
+  const budget = new StepBudget()
   let count = 0
   const withoutQuorum: number[] = []
   const lastCopies: number[] = []
   for (const region of regions) {
+    if (budget.spend()) yield
     const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, false))
     count++
     const voters = votersOf(views)

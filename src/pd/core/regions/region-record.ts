@@ -135,6 +135,11 @@ export class RegionRecord {
     for (let at = 2; at < this.packedPeers.length; at += idsPerPeer) if (this.packedPeers[at] === 1) return true
     return false
   }
+  /** Whether it has no learner, and is not in a joint change. */
+  get hasOnlyVoters(): boolean {
+    for (let at = 2; at < this.packedPeers.length; at += idsPerPeer) if (this.packedPeers[at] !== 0) return false
+    return true
+  }
   isLearnerAt(index: number): boolean {
     return this.packedPeers[index * idsPerPeer + 2] === 1
   }

@@ -8,6 +8,8 @@ import type { KeyRules } from '../rules/layout.js'
 import { isVoting, ruleName } from '../rules/rule.js'
 import type { PlacementRule } from '../rules/rule.js'
 import { relaxed } from '../rules/unmatched.js'
+import { lookupUnits, StepBudget } from '../steps.js'
+import type { Steps } from '../steps.js'
 import { leaderlessRefusal } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -20,15 +22,18 @@ const namedMax = 20
 const voterPlaceOf = ({ view }: StoreSums): object => (view.node?.takesOneVoter === true ? view.node : view)
 
 /** Why these stores cannot be drained now, and what to do about it; empty if they can. Only serving stores count as targets. */
-export function removalObstacles(round: Round, leaving: readonly StoreSums[]): readonly string[] {
-  const { tree, config } = round.cluster
+export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): Steps<readonly string[]> {
+  const { config } = round.cluster
   const others = round.serving.filter(one => !leaving.includes(one))
   const layout = rulesOf(config, config.maxReplicas)
   const ranges = new Set<KeyRules>()
   const stuck: string[] = []
   const shared = new Map<object, number>()
-  for (const id of regionsOn(round, leaving)) {
-    const region = tree.byId(id)!
+  const budget = new StepBudget()
+  for (const id of yield* regionsOn(round, leaving, budget)) {
+    if (budget.spend()) yield
+    const region = round.cluster.tree.byId(id)
+    if (region === undefined) continue
     ranges.add(layout.at(region.start))
     const voters = region.peers().filter(peer => peer.role !== 'learner')
     const staying = (peers: readonly { readonly storeId: StoreId }[]): readonly StoreSums[] =>
@@ -58,10 +63,16 @@ export function removalObstacles(round: Round, leaving: readonly StoreSums[]): r
   return all.length <= namedMax ? all : [...all.slice(0, namedMax), `and ${all.length - namedMax} more`]
 }
 
-function regionsOn({ cluster: { tree } }: Round, stores: readonly StoreSums[]): ReadonlySet<RegionId> {
+function* regionsOn(
+  { cluster: { tree } }: Round,
+  stores: readonly StoreSums[],
+  budget: StepBudget,
+): Steps<Set<RegionId>> {
   const ids = new Set<RegionId>()
-  for (const { storeId } of stores)
+  for (const { storeId } of stores) {
     for (const id of tree.byStore.on(storeId)) if (ids.add(id).size === regionsMax) return ids
+    if (budget.spend(lookupUnits * tree.countsOf(storeId).regions)) yield
+  }
   return ids
 }
 

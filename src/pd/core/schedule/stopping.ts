@@ -1,6 +1,10 @@
 import type { StoreId } from '../../../common/ids.js'
 import { haveMajority, votes } from '../../../common/cluster/region.js'
 import type { PeerRef } from '../../../common/cluster/region.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import type { RegionTree } from '../regions/region-tree.js'
+import { lookupUnits, StepBudget } from '../steps.js'
+import type { Steps } from '../steps.js'
 import type { NodeView } from '../stores/nodes.js'
 import type { Round } from './round.js'
 import { evictionOf } from './scheduler-names.js'
@@ -19,12 +23,9 @@ export function plannedAbsence({ cluster: { conditions, settings } }: Round, nod
     : undefined
 }
 
-/**
- * Why stopping all stores of a node would cost a region its quorum; empty if it would not. Another node that is stopping or in
- * maintenance counts as stopped, so that two nodes are never cleared for it at once.
- */
-export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView): readonly string[] {
-  const { tree, conditions, liveness, settings } = cluster
+/** Why each store that is absent, or may be at any moment, does not count towards a quorum. */
+function absencesIn({ cluster, views, nowMs }: Round): Map<StoreId, string> {
+  const { conditions, liveness, settings } = cluster
   const absences = new Map<StoreId, string>()
   for (const [id, view] of views) {
     const absence = !view.standing.isResponsive
@@ -38,11 +39,45 @@ export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView):
             : undefined
     if (absence !== undefined) absences.set(id, absence)
   }
-  const isHere = ({ storeId }: PeerRef): boolean => views.get(storeId)?.node === node
+  return absences
+}
+
+/**
+ * Why stopping all stores of a node would cost a region its quorum; empty if it would not. Another node that is stopping or in
+ * maintenance counts as stopped, so that two nodes are never cleared for it at once. If a further store becomes absent during the
+ * steps, they start again, so the result holds for the stores as they are in the last step.
+ */
+export function* stopObstacles(roundNow: () => Round, node: NodeView): Steps<readonly string[]> {
+  const absences = new Map<StoreId, string>()
+  for (let obstacles: readonly string[] | undefined; ; ) {
+    const [round, before] = [roundNow(), absences.size]
+    for (const [id, absence] of absencesIn(round)) absences.set(id, absence)
+    if (obstacles !== undefined && (obstacles.length > 0 || absences.size === before)) return obstacles
+    obstacles = yield* quorumLosses(round.cluster.tree, node, absences)
+  }
+}
+
+/** A quick test for the usual region: three or more healthy voters, of which only one is on the given stores. */
+function hasSpareVoter(region: RegionRecord, stopped: ReadonlySet<StoreId>): boolean {
+  if (region.peerCount < 3 || !region.hasOnlyVoters || region.down.length + region.pending.length > 0) return false
+  let count = 0
+  for (let at = 0; at < region.peerCount; at++) if (stopped.has(region.storeAt(at))) count++
+  return count <= 1
+}
+
+function* quorumLosses(tree: RegionTree, node: NodeView, absences: ReadonlyMap<StoreId, string>): Steps<string[]> {
+  const here = new Set(node.stores.map(({ storeId }) => storeId))
+  const stopped = new Set([...here, ...absences.keys()])
+  const isHere = ({ storeId }: PeerRef): boolean => here.has(storeId)
   const regionsByCause = new Map<string, Set<number>>()
-  for (const { storeId } of node.stores) {
-    for (const id of tree.byStore.on(storeId)) {
-      const region = tree.byId(id)!
+  const budget = new StepBudget()
+  for (const storeId of here) {
+    // A copy, because the index reorders its regions between the steps.
+    for (const id of [...tree.byStore.on(storeId)]) {
+      if (budget.spend(lookupUnits)) yield
+      const region = tree.byId(id)
+      if (region === undefined || hasSpareVoter(region, stopped)) continue
+      if (budget.spend()) yield
       const voters = region.peers().filter(votes)
       const absenceOf = ({ peerId, storeId: store }: PeerRef): string | undefined =>
         absences.get(store) ??
