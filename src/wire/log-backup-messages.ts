@@ -93,6 +93,8 @@ export interface LogBackupResponses {
     readonly writesCheckpoint: boolean
     /** `karst backup` is reading a snapshot. */
     readonly isBackingUp: boolean
+    /** PD computes the next checkpoint only in several seconds, so the store should not report its flushes yet. */
+    readonly defersSpans?: boolean | undefined
   }
   ControlLogBackup: {
     readonly task: LogTask | undefined

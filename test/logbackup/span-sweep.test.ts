@@ -1,11 +1,16 @@
 // PD merges the stores' reports into the checkpoint in steps of a fixed size.
 import t from 'tap'
 import { compareBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import { ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import { allKeys } from '../../src/common/keys/key-range.js'
+import { Advancer } from '../../src/logbackup/pd/advancer.js'
+import type { AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
 import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
+import type { TaskRecord } from '../../src/logbackup/pd/task-record.js'
 import { coveredTs } from '../../src/logbackup/spans.js'
+import { isWanted } from '../../src/logbackup/store/log-backup.js'
 import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
+import type { Requests, Responses } from '../../src/wire/messages.js'
 import { fc } from '../fast-check.js'
 import { drawKnobs } from '../knobs.js'
 import { play } from '../pd/cluster-kit.js'
@@ -59,5 +64,73 @@ t.test('a checkpoint that takes several slices advances, and the log has every r
     await c.client().transact(txn => Promise.resolve(txn.put('k', 'v')))
     await log.catchUp(c)
     t.strictSame(await log.rows(), { k: 'v' })
+  })
+})
+
+/** One store flushes every 2 s and syncs every second, for two minutes. @returns the reports that PD gets, and the largest lag */
+async function reported(count: number): Promise<{ reports: number; lagMs: number; problems: string[] }> {
+  let nowMs = 1_000
+  const task = {
+    revision: 1n,
+    name: 'log',
+    isContinuous: true,
+    isCurrent: true,
+    progress: { checkpointTs: ts(0n), fromTs: ts(0n), heads: {} },
+    saveProgress: async (progress: object) => Boolean(Object.assign(task, { progress })),
+  }
+  const setBarrier = (_barrier: unknown, done: (result: object) => void): void => done({ ok: true })
+  const ports = {
+    env: { clock: { monotonicMs: () => nowMs } },
+    gc: { status: () => ({ now: composeTs(nowMs, 0), barriers: [] }), setBarrier, owners: [] },
+    slices: {
+      run(job: () => boolean) {
+        while (job());
+      },
+    },
+    storeIds: () => [1],
+    isLeading: () => true,
+    registry: () => undefined,
+  }
+  const advancer = new Advancer(ports as unknown as AdvancerPorts, task as unknown as TaskRecord)
+  const found = { reports: 0, lagMs: 0, problems: [] as string[] }
+  for (let last: Responses['SyncLogBackup'] | undefined; (nowMs += 1_000) < 122_000; ) {
+    const flush = Math.floor(nowMs / 2_000)
+    const spans = isWanted(flush, last) ? Array(count).fill({ ...allKeys, ts: composeTs(2_000 * flush, 0) }) : []
+    const common = { revision: 1n, incarnation: 1, startTs: 1n, wantedTs: 0n, head: '', problem: '', failure: [] }
+    const request = { ...common, flush: spans.length > 0 ? flush : 0, spans, storedTs: task.progress.checkpointTs }
+    last = await advancer.sync(1, request as unknown as Requests['SyncLogBackup'])
+    found.reports += Number(spans.length > 0)
+    found.lagMs = Math.max(found.lagMs, nowMs - physicalOf(task.progress.checkpointTs))
+    found.problems.push(...advancer.problems)
+  }
+  return found
+}
+
+t.test('in a large cluster, stores send spans only shortly before PD merges them', async t => {
+  t.strictSame(await reported(1_000), { reports: 60, lagMs: 1_000, problems: [] })
+  const { reports, lagMs, problems } = await reported(1_600_000)
+  t.ok(reports >= 4 && reports <= 5, `${reports} reports of 60 flushes`)
+  t.ok(lagMs <= 1.25 * 32_000 + 3_000, `the checkpoint is at most ${lagMs} ms old`)
+  t.strictSame(problems, [], 'which is no stall')
+})
+
+t.test('a store sends no spans while PD defers them, and the log has every row afterwards', t => {
+  const log = new SimLog()
+  return play(t, { members: 1, stores: 3, logBackup: log.host }, async c => {
+    await log.start(c)
+    const { sync } = Advancer.prototype
+    const syncs = t.capture(Advancer.prototype, 'sync', async function (this: Advancer, ...args) {
+      return { ...(await sync.apply(this, args)), defersSpans: true }
+    } as typeof sync)
+    await c.sleep(2_000)
+    syncs()
+    for (const key of ['a', 'b']) {
+      await c.client().transact(txn => Promise.resolve(txn.put(key, 'v')))
+      await c.sleep(3_000)
+    }
+    t.strictSame(new Set(syncs().map(({ args }) => args[1].spans.length)), new Set([0]))
+    syncs.restore()
+    await log.catchUp(c)
+    t.strictSame(await log.rows(), { a: 'v', b: 'v' })
   })
 })

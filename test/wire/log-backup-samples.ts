@@ -26,7 +26,7 @@ const report = {
   storedTs: ts(3n),
   wantedTs: ts(4n),
 }
-const synced = { flush: 9, head: 'one', wantedTs: late, writesCheckpoint: true, isBackingUp: true }
+const synced = { flush: 9, head: 'one', wantedTs: late, writesCheckpoint: true, isBackingUp: true, defersSpans: true }
 
 export const logBackupRequests: { readonly [N in keyof LogBackupRequests]: readonly LogBackupRequests[N][] } = {
   SyncLogBackup: [

@@ -34,6 +34,7 @@ interface Report {
   atMs: number
   flush: number
   spans: readonly CheckpointSpan[]
+  spansAtMs?: number
   head: string
   storedTs: Ts
   problem: string
@@ -53,6 +54,11 @@ const checkpointWriters = 2
 const silentMs = 3_000
 /** With many regions, the checkpoint is computed less often than stores report: after one millisecond for so many spans. */
 const spansPerMs = 50
+/** A store is asked for spans at least this long before that. It needs a request to learn of it, and another to send them. */
+const collectMs = 3_000
+/** The stores are asked at different times within this share of the period, so that timestamps do not wait for all their reports. */
+const spreadShare = 0.25
+const goldenRatio = 0.618_033_988_75
 /** The first checkpoint waits this long for a store that has not taken up the task. By then its earlier requests have timed out. */
 const startWaitMs = 10_000
 /** A log is stalled if it is this far behind, on top of one and a half flush intervals. That leaves time for an election or a restart. */
@@ -83,6 +89,8 @@ export class Advancer {
   /** A checkpoint that is being computed in slices, or waits for the next report to save it. */
   #sweep: { reached: Reached | undefined } | undefined
   #dueAtMs = Number.NEGATIVE_INFINITY
+  /** The time from one computation to the next. */
+  #periodMs = 0
   /** When a checkpoint that had stalled last moved. */
   #resumedAtMs = Number.NEGATIVE_INFINITY
   /** The timestamp for which the GC barrier was last set. */
@@ -117,7 +125,16 @@ export class Advancer {
       wantedTs: this.#wantedTs,
       writesCheckpoint,
       isBackingUp: isBackingUp(this.#ports.gc),
+      defersSpans: this.#defersSpans(storeId) || undefined,
     }
+  }
+
+  /** Decoding spans is costly too, so with many regions each store sends one report for each checkpoint. */
+  #defersSpans(storeId: number): boolean {
+    const nowMs = this.#ports.env.clock.monotonicMs()
+    if (this.#periodMs <= collectMs || nowMs >= this.#dueAtMs) return false
+    const fromMs = this.#dueAtMs - collectMs - spreadShare * this.#periodMs * ((storeId * goldenRatio) % 1)
+    return nowMs < fromMs || (this.#reports.get(storeId)?.spansAtMs ?? -Infinity) > fromMs
   }
 
   get #registry(): Registry | undefined {
@@ -189,7 +206,7 @@ export class Advancer {
     Object.assign(report, { incarnation, atMs, problem, flushIntervalMs, storedTs: laterTs(storedTs, report.storedTs) })
     // A request that timed out can arrive after its successor.
     if (flush > report.flush) {
-      Object.assign(report, { flush, spans, head })
+      Object.assign(report, { flush, spans, spansAtMs: atMs, head })
       this.#hasNews = true
     }
     this.#startTs = request.startTs
@@ -247,7 +264,8 @@ export class Advancer {
     this.#hasNews = false
     const reports = [...this.#reports]
     const count = reports.reduce((sum, [, { spans }]) => sum + spans.length, 0)
-    this.#dueAtMs = env.clock.monotonicMs() + Math.floor(count / spansPerMs)
+    this.#periodMs = Math.floor(count / spansPerMs)
+    this.#dueAtMs = env.clock.monotonicMs() + this.#periodMs
     const heads = Object.fromEntries(reports.flatMap(([id, { head }]) => (head === '' ? [] : [[id, head] as const])))
     const sweep = new SpanSweep(reports.map(([, { spans }]) => spans))
     const step = (): Reached | undefined => {
@@ -297,7 +315,9 @@ export class Advancer {
   get #lagMsMax(): number {
     const intervals = [...this.#reports.values()].flatMap(({ flushIntervalMs }) => flushIntervalMs ?? [])
     const usualMs = usualFlushMs[this.task.isContinuous ? 'continuous' : 'br']
-    return stallMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
+    return (
+      stallMs + (1 + spreadShare) * this.#periodMs + 1.5 * (intervals.length === 0 ? usualMs : Math.max(...intervals))
+    )
   }
 
   #isBehind(nowMs: number): boolean {

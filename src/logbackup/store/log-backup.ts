@@ -19,12 +19,16 @@ export interface LogBackupPorts
   readonly incarnation: number
 }
 
-const tickMs = 200
-const syncMs = 1_000
+export const tickMs = 200
+export const syncMs = 1_000
 /** After a flush the store syncs on every tick for this long, to learn the checkpoint that the other stores' flushes complete. */
-const eagerMs = 700
+export const eagerMs = 700
 const flushNowMsMax = 30_000
 const problemLengthMax = 1_000
+
+/** Whether the store's next request should have the spans of a flush, by PD's last response. */
+export const isWanted = (flush: number, last: Responses['SyncLogBackup'] | undefined): boolean =>
+  last?.flush !== flush && last?.defersSpans !== true
 
 /**
  * A store's part of log backup. backup-status.ts lists its states.
@@ -111,7 +115,7 @@ export class LogBackup implements FlushedCheckpoints {
     const { env, pd, incarnation } = this.#ports
     const { task, run } = this.#running ?? {}
     const { number, spans, head } = this.#flush
-    const isNews = spans.length > 0 && this.state?.flush !== number
+    const isNews = spans.length > 0 && isWanted(number, this.state)
     this.#syncedAtMs = env.clock.monotonicMs()
     try {
       const response = await pd.syncLogBackup({

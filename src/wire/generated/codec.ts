@@ -1803,6 +1803,8 @@ export function writeSyncLogBackupResponse(w: FrameWriter, v: Responses['SyncLog
   w.setBig(t + 12, v.wantedTs)
   w.setU8(t + 32, v.writesCheckpoint ? 1 : 0)
   w.setU8(t + 33, v.isBackingUp ? 1 : 0)
+  if (v.defersSpans === undefined) w.absent(t, 18)
+  else w.setU8(t + 34, v.defersSpans ? 1 : 0)
   return t
 }
 
@@ -1815,6 +1817,7 @@ export function readSyncLogBackupResponse(r: BodyReader, t: number): Responses['
     wantedTs: r.fieldBig(t, vt, 12) as never,
     writesCheckpoint: r.fieldU8(t, vt, 14) !== 0,
     isBackingUp: r.fieldU8(t, vt, 16) !== 0,
+    defersSpans: r.fieldU8(t, vt, 18) !== 0,
   }
 }
 

@@ -1088,7 +1088,7 @@ export const syncLogBackupRequestLayout: Layout = {
 }
 
 export const syncLogBackupResponseLayout: Layout = {
-  name: 'SyncLogBackupResponse', isResponse: true, tableBytes: 36, vtable: [18, 36, 20, 24, 4, 28, 12, 32, 33],
+  name: 'SyncLogBackupResponse', isResponse: true, tableBytes: 36, vtable: [20, 36, 20, 24, 4, 28, 12, 32, 33, 34],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'task', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => logTaskLayout },
@@ -1097,6 +1097,7 @@ export const syncLogBackupResponseLayout: Layout = {
     { path: 'wantedTs', slot: 12, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'writesCheckpoint', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isBackingUp', slot: 16, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'defersSpans', slot: 18, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -688,6 +688,7 @@ export interface SyncLogBackupResponse {
   readonly wantedTs: bigint
   readonly writesCheckpoint: boolean
   readonly isBackingUp: boolean
+  readonly defersSpans?: boolean | undefined
 }
 export interface ControlLogBackupRequest {
   readonly action: string
