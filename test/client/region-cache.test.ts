@@ -158,11 +158,16 @@ t.test('contexts are kept while nothing changes', async t => {
   t.match(route.context(region.peers[1]!, 100), { peerId: 12 })
 })
 
-t.test('a full cache evicts routes', async t => {
-  const cache = new RegionCache(3)
-  for (const [at, start] of ['', 'b', 'c', 'd'].entries()) {
-    cache.insert(makeRegion(at + 1, start, ['b', 'c', 'd', ''][at]!), undefined)
-  }
-  t.equal(cache.size, 1)
+t.test('a full cache evicts its oldest routes, a hundredth at a time', async t => {
+  const cache = new RegionCache(300)
+  const keyOf = (at: number): string => `k${2_000 - at}`
+  const routes = Array.from({ length: 1_000 }, (_, at) => {
+    const route = cache.insert(makeRegion(at + 1, keyOf(at + 1), keyOf(at)), undefined)!
+    return { route, size: cache.size }
+  })
+  t.strictSame(new Set(routes.slice(299).map(({ size }) => size)), new Set([298, 299, 300]))
+  const kept = routes.slice(-cache.size).map(({ route }) => route)
+  t.strictSame(cache.all(), kept.toReversed())
+  t.equal(routes.filter(({ route }) => route.isCurrent).length, kept.length)
   t.equal(cache.get(regionId(1)), undefined)
 })

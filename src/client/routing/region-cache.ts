@@ -133,7 +133,7 @@ export class RegionCache {
   readonly #byId = new Map<RegionId, Route>()
   readonly #doubted = new Map<RegionId, Epoch>()
 
-  /** @param routesMax  above this size the cache is cleared, which only costs lookups */
+  /** @param routesMax  above this size the oldest routes are evicted, which only costs lookups */
   constructor(routesMax = 100_000) {
     this.#routesMax = routesMax
   }
@@ -185,7 +185,7 @@ export class RegionCache {
     for (const gone of this.#routes.splice(from, to - from, route)) this.#forget(gone)
     if (known?.isCurrent) this.#remove(known)
     this.#byId.set(region.regionId, route)
-    if (this.#routes.length > this.#routesMax) this.#reset(route)
+    if (this.#routes.length > this.#routesMax) this.#evict()
     return route
   }
 
@@ -254,9 +254,14 @@ export class RegionCache {
     if (this.#byId.get(route.region.regionId) === route) this.#byId.delete(route.region.regionId)
   }
 
-  #reset(keep: Route): void {
-    for (const route of this.#routes) if (route !== keep) this.#forget(route)
-    this.#routes = [keep]
+  /** Drops the routes that were cached first: a hundredth at a time, because it takes a pass over all. */
+  #evict(): void {
+    let left = Math.ceil(this.#routesMax / 100)
+    for (const route of this.#byId.values()) {
+      if (left-- === 0) break
+      this.#forget(route)
+    }
+    this.#routes = this.#routes.filter(route => route.isCurrent)
   }
 
   /** Number of routes that start at or below `key`. */
