@@ -246,7 +246,7 @@ class PointRestore {
   async replay(destructions: Destructions): Promise<Pick<RestoredPoint, 'logFiles' | 'changes'>> {
     const { link, options } = this
     const doneTs = BigInt(this.#point.nextTs!)
-    const files = this.interval.files.filter(({ minTs }) => minTs >= doneTs)
+    const files = this.interval.files.from(doneTs)
     let done = 0
     const report: WorkOptions['onProgress'] = ({ bytes }) => {
       options.onLogProgress?.({ done, total: files.length, bytes }, 'replayed')

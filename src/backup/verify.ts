@@ -5,6 +5,7 @@ import type { Backup, Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
 import { isRestorable, isUnlisted, logAt, logCheckFolder, logFoldersOf, readLogs, timeText } from './log/intervals.js'
 import type { Log, RestorableLog } from './log/intervals.js'
+import { storesAtOnce } from './log/log-folder.js'
 import { plainBytesOf } from './log/replay.js'
 import { piecesOf, totalOf } from './pieces.js'
 import type { BackupStorage } from './storage/api.js'
@@ -150,8 +151,6 @@ async function lostLogs(
   return texts.map(text => new BackupError('FileMissing', text))
 }
 
-const storesAtOnce = 16
-
 /**
  * Reads every file that a restore from a base at or after `fromTs` may need. It works from one base to the next, so its
  * memory follows the number of files that `storesAtOnce` stores have written between two bases.
@@ -173,8 +172,9 @@ async function verifyLog(
     const ofSome = { ...checkpoint, heads: checkpoint.heads.slice(first, first + storesAtOnce) }
     let checked = new Set<string>()
     for (const [at, baseTs] of starts.entries()) {
-      const { files, missing } = await folder.select(ofSome, baseTs, starts[at + 1] ?? checkpoint.checkpointTs)
-      missing.forEach(report)
+      const selected = await folder.select(ofSome, baseTs, starts[at + 1] ?? checkpoint.checkpointTs)
+      selected.missing.forEach(report)
+      const files = [...selected.files]
       const unread = files.filter(({ name }) => !checked.has(name))
       checked = new Set(files.map(({ name }) => name))
       const tasks = new Tasks(options, unread.length)

@@ -121,9 +121,10 @@ async function survey(storage: MemoryStorage, ts: Ts): Promise<{ readonly files:
   if (missing.length > 0) throw missing[0]!
   await surveyLog({ log: log.folder, files, baseTs: base.ts, toTs })
   const counts = { ...storage.listed }
-  const chains = await log.folder.chains(log.checkpoint, base.ts, toTs)
+  let held = 0
+  for await (const { listed } of log.folder.chains(log.checkpoint, base.ts, toTs)) held += listed.length
   Object.assign(storage.listed, counts)
-  return { files: files.length, held: chains.reduce((sum, { listed }) => sum + listed.length, 0) }
+  return { files: files.length, held }
 }
 
 const releases = {

@@ -21,6 +21,7 @@ import type { RegistryStep } from '../../meta/registry-journal.js'
 import { BackupError, isDamage } from '../errors.js'
 import { listChains } from './chain-listing.js'
 import type { Chain } from './chain-listing.js'
+import { MetaList } from './meta-list.js'
 
 /** The part of BackupStorage that reading a log needs. */
 export interface LogStorage {
@@ -32,6 +33,8 @@ export interface LogStorage {
 export type FileGroup = Metadata['fileGroups'][number]
 
 const listLanes = 8
+/** A store writes up to 43,200 files a day, and each name takes about 500 bytes while its chain is followed. */
+export const storesAtOnce = 16
 
 /** Methods reject with BackupError. Paths are relative to the log's folder. */
 export class LogFolder {
@@ -81,9 +84,11 @@ export class LogFolder {
     return checkpoint === undefined ? { problems } : { checkpoint, problems }
   }
 
-  /** Each store's part of (`baseTs`, `toTs`]. Its listing requests and its memory follow that interval. */
-  chains(checkpoint: LogCheckpoint, baseTs: Ts, toTs: Ts): Promise<Chain[]> {
-    return listChains(headsOf(checkpoint), { list: group => this.#metaNames(group), baseTs, toTs })
+  /** Each store's part of (`baseTs`, `toTs`]. Its listings follow that interval. It holds the names of `storesAtOnce` stores. */
+  async *chains(checkpoint: LogCheckpoint, baseTs: Ts, toTs: Ts): AsyncGenerator<Chain, void> {
+    const query = { list: (group?: string) => this.#metaNames(group), baseTs, toTs }
+    for (const heads = headsOf(checkpoint); heads.length > 0; )
+      yield* await listChains(heads.splice(0, storesAtOnce), query)
   }
 
   async *#metaNames(group: string | undefined): AsyncIterable<string> {
@@ -100,12 +105,16 @@ export class LogFolder {
     checkpoint: LogCheckpoint,
     baseTs: Ts,
     toTs: Ts,
-  ): Promise<{ readonly files: readonly MetaFile[]; readonly missing: readonly BackupError[] }> {
-    const chains = await this.chains(checkpoint, baseTs, toTs)
-    return {
-      files: chains.flatMap(({ files }) => files).sort((left, right) => Number(left.minTs - right.minTs)),
-      missing: chains.flatMap(({ missing }) => missing).map(name => this.missingMeta(name)),
+  ): Promise<{ readonly files: MetaList; readonly missing: readonly BackupError[] }> {
+    const chains = this.chains(checkpoint, baseTs, toTs)
+    const missing: string[] = []
+    async function* filesByStore(): AsyncGenerator<readonly MetaFile[], void> {
+      for await (const chain of chains) {
+        missing.push(...chain.missing)
+        yield chain.files
+      }
     }
+    return { files: await MetaList.of(filesByStore()), missing: missing.map(name => this.missingMeta(name)) }
   }
 
   /**

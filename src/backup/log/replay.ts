@@ -5,28 +5,29 @@
  * their own commit timestamps. The newest version of a key thus wins in the target, in whatever order the rounds have it,
  * and a round may be written twice.
  */
-import { assert } from '../../common/assert.js'
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { keyspaceIdOf } from '../../meta/keyspaces.js'
 import { Destructions } from './destructions.js'
 import type { Destruction } from './destructions.js'
 import { inLanes } from './log-folder.js'
 import type { FileGroup, LogFolder } from './log-folder.js'
+import type { MetaList } from './meta-list.js'
 
 /** The part of a log that leads from a base to a point. */
 export interface LogInterval {
   readonly log: LogFolder
-  /** As `LogFolder.select` returns them. */
-  readonly files: readonly MetaFile[]
+  /** A resumed restore skips the files below `nextTs`, and so relies on their order. */
+  readonly files: MetaList
   readonly baseTs: Ts
   readonly toTs: Ts
 }
 
 /** The number of small files that are read at a time. */
 export const readLanes = 16
+/** The data files of this many `.meta` files are looked up together. */
+const surveyedFilesMax = 1 << 18
 
 /** A round ends at any of these limits, which one file may exceed. One round is read while the one before it is written. */
 export const roundLimits = { bytes: 32 << 20, changes: 200_000, files: 4_096 } as const
@@ -43,18 +44,21 @@ export const plainBytesOf = ({ dataFilesInfo }: FileGroup): number =>
 export async function surveyLog(
   { log, files, baseTs, toTs }: LogInterval,
   onFile?: () => Promise<void>,
+  filesAtOnce = surveyedFilesMax,
 ): Promise<Destructions> {
   const destroyed: Destruction[] = []
-  const paths: string[] = []
-  await inLanes(files.values(), readLanes, async file => {
-    const { fileGroups, destructions } = await log.readMeta(file)
-    for (const { path } of fileGroups) paths.push(path)
-    for (const { startKey, endKey, ts } of destructions)
-      if (ts > baseTs && ts <= toTs)
-        destroyed.push({ startKey: Uint8Array.from(startKey), endKey: Uint8Array.from(endKey), ts })
-    await onFile?.()
-  })
-  for (const path of await log.absent(paths)) throw log.missing(path)
+  for (let first = 0; first < files.length; first += filesAtOnce) {
+    const paths: string[] = []
+    await inLanes(files.slice(first, first + filesAtOnce)[Symbol.iterator](), readLanes, async file => {
+      const { fileGroups, destructions } = await log.readMeta(file)
+      for (const { path } of fileGroups) paths.push(path)
+      for (const { startKey, endKey, ts } of destructions)
+        if (ts > baseTs && ts <= toTs)
+          destroyed.push({ startKey: Uint8Array.from(startKey), endKey: Uint8Array.from(endKey), ts })
+      await onFile?.()
+    })
+    for (const path of await log.absent(paths)) throw log.missing(path)
+  }
   return new Destructions(destroyed)
 }
 
@@ -80,19 +84,14 @@ export async function replayLog(
   ports: ReplayPorts,
 ): Promise<number> {
   const { write, onRound, limits = roundLimits } = ports
-  // A resumed restore skips the files below `nextTs`, so none of them may come after the file that it was taken from.
   const { files } = interval
-  assert(
-    files.every(({ minTs }, at) => at === 0 || files[at - 1]!.minTs <= minTs),
-    'the files of a log are replayed in the order of their oldest timestamps',
-  )
   const rounds = new Rounds(interval, destructions, limits)
   let written: Promise<void> = Promise.resolve()
   while (rounds.next < files.length) {
     const [read, earlier] = await Promise.allSettled([rounds.read(), written])
     if (earlier.status === 'rejected') throw earlier.reason
     if (read.status === 'rejected') throw read.reason
-    const progress = { files: rounds.next, nextTs: files[rounds.next]?.minTs }
+    const progress = { files: rounds.next, nextTs: files.at(rounds.next)?.minTs }
     written = write(read.value).then(() => onRound?.(progress))
   }
   await written
@@ -133,7 +132,7 @@ class Rounds {
     const end = Math.min(interval.files.length, this.next + limits.files)
     let [bytes, changes] = [0, 0]
     while (this.next < end) {
-      const ahead = interval.files.slice(this.next, Math.min(end, this.next + readLanes))
+      const ahead = [...interval.files.slice(this.next, Math.min(end, this.next + readLanes))]
       for (const { fileGroups } of await Promise.all(ahead.map(file => interval.log.readMeta(file)))) {
         for (const group of fileGroups) {
           chosen.push(group)

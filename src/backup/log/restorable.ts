@@ -28,6 +28,8 @@ export interface Restorable {
   readonly problem: BackupError | undefined
 }
 
+const pageLength = 1_024
+
 /** Whether a `.meta` file's data file is listed. */
 type HasData = (file: MetaFile) => boolean
 
@@ -42,7 +44,7 @@ export async function restorableOf(log: BasedLog): Promise<Restorable> {
   for (const [at, { ts: baseTs }] of bases.entries()) {
     const endTs = bases[at + 1]?.ts ?? checkpoint.checkpointTs
     let toTs = endTs
-    for (const chain of await folder.chains(checkpoint, baseTs, endTs)) {
+    for await (const chain of folder.chains(checkpoint, baseTs, endTs)) {
       const hole = await firstHole(folder, chain, { fromTs: baseTs, toTs: endTs }, hasData)
       if (hole === undefined) continue
       problem ??= hole.problem
@@ -56,14 +58,32 @@ export async function restorableOf(log: BasedLog): Promise<Restorable> {
   return { intervals, problem }
 }
 
+/** A number for each sequence number of one store, at first 0. The pages are outside the heap: a week has up to 302,400 files a store. */
+class BySequence {
+  readonly #pages = new Map<number, Uint8Array | Float64Array>()
+
+  constructor(readonly Page: new (length: number) => Uint8Array | Float64Array) {}
+
+  get(sequence: number): number {
+    return this.#pages.get(Math.floor(sequence / pageLength))?.[sequence % pageLength] ?? 0
+  }
+
+  set(sequence: number, value: number): void {
+    const at = Math.floor(sequence / pageLength)
+    if (!this.#pages.has(at)) this.#pages.set(at, new this.Page(pageLength))
+    this.#pages.get(at)![sequence % pageLength] = value
+  }
+}
+
 async function listData(folder: LogFolder): Promise<HasData> {
-  const sequences = new Map<number, Set<number>>()
+  const listed = new Map<number, BySequence>()
   for await (const name of folder.files('data')) {
     const place = placeOf(name)
-    if (place !== undefined)
-      sequences.set(place.storeId, (sequences.get(place.storeId) ?? new Set()).add(place.sequence))
+    if (place === undefined) continue
+    if (!listed.has(place.storeId)) listed.set(place.storeId, new BySequence(Uint8Array))
+    listed.get(place.storeId)!.set(place.sequence, 1)
   }
-  return ({ storeId, sequence }) => sequences.get(storeId)?.has(sequence) === true
+  return ({ storeId, sequence }) => listed.get(storeId)?.get(sequence) === 1
 }
 
 /** For a file without a listed data file. It needs none if it has only range destructions. */
@@ -77,27 +97,48 @@ async function lostDataOf(folder: LogFolder, file: MetaFile): Promise<BackupErro
   }
 }
 
+/** Stands for a hash: a number from 1 to `shortHashMax`. */
+const shortHash = (hash: string): number => 1 + Number.parseInt(hash.slice(0, 5), 16)
+const shortHashMax = 2 ** 20
+
+/** The links between the files of one store. One number holds a file's hash and its predecessor's, or 0 if that is not needed. */
+class Links {
+  readonly #first = new BySequence(Float64Array)
+  /** Further files with the same sequence number, from a crash or a copy of the cluster. */
+  readonly #branches = new Map<number, number[]>()
+
+  add(sequence: number, hash: number, previous: number): void {
+    const link = hash * (shortHashMax + 1) + previous
+    if (this.#first.get(sequence) === 0) this.#first.set(sequence, link)
+    else this.#branches.set(sequence, [...(this.#branches.get(sequence) ?? []), link])
+  }
+
+  /** Whether a file and all its needed predecessors are there. */
+  hasChainTo(head: MetaFile): boolean {
+    for (let [sequence, hash] = [head.sequence, shortHash(head.hash)]; hash !== 0; sequence--) {
+      const link = [this.#first.get(sequence), ...(this.#branches.get(sequence) ?? [])].find(
+        one => Math.floor(one / (shortHashMax + 1)) === hash,
+      )
+      if (link === undefined) return false
+      hash = link % (shortHashMax + 1)
+    }
+    return true
+  }
+}
+
 /** Whether every chain has all its files, with their data. It keeps no names: a log can have millions. */
 async function isWhole({ folder, checkpoint, bases }: BasedLog, hasData: HasData): Promise<boolean> {
   const baseTs = bases[0]!.ts
   const heads = headsOf(checkpoint).filter(head => reachOf(head) > baseTs)
-  /** Each file's predecessor, or -1 if that is not needed. One number holds a file's sequence number and the start of its hash. */
-  const chains = new Map(heads.map(head => [head.storeId, { head, links: new Map<number, number>() }]))
-  const shortHash = (hash: string): number => Number.parseInt(hash.slice(0, 5), 16)
-  const linkOf = (sequence: number, hash: number): number => sequence * 2 ** 20 + hash
+  const chains = new Map(heads.map(head => [head.storeId, { head, links: new Links() }]))
   for await (const name of folder.files('meta')) {
     const file = parseMetaName(name)
     const chain = file && chains.get(file.storeId)
     if (file === undefined || chain === undefined || file.sequence > chain.head.sequence) continue
     if (file.maxTs > baseTs && !hasData(file) && (await lostDataOf(folder, file)) !== undefined) return false
-    const previous = file.earlierMaxTs > baseTs ? linkOf(file.sequence - 1, shortHash(file.previousHash)) : -1
-    chain.links.set(linkOf(file.sequence, shortHash(file.hash)), previous)
+    chain.links.add(file.sequence, shortHash(file.hash), file.earlierMaxTs > baseTs ? shortHash(file.previousHash) : 0)
   }
-  return [...chains.values()].every(({ head, links }) => {
-    let link: number | undefined = linkOf(head.sequence, shortHash(head.hash))
-    while (link !== undefined && link !== -1) link = links.get(link)
-    return link === -1
-  })
+  return [...chains.values()].every(({ head, links }) => links.hasChainTo(head))
 }
 
 /** @returns undefined if the chain has all files of the interval. `lastTs` is the last point that needs no missing file. */

@@ -96,6 +96,13 @@ export function parseMetaName(path: string): MetaFile | undefined {
   }
 }
 
+/** The inverse of `parseMetaName`. */
+export function metaFileOf(fields: Omit<MetaFile, 'name'>): MetaFile {
+  const { storeId, sequence, minTs, maxTs, earlierMaxTs, checkpointTs, hash, previousHash } = fields
+  const timestamps = [minTs, maxTs, earlierMaxTs, checkpointTs].map(hex)
+  return { name: `${[stemOf(storeId, sequence), ...timestamps, hash, previousHash].join('-')}.meta`, ...fields }
+}
+
 /** Names the file that continues a store's chain. */
 export function nextMetaFile(
   previous: MetaFile | undefined,
@@ -103,11 +110,16 @@ export function nextMetaFile(
   contents: Uint8Array,
   codec: Hasher,
 ): MetaFile {
-  const stem = stemOf(storeId, (previous?.sequence ?? 0) + 1)
-  const timestamps = [minTs, maxTs, previous === undefined ? tsZero : reachOf(previous), checkpointTs].map(hex)
-  return parseMetaName(
-    `${[stem, ...timestamps, hashOf(contents, codec), previous?.hash ?? hex(tsZero)].join('-')}.meta`,
-  )!
+  return metaFileOf({
+    storeId,
+    sequence: (previous?.sequence ?? 0) + 1,
+    minTs,
+    maxTs,
+    earlierMaxTs: previous === undefined ? tsZero : reachOf(previous),
+    checkpointTs,
+    hash: hashOf(contents, codec),
+    previousHash: previous?.hash ?? hex(tsZero),
+  })
 }
 
 /** The path of a `.log` file inside the log's folder. @param nonce  keeps a late upload of a crashed store from replacing it */
