@@ -11,12 +11,17 @@ import type { ClusterLink, SplitSizes } from './cluster-link.js'
 import { byFirstKey, fileBytes, spaceOfFile } from './format.js'
 import { groupsIn, totalOf } from './pieces.js'
 import type { Piece } from './pieces.js'
+import type { WorkOptions } from './tasks.js'
 
 const regionsPerStore = 2
 const splitKeysMax = 128
 /** A new region is on the stores of the one that was split, so regions are scattered before this many more are made. */
 const unscatteredMax = 1_024
 const scatterMsMax = 60_000
+/** Of the regions of one request, this many may still be moving when the next are made. Some cannot move, for example after a failure. */
+const stragglersMax = 16
+/** Splitting ends after this many waits in a row during which no region was scattered. */
+const fruitlessMax = 2
 
 /**
  * The keys at which to split, in ascending batches. A region takes files until it has the size at which the stores would split it. They
@@ -53,6 +58,12 @@ export async function* splitKeys(
   }
 }
 
+export interface PresplitOptions {
+  readonly signal?: AbortSignal | undefined
+  /** Counts the regions that have been made. The total is an estimate until the end. */
+  readonly onSplitProgress?: WorkOptions['onProgress']
+}
+
 /**
  * Pre-splits and scatters the target's regions. Stores and PD also do that by themselves, so a failure only slows the restore. @returns a
  * warning
@@ -60,21 +71,28 @@ export async function* splitKeys(
 export async function presplit(
   link: ClusterLink,
   pieces: readonly Piece[],
-  signal: AbortSignal | undefined,
+  { signal, onSplitProgress }: PresplitOptions,
 ): Promise<string | undefined> {
-  const stores = await link.upStores()
+  const [stores, sizes] = [await link.upStores(), await link.splitSizes()]
   const created = new Set<RegionId>()
-  const scatterCreated = async (): Promise<void> => {
-    if (stores > 1 && created.size > 0) await scatter(link, [...created])
+  const expected = Math.ceil(totalOf(pieces, 'storedBytes') / sizes.bytes)
+  let [made, fruitless] = [0, 0]
+  const scatterCreated = async (leftMax: number): Promise<void> => {
+    if (stores > 1 && created.size > 0) fruitless = (await scatter(link, [...created], leftMax)) ? 0 : fruitless + 1
     created.clear()
   }
   try {
-    for await (const keys of splitKeys(pieces, stores, await link.splitSizes())) {
+    for await (const keys of splitKeys(pieces, stores, sizes)) {
       signal?.throwIfAborted()
+      // Further regions would all stay on the same stores.
+      if (fruitless >= fruitlessMax)
+        return `only ${made} regions were split in advance, because PD does not scatter them: see \`karst ctl operator history\``
       for (const regionId of await split(link, keys)) created.add(regionId)
-      if (created.size >= unscatteredMax) await scatterCreated()
+      made += keys.length
+      onSplitProgress?.({ done: made, total: Math.max(made, expected), bytes: 0 })
+      if (created.size >= unscatteredMax) await scatterCreated(stragglersMax)
     }
-    await scatterCreated()
+    await scatterCreated(0)
     return undefined
   } catch (error) {
     if (!(error instanceof KarstError || error instanceof PdRefusedError)) throw error
@@ -107,9 +125,14 @@ async function split({ router }: ClusterLink, keys: readonly Uint8Array[]): Prom
   return regionIds
 }
 
-/** Scatters the regions and waits for the moves, because moving a region is cheapest while it is empty. */
-async function scatter({ pd }: ClusterLink, regionIds: readonly RegionId[]): Promise<void> {
-  const untilMs = performance.now() + scatterMsMax
+/**
+ * Scatters the regions and waits for the moves, because moving a region is cheapest while it is empty.
+ * @param leftMax  it does not wait for this many of each request's regions
+ * @returns false if the time ran out, and no region had been scattered
+ */
+async function scatter({ pd, router }: ClusterLink, regionIds: readonly RegionId[], leftMax: number): Promise<boolean> {
+  const untilMs = router.nowMs + scatterMsMax
+  let isAnyDone = false
   for (let at = 0; at < regionIds.length; at += splitKeysMax) {
     const batch = regionIds.slice(at, at + splitKeysMax)
     // PD rejects a region until its leader has reported it.
@@ -117,8 +140,12 @@ async function scatter({ pd }: ClusterLink, regionIds: readonly RegionId[]): Pro
       await sleep(attempt * 20)
       left = (await pd.scatterRegions(left, 'restore')).map(({ regionId }) => regionId as RegionId)
     }
-    const isMoving = async (): Promise<boolean> =>
-      (await pd.getOperators(batch)).some(({ status }) => ['waiting', 'running'].includes(status))
-    while (performance.now() < untilMs && (await isMoving())) await sleep(50)
+    const isMoving = async (): Promise<boolean> => {
+      const operators = await pd.getOperators(batch)
+      isAnyDone ||= operators.some(({ status }) => status === 'done')
+      return operators.filter(({ status }) => ['waiting', 'running'].includes(status)).length > leftMax
+    }
+    while (router.nowMs < untilMs && (await isMoving())) await sleep(50)
   }
+  return isAnyDone || router.nowMs < untilMs
 }

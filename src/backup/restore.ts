@@ -52,6 +52,8 @@ export interface RestoreOptions extends WorkOptions {
   readonly isDirect?: boolean
   /** Reports the progress of comparing the target with the backup. `onProgress` reports that of writing. */
   readonly onCompareProgress?: WorkOptions['onProgress']
+  /** Reports the progress of splitting the target's regions. */
+  readonly onSplitProgress?: WorkOptions['onProgress']
 }
 
 export interface Restored {
@@ -383,7 +385,7 @@ export class Restore {
   async #write(left: FileMarks | undefined): Promise<(string | undefined)[]> {
     const link = this.#link
     const { steps, raw } = this.#contents
-    const warning = await presplit(link, [...steps[0]!, ...raw], this.#options.signal)
+    const warning = await presplit(link, [...steps[0]!, ...raw], this.#options)
     const sets = [...steps, raw].map(pieces =>
       pieces.filter(piece => (left?.hasAnyOf(piece) ?? true) || piece.groups.some(isDelete)),
     )

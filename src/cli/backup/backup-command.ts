@@ -354,6 +354,7 @@ const restore: Action = async (storage, options, name) => {
             keyspace: options.keyspace,
             isDirect: options.direct,
             onCompareProgress,
+            onSplitProgress: progress => work.onProgress(progress, 'regions split'),
           },
           work.onProgress,
         )
