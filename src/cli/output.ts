@@ -43,11 +43,15 @@ export const printJson = (value: unknown): void => {
 
 export type Pages<Item> = AsyncIterable<readonly Item[]> | Iterable<readonly Item[]>
 
-/** Prints `{"NAME":[…]}` page by page, for a list that may not fit into one string. If a later page fails, the JSON stays unfinished. */
+/**
+ * Prints `{"NAME":[…]}` page by page, for a list that may not fit into one string. If a later page fails, the JSON stays unfinished.
+ * @param rest  returns further fields after the last page
+ */
 export async function printJsonList<Item>(
   name: string,
   pages: Pages<Item>,
   jsonOf: (item: Item) => unknown,
+  rest?: () => object,
 ): Promise<void> {
   let before = `{${jsonText(name)}:[`
   for await (const page of pages) {
@@ -55,7 +59,7 @@ export async function printJsonList<Item>(
     if (!(await writeSlowly(before + page.map(item => jsonText(jsonOf(item))).join()))) return
     before = ','
   }
-  await writeSlowly(`${before === ',' ? '' : before}]}\n`)
+  await writeSlowly(`${before === ',' ? '' : before}]${rest === undefined ? '}' : `,${jsonText(rest()).slice(1)}`}\n`)
 }
 
 const wide =

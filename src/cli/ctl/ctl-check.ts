@@ -8,7 +8,7 @@ import type { RegionRoute } from '../../wire/messages.js'
 import type { ReplicaVerdict } from '../../wire/maintenance-messages.js'
 import { callLeader } from './call-leader.js'
 import { idOption, onCluster } from './ctl-cluster.js'
-import { printJson, printLine } from '../output.js'
+import { printJsonList, printLine } from '../output.js'
 import { timeLeftMs } from '../time-limit.js'
 
 const help = `
@@ -19,8 +19,10 @@ Exit codes: 0 all replicas are equal, 1 a replica differs or is unreadable, 3 th
 const regionMsMax = 300_000
 /** A second try usually succeeds if the first failed because the safe point moved or a replica was still being created. */
 const triesMax = 2
+/** JSON is held back for this many regions, so that the failure of a smaller check prints only the error. */
+const regionsPerWrite = 10_000
 
-interface Checked {
+export interface Checked {
   readonly region: Region
   readonly index: number | null
   readonly replicas: readonly ReplicaVerdict[]
@@ -35,26 +37,24 @@ export function addCheck(parent: Command): void {
     .action(async (given: number | undefined, _options: unknown, command: Command) => {
       const id = given ?? command.optsWithGlobals<{ id?: number }>().id
       await onCluster(command, async (connection, { json }) => {
-        const all: Checked[] = []
-        const { pd } = connection
-        // Iterate by key, so that regions that split or merge during the check are not skipped.
-        do {
-          const key = all.at(-1)?.region.endKey ?? emptyBytes
-          const checked = await check(connection, () =>
-            id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)),
-          )
-          if (checked === undefined) {
-            throw new CommandError(
-              'RegionNotFound',
-              `PD knows no region ${id ?? `after the ${all.length} that were checked`}`,
-            )
-          }
-          if (!json) print(checked)
-          all.push(checked)
-        } while (id === undefined && all.at(-1)!.region.endKey.length > 0)
-        conclude(all, json === true)
+        await printChecks(checkAll(connection, id), json === true)
       })
     })
+}
+
+/** Goes by key, so that regions that split or merge during the check are not skipped. @param id  undefined: all regions */
+async function* checkAll(connection: Connection, id: number | undefined): AsyncGenerator<Checked, void> {
+  const { pd } = connection
+  for (let [key, count] = [emptyBytes, 0]; ; count++) {
+    const checked = await check(connection, () =>
+      id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)),
+    )
+    if (checked === undefined)
+      throw new CommandError('RegionNotFound', `PD knows no region ${id ?? `after the ${count} that were checked`}`)
+    yield checked
+    key = checked.region.endKey
+    if (id !== undefined || key.length === 0) return
+  }
 }
 
 async function check(
@@ -98,18 +98,32 @@ function print(checked: Checked): void {
     if (verdict !== 'equal') printLine(`  store ${storeId} ${verdict}: ${detail}`)
 }
 
-function conclude(all: readonly Checked[], isJson: boolean): void {
+const jsonOf = (one: Checked): object => ({
+  ...one,
+  region: one.region.regionId,
+  epoch: one.region.epoch,
+  verdict: verdictOf(one),
+})
+
+/** Prints the results as they come, and sets the exit code. */
+export async function printChecks(all: AsyncIterable<Checked>, isJson: boolean): Promise<void> {
   const count = { equal: 0, inconsistent: 0, incomplete: 0 }
-  for (const checked of all) count[verdictOf(checked)]++
-  process.exitCode =
-    count.inconsistent > 0 ? exitCodes.failed : count.incomplete > 0 ? exitCodes.undetermined : exitCodes.ok
-  if (!isJson)
-    return printLine(`${count.equal} equal, ${count.inconsistent} inconsistent, ${count.incomplete} incomplete`)
-  const regions = all.map(one => ({
-    ...one,
-    region: one.region.regionId,
-    epoch: one.region.epoch,
-    verdict: verdictOf(one),
-  }))
-  printJson({ ...count, regions })
+  let isComplete = false
+  async function* pages(): AsyncGenerator<readonly Checked[], void> {
+    const page: Checked[] = []
+    for await (const checked of all) {
+      count[verdictOf(checked)]++
+      if (page.push(checked) >= (isJson ? regionsPerWrite : 1)) yield page.splice(0)
+    }
+    isComplete = true
+    yield page
+  }
+  if (isJson) await printJsonList('regions', pages(), jsonOf, () => count)
+  else {
+    for await (const page of pages()) page.forEach(print)
+    printLine(`${count.equal} equal, ${count.inconsistent} inconsistent, ${count.incomplete} incomplete`)
+  }
+  // The check ends early if the reader closes the output.
+  const isUnsure = count.incomplete > 0 || !isComplete
+  process.exitCode = count.inconsistent > 0 ? exitCodes.failed : isUnsure ? exitCodes.undetermined : exitCodes.ok
 }

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { noStoreText } from '../../common/error-text.js'
+import { PdRefusedError } from '../../pd/api.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import { openClusterSecret } from '../../security/cluster-secret.js'
 import type { Connection } from '../../client/connect/connection.js'
@@ -49,10 +50,24 @@ export async function* regionPages(
   } while (start.length > 0 && left > 0)
 }
 
-/** The replicas and the leaders on each store that has any. */
+type RegionCounts = ReadonlyMap<number, { readonly leaders: number; readonly regions: number }>
+
+/**
+ * The replicas and the leaders on each store. PD's totals include a leader that has gone silent, and lack the regions that a new PD leader
+ * has yet to confirm. Only then are the routes counted.
+ */
 export async function countRegions(
-  pd: Pick<Connection['pd'], 'scanRegions'>,
-): Promise<ReadonlyMap<number, { readonly leaders: number; readonly regions: number }>> {
+  pd: Pick<Connection['pd'], 'scanRegions' | 'getHealth' | 'getScheduling'>,
+): Promise<RegionCounts> {
+  const [health, scheduling] = await Promise.all([pd.getHealth(), pd.getScheduling()]).catch((error: unknown) => {
+    if (error instanceof PdRefusedError) return []
+    throw error
+  })
+  if (scheduling?.unknown !== '' || health?.withoutLeader !== 0 || health.holes > 0) return await countRoutes(pd)
+  return new Map(scheduling.stores.map(({ storeId, leaders, regions }) => [storeId, { leaders, regions }]))
+}
+
+async function countRoutes(pd: Pick<Connection['pd'], 'scanRegions'>): Promise<RegionCounts> {
   const counts = new Map<number, { leaders: number; regions: number }>()
   for await (const page of regionPages(pd)) {
     for (const { region, leader } of page) {

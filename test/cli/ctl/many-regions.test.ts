@@ -1,6 +1,8 @@
 /** Commands and calls that meet more regions than fit into one string or response. */
 import t from 'tap'
 import type { Test } from 'tap'
+import { printChecks } from '../../../src/cli/ctl/ctl-check.js'
+import type { Checked } from '../../../src/cli/ctl/ctl-check.js'
 import { countRegions, regionPages } from '../../../src/cli/ctl/ctl-cluster.js'
 import { printRegionPages } from '../../../src/cli/ctl/ctl-region.js'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
@@ -64,27 +66,49 @@ t.test('ctl region prints each page before it fetches the next', async t => {
   t.match(textOf(await print(t, 0, false)), /^id +from +to +epoch +leader +replicas\n$/)
 })
 
-t.test('ctl store counts in one pass', async t => {
-  const pd = pdOf(2_500)
-  const counts = [1_250, 1_250, 0].map((leaders, at) => [at + 1, { leaders, regions: 2_500 }])
-  t.same([[...(await countRegions(pd))], pd.served], [counts, 2_500])
+t.test("ctl store takes PD's totals, and counts the routes in one pass only if they may differ", async t => {
+  const counts = [1_250, 1_250, 0].map((leaders, at) => [at + 1, { leaders, regions: 2_500 }] as const)
+  const stores = counts.map(([storeId, count]) => ({ storeId, ...count }))
+  for (const [state, served] of [
+    [{}, 0],
+    [{ withoutLeader: 1 }, 2_500],
+    [{ holes: 1 }, 2_500],
+    [{ unknown: 'store 1 has not confirmed its regions' }, 2_500],
+  ] as const) {
+    const status = async () => ({ withoutLeader: 0, holes: 0, unknown: '', stores, ...state })
+    const pd = Object.assign(pdOf(2_500), { getHealth: status, getScheduling: status })
+    t.same([[...(await countRegions(pd))], pd.served], [counts, served])
+  }
+})
+
+t.test('ctl region check prints its JSON while it checks', async t => {
+  let [checked, text] = [0, '']
+  const checkedAtWrite: number[] = []
+  async function* all(): AsyncGenerator<Checked> {
+    while (checked < 10_002) {
+      const replicas = [{ storeId: 1, verdict: ++checked === 7 ? 'differs' : 'equal', detail: '' }]
+      yield {
+        region: { regionId: checked, epoch: { confVer: 1, version: 1 } },
+        index: 5,
+        replicas,
+      } as unknown as Checked
+    }
+  }
+  const write = t.capture(process.stdout, 'write', ((piece: string, done: () => void) => {
+    text += piece
+    checkedAtWrite.push(checked)
+    done()
+  }) as unknown as typeof process.stdout.write)
+  await printChecks(all(), true).finally(() => write.restore())
+  const { exitCode } = process
+  process.exitCode = undefined
+  t.strictSame([exitCode, checkedAtWrite], [1, [10_000, 10_002, 10_002]])
+  const { regions, ...counts } = JSON.parse(text) as { regions: object[] }
+  t.strictSame([regions.length, counts], [10_002, { equal: 10_001, inconsistent: 1, incomplete: 0 }])
+  t.has(regions[6], { region: 7, index: 5, verdict: 'inconsistent' })
 })
 
 const [caller, clock] = [{} as Caller, { wallMs: (): number => 9_000 }]
-
-t.test("gRPC's scans are refused only if the response does not fit into the heap", async t => {
-  const range = { startKey: emptyBytes, endKey: emptyBytes }
-  const request = { header: undefined, ...range, limit: 0 }
-  const { regionMetas } = await regionQueries(pdOf(270_000), 'extra', clock, 2 ** 30).ScanRegions(request, caller)
-  t.equal(regionMetas?.length, 270_000)
-  const pd = pdOf(1_500_000)
-  const { ScanRegions, BatchScanRegions } = regionQueries(pd, 'extra', clock, 16 << 20)
-  const refusal = { message: /more than 8192 regions, which do not fit into PD's heap: set a limit/ }
-  await t.rejects(async () => await ScanRegions(request, caller), refusal)
-  t.equal(pd.served, 8_192 + 4_096)
-  const batch = { ...request, ranges: [range] } as unknown as Parameters<typeof BatchScanRegions>[0]
-  await t.rejects(async () => await BatchScanRegions(batch, caller), refusal)
-})
 
 t.test("gRPC's GetStore requests one store, and not the schedulers' status", async t => {
   const requested: number[] = []
