@@ -1,6 +1,9 @@
 /** What `recover-pd` and unsafe recovery hold and do when they survey many stores. */
 import t from 'tap'
+import { planRecovery } from '../../src/pd/core/recovery-plan.js'
+import type { RecoverySurvey } from '../../src/pd/core/recovery-plan.js'
 import { KeyCover } from '../../src/pd/core/regions/key-cover.js'
+import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
 import { surveyStores } from '../../src/recovery/pd-rebuild.js'
 import type { RpcChannel } from '../../src/transport/api.js'
 
@@ -36,4 +39,23 @@ t.test('a cover of ranges in any order is built without shifting them', async t 
     cover.gapsIn({ startKey: keyOf(0), endKey: keyOf(1_000) }).map(({ startKey, endKey }) => [...startKey, ...endKey]),
     [[...keyOf(500), ...keyOf(501)]],
   )
+})
+
+t.test('unsafe recovery builds a region tree only for the keys that it recovers', async t => {
+  const routes = Array.from({ length: 500 }, (_, at) => {
+    const peers = (at === 7 ? [1, 8, 9] : [1]).map(storeId => ({ peerId: storeId, storeId, role: 'voter' }))
+    const [startKey, endKey] = [at, at + 1].map(border => (border % 500 === 0 ? new Uint8Array() : keyOf(border)))
+    return {
+      region: { regionId: at + 1, startKey, endKey, epoch: { confVer: 2, version: 1 }, peers },
+      leader: peers[0],
+    }
+  })
+  const survivors = routes.map(({ region }, at) => {
+    const own = { ...region, epoch: { confVer: at === 7 ? 1 : 2, version: 1 } }
+    return { region: own, storeId: 1, isLeader: at !== 7, mergesInto: 0 }
+  })
+  const put = t.capture(RegionTree.prototype, 'putRegion', RegionTree.prototype.putRegion)
+  const { losses } = planRecovery({ failed: new Set([8, 9]), survivors, routes } as unknown as RecoverySurvey)
+  t.equal(put().length, 1)
+  t.match(losses, [{ isBehind: true }])
 })

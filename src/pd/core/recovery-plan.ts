@@ -139,8 +139,8 @@ function shareOut(
   served: KeyCover,
   routes: readonly RegionRoute[],
 ): { readonly refounds: readonly RecoveryStep[]; readonly losses: readonly Loss[]; readonly holes: readonly Loss[] } {
-  const known = new RegionTree()
-  for (const { region } of routes) known.putRegion(region, peerId(0))
+  const [known, recovered] = [new RegionTree(), new KeyCover(sources.map(({ region }) => region))]
+  for (const { region } of routes) if (recovered.overlaps(region)) known.putRegion(region, peerId(0))
   const claims = [
     ...waiting.map(region => ({ region, source: undefined })),
     ...sources.map(source => ({ region: source.region, source })),
