@@ -5,12 +5,11 @@
  * start and end are left, a chain of ranges leads from one to the other, and every key of the span is in one of them. The converse does
  * not hold: ranges that overlap may cover the span and still give another digest.
  */
+import { concatBytes } from '../common/encoding/bytes.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
 
-const wordsPerDigest = 4
-const bytesPerWord = 4
-const finalRounds = 6
+const digestBytes = 16
 
 /** The ranges of a list that alternates between start and end keys. */
 export const rangesOf = (keys: readonly Uint8Array[]): KeyRange[] =>
@@ -31,25 +30,26 @@ export function spansAt(spans: readonly KeyRange[], range: KeyRange): number[] {
   return found
 }
 
+/** Passed in, because this module is pure. */
+export type Sha256 = (bytes: Uint8Array) => Uint8Array
+
 /** A digest of 128 bits for each of several spans. The hash is part of the wire protocol. */
 export class CoverDigests {
+  /** All digests. */
+  readonly bytes: Uint8Array
   readonly #spans: readonly KeyRange[]
-  readonly #salt: readonly [number, number]
-  readonly #words: DataView
+  readonly #salt = new Uint8Array(8)
+  readonly #sha256: Sha256
 
   /**
    * @param spans  ascending and disjoint
    * @param salt  selects the hash function; digests are comparable only if it is equal
    */
-  constructor(spans: readonly KeyRange[], salt: bigint) {
+  constructor(spans: readonly KeyRange[], salt: bigint, sha256: Sha256) {
+    this.bytes = new Uint8Array(spans.length * digestBytes)
     this.#spans = spans
-    this.#salt = [Number(BigInt.asIntN(32, salt)), Number(BigInt.asIntN(32, salt >> 32n))]
-    this.#words = new DataView(new ArrayBuffer(spans.length * wordsPerDigest * bytesPerWord))
-  }
-
-  /** A view of all digests. */
-  get bytes(): Uint8Array {
-    return new Uint8Array(this.#words.buffer)
+    this.#sha256 = sha256
+    new DataView(this.#salt.buffer).setBigUint64(0, salt)
   }
 
   /** Adds the part of the range that lies in each span. */
@@ -70,40 +70,17 @@ export class CoverDigests {
 
   /** For each span, whether the ranges are shown to cover it. */
   covered(): boolean[] {
-    const whole = new CoverDigests(this.#spans, 0n)
-    whole.merge(this.bytes)
-    for (const [at, { start, end }] of this.#spans.entries()) {
-      this.#addBorder(at, start, 0, whole.#words)
-      this.#addBorder(at, end, end.length === 0 ? 1 : 0, whole.#words)
-    }
-    const [{ bytes }, size] = [whole, wordsPerDigest * bytesPerWord]
-    return this.#spans.map((_span, at) => bytes.subarray(at * size, (at + 1) * size).every(byte => byte === 0))
+    const rest = Uint8Array.from(this.bytes)
+    return this.#spans.map(({ start, end }, at) => {
+      this.#addBorder(at, start, 0, rest)
+      this.#addBorder(at, end, end.length === 0 ? 1 : 0, rest)
+      return rest.subarray(at * digestBytes, (at + 1) * digestBytes).every(byte => byte === 0)
+    })
   }
 
-  /**
-   * Hashes a key with two of ChaCha's quarter rounds for each byte (RFC 8439, section 2.1).
-   * @param tag  1 for the end of all keys, which must not cancel their start
-   */
-  #addBorder(span: number, key: Uint8Array, tag: 0 | 1, words = this.#words): void {
-    let [a, b] = this.#salt
-    let c = key.length
-    let d = 0x6b61_7273 + tag
-    for (let round = 0; round < 2 * key.length + finalRounds; round++) {
-      if (round % 2 === 0 && round < 2 * key.length) a ^= key[round >>> 1]!
-      a = (a + b) | 0
-      d = rotated(d ^ a, 16)
-      c = (c + d) | 0
-      b = rotated(b ^ c, 12)
-      a = (a + b) | 0
-      d = rotated(d ^ a, 8)
-      c = (c + d) | 0
-      b = rotated(b ^ c, 7)
-    }
-    for (const [word, value] of [a, b, c, d].entries()) {
-      const offset = (span * wordsPerDigest + word) * bytesPerWord
-      words.setInt32(offset, words.getInt32(offset) ^ value)
-    }
+  /** @param tag  1 for the end of all keys, which must not cancel their start */
+  #addBorder(span: number, key: Uint8Array, tag: 0 | 1, digests = this.bytes): void {
+    const hash = this.#sha256(concatBytes(this.#salt, Uint8Array.of(tag), key))
+    for (let at = 0; at < digestBytes; at++) digests[span * digestBytes + at]! ^= hash[at]!
   }
 }
-
-const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))

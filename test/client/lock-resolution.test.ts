@@ -1,5 +1,6 @@
 /** Every mix of locks that a dead client can leave, met by every resolver: the outcome is the transaction's, and no lock remains. */
 import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
+import { sha256 } from '../../src/runtime/process/sha256.js'
 import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsMax, tsNext } from '../../src/common/keys/ts-codec.js'
@@ -209,7 +210,7 @@ test('GC finds the locks of every part of the keys, also on both sides of a bord
   await prewrite('parts/', startTs, 'bps')
   await commit('parts/p', startTs)
   t.same(await lockedKeys('parts/'), ['parts/b', 'parts/s'])
-  t.equal(await cleaner().clear(await wire.now(), 10_000, parts), undefined)
+  t.equal(await cleaner().clear(await wire.now(), 10_000, { parts, sha256 }), undefined)
   t.same(await lockedKeys('parts/'), [])
 })
 

@@ -9,6 +9,7 @@ import { containsKey } from '../../src/common/keys/key-range.js'
 import type { KeyRange } from '../../src/common/keys/key-range.js'
 import { CoverDigests } from '../../src/meta/cover-digest.js'
 import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
+import { sha256 } from '../../src/runtime/process/sha256.js'
 import { keyPartsOf } from '../../src/server/pd/gc-worker.js'
 import { surveyLocks } from '../../src/server/store/lock-survey.js'
 import type { StoreApi } from '../../src/store/api.js'
@@ -67,7 +68,7 @@ async function round(count: number, { locked = [], oldStore, silentStore }: Trou
   }
   const survey = new LockSurvey({ env, send }, stores, maxTs)
   const toScan: number[] = []
-  for (const batch of await survey.doubtful(keyPartsOf(tree))) {
+  for (const batch of await survey.doubtful({ parts: keyPartsOf(tree), sha256 })) {
     const clean = new Set((await survey.cleanIn(batch)).map(({ start }) => fromUtf8(start)))
     for (const { regionId, startKey } of regions)
       if (batch.some(part => containsKey(part, startKey)) && !clean.has(fromUtf8(startKey))) toScan.push(regionId)
@@ -97,7 +98,7 @@ t.test('a digest shows a span as covered if ranges tile it, and never if a key i
   for (const ends of [[6], [3, 6]]) {
     const spans = ends.map((to, at) => range(ends[at - 1] ?? 0, to))
     const covered = (pairs: readonly (readonly [number, number])[]): boolean[] => {
-      const digests = new CoverDigests(spans, maxTs)
+      const digests = new CoverDigests(spans, maxTs, sha256)
       for (const [from, to] of pairs) digests.add(range(from, to))
       return digests.covered()
     }

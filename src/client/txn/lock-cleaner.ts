@@ -17,7 +17,7 @@ import type { Deadline } from './calls.js'
 import { lockOf, txnErrorOf } from './errors.js'
 import { LockResolver } from './lock-resolver.js'
 import { LockSurvey } from './lock-survey.js'
-import type { KeyPart } from './lock-survey.js'
+import type { Division } from './lock-survey.js'
 
 const surveyMsMax = 10_000
 const locksPerPage = 256
@@ -60,20 +60,16 @@ export class LockCleaner {
 
   /**
    * Afterwards no transaction can commit at or below `maxTs`, and of those that started by then, only live ones still have locks.
-   * @param parts  divide all keys, in ascending order. With a single part, the stores list a range for each region.
+   * @param division  of all keys. Without one, or with a single part, the stores list a range for each region.
    * @returns a lock of the oldest such transaction
    * @throws KarstError, PdUnavailableError if a store or PD did not respond
    */
-  async clear(
-    maxTs: Ts,
-    timeoutMs: number,
-    parts: readonly KeyPart[] = [{ ...allKeys, regions: 1 }],
-  ): Promise<LockInfo | undefined> {
+  async clear(maxTs: Ts, timeoutMs: number, division?: Division): Promise<LockInfo | undefined> {
     const [deadline, backoff] = [this.#calls.deadline(timeoutMs), this.#calls.backoff()]
     const sweep: Sweep = { maxTs, deadline, backoff, at: emptyBytes, oldest: undefined }
     const stores = (await this.#parts.pd.getStores()).flatMap(one => (one.state === 'tombstone' ? [] : one.storeId))
     const survey = new LockSurvey({ env: this.#parts.env, send: this.#sendSurvey }, stores, maxTs)
-    for (const batch of await survey.doubtful(parts)) {
+    for (const batch of division === undefined ? [[allKeys]] : await survey.doubtful(division)) {
       const clean = await survey.cleanIn(batch)
       for (const part of batch) await this.#clearPart(sweep, part, clean)
     }

@@ -4,6 +4,7 @@ import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import { CoverDigests, keysOf, rangesOf, spansAt } from '../../meta/cover-digest.js'
+import type { Sha256 } from '../../meta/cover-digest.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
 /** The regions whose ranges are requested and sorted in one go. */
@@ -14,6 +15,13 @@ const rangesPerTurn = 4_096
 /** A part of the key space, and about how many regions it has. */
 export interface KeyPart extends KeyRange {
   readonly regions: number
+}
+
+/** How a survey divides the keys, and the hash for its digests. */
+export interface Division {
+  /** Ascending and disjoint. */
+  readonly parts: readonly KeyPart[]
+  readonly sha256: Sha256
 }
 
 export interface SurveyPorts {
@@ -40,12 +48,11 @@ export class LockSurvey {
   /**
    * Finds the parts that the stores' digests do not show to be clean. That takes one digest per part and store, however many regions
    * there are. A part fails if one of its regions has a lock, or is reported by no leader or by two.
-   * @param parts  ascending and disjoint
    * @returns those parts, in batches for `cleanIn`
    */
-  async doubtful(parts: readonly KeyPart[]): Promise<KeyPart[][]> {
+  async doubtful({ parts, sha256 }: Division): Promise<KeyPart[][]> {
     if (parts.length === 1) return [[...parts]]
-    const digests = new CoverDigests(parts, this.#maxTs)
+    const digests = new CoverDigests(parts, this.#maxTs, sha256)
     await this.#ask({ maxTs: this.#maxTs, spans: keysOf(parts), wantsDigests: true }, response => {
       if (response.digests !== undefined) digests.merge(response.digests)
       else for (const range of rangesOf(response.clean)) digests.add(range)

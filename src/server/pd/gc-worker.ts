@@ -10,6 +10,7 @@ import type { Knobs } from '../../common/knobs.js'
 import { afterAllKeys, keyBytes } from '../../pd/core/key-text.js'
 import type { RegionTree } from '../../pd/core/regions/region-tree.js'
 import type { PdNode } from '../../pd/pd-node.js'
+import { sha256 } from '../../runtime/process/sha256.js'
 
 export interface GcWorkerPorts {
   readonly env: Env
@@ -115,7 +116,8 @@ export function keyPartsOf(tree: RegionTree | undefined, knobs?: Knobs): readonl
 /** Resolves the locks of all keyspaces up to `target`. Every move of the safe point comes after this. Never rejects. */
 export async function clearLocks(node: PdNode, cleaner: LockCleaner, target: Ts): Promise<Cleared> {
   try {
-    const lock = await cleaner.clear(target, clearMsMax, keyPartsOf(node.leadership?.routes.tree, node.env.knobs))
+    const parts = keyPartsOf(node.leadership?.routes.tree, node.env.knobs)
+    const lock = await cleaner.clear(target, clearMsMax, { parts, sha256 })
     if (lock === undefined) return { safePoint: target, obstacle: '' }
     const seconds = Math.round((physicalOf(target) - physicalOf(lock.lockVersion)) / 1_000)
     const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))

@@ -6,6 +6,7 @@ import { allKeys, isBeforeEnd } from '../../common/keys/key-range.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
 import { CoverDigests, rangesOf, spansAt } from '../../meta/cover-digest.js'
+import { sha256 } from '../../runtime/process/sha256.js'
 import type { StoreApi } from '../../store/api.js'
 import type { Txns } from '../../txn/txn-service.js'
 import type { RpcHandler } from '../../transport/api.js'
@@ -39,7 +40,7 @@ export const surveyLocks =
       .filter(({ role, region }) => role === 'leader' && spansAt(spans, rangeOf(region)).length > 0)
       .map(({ region }) => region)
     const clean: Region[] = []
-    const digests = wantsDigests === true ? new CoverDigests(spans, maxTs) : undefined
+    const digests = wantsDigests === true ? new CoverDigests(spans, maxTs, sha256) : undefined
     const finish = (): void => {
       respond(ok(digests === undefined ? { clean: stretchesOf(clean) } : { clean: [], digests: digests.bytes }))
     }
