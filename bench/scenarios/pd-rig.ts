@@ -13,6 +13,16 @@ import { ModelledCluster, type ModelledShape } from '../systems/modelled-cluster
 
 export type Row = readonly [what: string, measured: string]
 
+/** A run takes minutes, so it says on standard error what it is doing, and what it has measured so far. */
+export function tell(text: string): void {
+  process.stderr.write(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${text}\n`)
+}
+
+export function told(rows: Row[]): Row[] {
+  for (const [what, value] of rows) tell(`  ${what}: ${value}`)
+  return rows
+}
+
 export interface PdRig {
   readonly processes: ProcessCluster
   readonly pd: PdClient
@@ -24,6 +34,7 @@ export async function withPdRig<T>(folder: string, shape: ModelledShape, run: (r
     NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --import ${new URL('pd-stretch-hook.js', import.meta.url).href}`,
     KARST_BENCH_STRETCHES: folder,
   }
+  tell(`starting PD, with ${shape.hosts * shape.storesPerHost} stores and ${shape.regions} regions`)
   const processes = await ProcessCluster.start({ folder, stores: 0, members: 3, environment })
   const { pdAddresses } = processes
   const [data, node] = [temporaryFolder(folder), openNodeEnv({ name: 'stores', log: noLog })]
@@ -65,6 +76,7 @@ async function takeStretchMs({ processes }: PdRig, { child }: NodeProcess): Prom
 
 /** Measures PD's leader while `run` runs. */
 export async function measured(rig: PdRig, phase: string, run: () => Promise<void>): Promise<Row[]> {
+  tell(`measuring: ${phase}`)
   const leader = await leaderOf(rig)
   const pid = leader.child!.pid!
   const term = await figureOf(leader, 'pd_raft_term')
@@ -75,9 +87,9 @@ export async function measured(rig: PdRig, phase: string, run: () => Promise<voi
   const stretchMs = await takeStretchMs(rig, leader)
   const elections = (await figureOf(await leaderOf(rig), 'pd_raft_term')) - term
   const valid = (text: string): string => (elections === 0 ? text : "not measured: PD's leader moved")
-  return [
+  return told([
     [`${phase}: the event loop's share of a core`, valid(share.toFixed(2))],
     [`${phase}: the longest stretch without timestamps, ms of CPU time`, valid(stretchMs.toFixed(0))],
     [`${phase}: elections`, String(elections)],
-  ]
+  ])
 }

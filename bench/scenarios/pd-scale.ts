@@ -7,6 +7,7 @@ import { physicalOf } from '../../src/common/ids.js'
 import { apiPrefix } from '../../src/dashboard/api.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { PdUnavailableError } from '../../src/pd/api.js'
+import { youngMs } from '../../src/server/store/store-pd.js'
 import { keyOf } from '../../src/sim/pd-model/model-region.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { BenchError } from '../harness/figures.js'
@@ -17,15 +18,13 @@ import { withDefaults, type RunContext } from '../harness/run-context.js'
 import { printSection } from '../harness/section.js'
 import { figureOf } from '../systems/karst-cluster.js'
 import { firstSuccess } from './failover.js'
-import { leaderOf, measured, withPdRig, type PdRig, type Row } from './pd-rig.js'
+import { leaderOf, measured, tell, told, withPdRig, type PdRig, type Row } from './pd-rig.js'
 
 const hosts = 12
 const storesPerHost = { usual: 9, idle: 40 }
 /** With fewer regions, each host has one store, and four when idle. */
 const fullRegionsMin = 10_000
 const idleRegionsMax = 48_000
-/** A store sends frequent heartbeats for 5 s after its start. */
-const youngMs = 6_000
 const routesAsked = 100
 const pages = ['overview', 'series?seconds=600', 'heat?measure=writes&seconds=600', 'regions']
 const everyMs = { timestamp: 10, split: 200, dashboard: 1_000, status: 15_000 }
@@ -38,16 +37,17 @@ export async function runPdScale(given: BenchOptions, context: RunContext): Prom
   const perHost = regions >= fullRegionsMin ? storesPerHost : { usual: 1, idle: 4 }
   const phaseMs = 1_000 * options.seconds
   const busy = await withPdRig(folder, { hosts, storesPerHost: perHost.usual, regions }, async rig => [
-    ...(await hearAll(rig, regions)),
+    ...told(await hearAll(rig, regions)),
     ...(await underLoad(rig, phaseMs)),
-    ['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')] as const,
-    ...(await killLeader(rig)),
+    ...told([['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')]]),
+    ...told(await killLeader(rig)),
   ])
   const idleShape = { hosts, storesPerHost: perHost.idle, regions: Math.min(regions, idleRegionsMax) }
   const idle = await withPdRig(`${folder}-idle`, idleShape, async rig => {
+    await pause(youngMs + 1_000)
+    tell('the stores report all regions')
     for (const store of rig.cluster.stores) await rig.cluster.reportAll(store)
     rig.cluster.startReports()
-    await pause(youngMs)
     await counted(rig)
     return await measured(rig, `${hosts * perHost.idle} idle stores`, () => pause(phaseMs / 3))
   })
@@ -62,14 +62,17 @@ export async function runPdScale(given: BenchOptions, context: RunContext): Prom
 }
 
 /** Waits until PD has checked all regions that it has heard of. */
-const counted = ({ pd }: PdRig): Promise<void> =>
-  until('PD has counted all regions', async () => (await pd.getHealth()).countedMsAgo < 2_000)
+async function counted({ pd }: PdRig): Promise<void> {
+  tell('waiting until PD has checked all regions')
+  await until('PD has counted all regions', async () => (await pd.getHealth()).countedMsAgo < 2_000)
+}
 
 async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
   const { processes, cluster } = rig
   const leader = await leaderOf(rig)
   const pid = leader.child!.pid!
   const rate = async (): Promise<string> => {
+    tell('the stores report all regions')
     const before = cpuSeconds(pid)
     await inParallel(cluster.stores.length, 8, at => cluster.reportAll(cluster.stores[at]!))
     return (regions / (cpuSeconds(pid) - before)).toFixed(0)
@@ -77,6 +80,7 @@ async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
   const hasMoved = async (): Promise<boolean> => (await leaderOf(rig)) !== leader
   const first = await rate()
   cluster.startReports()
+  tell('waiting until the other members have copied them')
   for (const member of processes.members.filter(one => one !== leader)) {
     const hasAll = async (): Promise<boolean> => (await figureOf(member, 'pd_region_sync_regions')) === regions
     // A member that has become the leader copies no regions.
@@ -147,23 +151,26 @@ async function underLoad(rig: PdRig, phaseMs: number): Promise<Row[]> {
   const lost = cluster.hosts.at(-1)!
   const replicas = (): number => lost.reduce((sum, { model }) => sum + model.regions, 0)
   const before = replicas()
-  const repair = await measured(rig, 'a host is lost and repaired', () =>
+  const loss = await measured(rig, 'a host is lost', () =>
     withVisitors(rig, async () => {
       cluster.lose(lost)
       await pause(phaseMs / 3)
+    }),
+  )
+  const repair = await measured(rig, 'the host is repaired', () =>
+    withVisitors(rig, async () => {
       for (const { meta } of lost) await pd.putStore({ ...meta, state: 'offline' })
-      await pause((2 * phaseMs) / 3)
+      await pause(phaseMs)
       await until('a replica is repaired', () => Promise.resolve(replicas() < before))
     }),
   )
-  return [
-    ...written,
-    ...repair,
+  const outcome = told([
     ['replicas repaired', `${before - replicas()} of ${before}`],
     ['lock surveys that a store has served', String(cluster.stores[0]!.surveys)],
     ["the GC safe point's age, s", await ageOf((await pd.getGcStatus()).safePoint)],
     ["the backup checkpoint's age, s", await ageOf((await pd.controlLogBackup({})).task?.checkpointTs)],
-  ]
+  ])
+  return [...written, ...loss, ...repair, ...outcome]
 }
 
 const peakMib = ({ child }: NodeProcess): number => Math.floor(residentBytes(child!.pid!, 'VmHWM') / 2 ** 20)
@@ -176,6 +183,7 @@ async function killLeader(rig: PdRig): Promise<Row[]> {
     (_, at) => regions[Math.floor((at * regions.length) / routesAsked)]!,
   )
   const leader = await leaderOf(rig)
+  tell("killing PD's leader")
   const killedAtMs = performance.now()
   const since = (): string => (performance.now() - killedAtMs).toFixed(0)
   await processes.kill(leader)

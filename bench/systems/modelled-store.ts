@@ -5,6 +5,8 @@ import type { Env } from '../../src/common/env.js'
 import { composeTs } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { ok } from '../../src/common/result.js'
+import { continuousFlushMsDefault as flushMs } from '../../src/config/backup-fields.js'
+import { eagerMs, isWanted, syncMs, tickMs } from '../../src/logbackup/store/log-backup.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { surveyLocks } from '../../src/server/store/lock-survey.js'
 import { StorePdAdapter } from '../../src/server/store/store-pd.js'
@@ -21,6 +23,7 @@ import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
+import { reportedMax as linksMax } from '../../src/transport/peers/peer-paths.js'
 import type { Txns } from '../../src/txn/txn-service.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { CheckpointSpan } from '../../src/wire/log-backup-messages.js'
@@ -32,13 +35,6 @@ export interface ModelledPlace {
   readonly pdAddresses: readonly string[]
 }
 
-/** As in src/logbackup/store: the intervals of a continuous backup's flushes, and of its requests to PD. */
-const flushMs = 2_000
-const syncMs = 1_000
-const tickMs = 200
-const eagerMs = 700
-/** As in src/transport/peers/peer-paths.ts. */
-const linksMax = 256
 /** The incarnation of every modelled store. */
 export const incarnation = 1
 
@@ -213,12 +209,13 @@ export class ModelledStore {
     const { clock } = this.#place.env
     const [task, nowMs] = [this.#log?.task, clock.wallMs()]
     const atMs = flushMs * Math.floor((nowMs - delayMs) / flushMs)
-    const isNews = task !== undefined && atMs > this.#flush.atMs
-    if (isNews) this.#flush = { number: this.#flush.number + 1, atMs, doneAtMs: nowMs }
+    const isFlushed = task !== undefined && atMs > this.#flush.atMs
+    if (isFlushed) this.#flush = { number: this.#flush.number + 1, atMs, doneAtMs: nowMs }
     const isEager = this.#log?.writesCheckpoint === true && nowMs - this.#flush.doneAtMs < eagerMs
-    if (!isNews && !isEager && nowMs - this.#syncedAtMs < syncMs) return
+    if (!isFlushed && !isEager && nowMs - this.#syncedAtMs < syncMs) return
     this.#syncedAtMs = nowMs
     const { number } = this.#flush
+    const isNews = number > 0 && isWanted(number, this.#log)
     this.#isSyncing = true
     try {
       this.#log = await this.pd.syncLogBackup({
@@ -226,7 +223,7 @@ export class ModelledStore {
         revision: task?.revision ?? 0n,
         startTs: tsZero,
         ...(isNews
-          ? { flush: number, spans: this.#spansAt(atMs), head: `${number}.meta` }
+          ? { flush: number, spans: this.#spansAt(this.#flush.atMs), head: `${number}.meta` }
           : { flush: 0, spans: [], head: '' }),
         storedTs: this.#log?.writesCheckpoint === true ? (task?.checkpointTs ?? tsZero) : tsZero,
         storedRegistryTs: tsZero,

@@ -5,6 +5,8 @@ import { sizes } from './common-fields.js'
 import type { Field, Rule } from './fields.js'
 import type { ConfigValues } from './load.js'
 
+export const continuousFlushMsDefault = 2_000
+
 export const backupFields: readonly Field[] = [
   {
     key: 'backup.allowed-locations',
@@ -57,7 +59,7 @@ export const backupFields: readonly Field[] = [
   {
     key: 'log-backup.continuous-flush-interval',
     kind: 'duration',
-    default: 2_000,
+    default: continuousFlushMsDefault,
     min: 500,
     max: 300_000,
     isLive: true,

@@ -23,7 +23,7 @@ const knobs = {
  * Stores of a new cluster join one by one, and PD never calls a store. So for this long after its start a store sends frequent
  * heartbeats, to notice new stores and report its regions again.
  */
-const youngMs = 5_000
+export const youngMs = 5_000
 const earlyHeartbeatMs = 150
 /** A recurring warning is logged at most this often. */
 const againMs = 30_000

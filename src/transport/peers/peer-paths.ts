@@ -5,7 +5,7 @@ import { Counters } from '../counters.js'
 import { PeerPath } from './peer-path.js'
 
 /** A store heartbeat describes the paths to at most this many stores. */
-const reportedMax = 256
+export const reportedMax = 256
 /** Stores without a zone label are assumed to be spread evenly over this many sites. */
 const assumedSites = 3
 
