@@ -102,6 +102,32 @@ t.test('a region that grows between two pages is listed once, as it is afterward
   t.same(found[1_023]!.region!.endKey, found[1_024]!.region!.startKey)
 })
 
+for (const method of ['ScanRegions', 'BatchScanRegions'] as const) {
+  /** Scans while the regions from `first` to the one after the first page become one, which starts at `startKey`. */
+  const scanAcrossMerge = async (t: Test, first: number, startKey?: Uint8Array) => {
+    const { pd, state } = await start(t)
+    state.onPage = () => {
+      if (state.pages.length !== 1) return
+      const right = state.routes[1_024]!
+      const region = { ...right.region, startKey: startKey ?? state.routes[first]!.region.startKey }
+      state.routes.splice(first, 1_025 - first, { ...right, region })
+    }
+    const limit = 2_000
+    return method === 'ScanRegions' ? pd.call(method, { limit }) : pd.call(method, { ranges: [{}], limit })
+  }
+
+  t.test(`${method} replaces the regions that merge into one of the next page`, async t => {
+    const { regions: found } = await scanAcrossMerge(t, 1_022)
+    t.strictSame(idsOf(found), [...idsIn(0, 1_022), ...idsIn(1_024, 2_002)])
+  })
+
+  t.test(`${method} fails with a status that clients retry if its pages do not fit together`, async t => {
+    const within = encodeBytes(Buffer.from(`${String(keyOf(1_023))}x`))
+    await t.rejects(scanAcrossMerge(t, 1_023, within), { code: 14 }, 'a merge and a split')
+    await t.rejects(scanAcrossMerge(t, 10), { code: 14 }, 'a merge of regions that are encoded already')
+  })
+}
+
 t.test('a failure on a later page fails the call with a status that clients retry', async t => {
   const { pd, state } = await start(t)
   state.onPage = () => {

@@ -17,6 +17,7 @@ import { inParts } from '../grpc/response-parts.js'
 import type { Parts } from '../grpc/response-parts.js'
 import { callErrorOf, pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
+import { ScannedRoutes } from './scanned-routes.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'
 
@@ -144,33 +145,36 @@ type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 /** TiDB, BR and TiCDC scan without a limit. Timestamps wait only for one page, which takes a few milliseconds. */
 const regionsPerPage = 1_024
 
-/** Up to `regionsMax` regions of a range. @throws CallError */
+/** The regions of a range, while `routes` is below its limit. @throws CallError */
 async function* pagesOf(
   pd: PdClient,
   { startKey, endKey }: Range,
-  regionsMax: number,
+  routes: ScannedRoutes,
 ): AsyncGenerator<readonly RegionRoute[], void> {
-  for (let [start, left] = [startKey, regionsMax]; left > 0; ) {
-    const limit = Math.min(left, regionsPerPage)
-    const page = await pd.scanRegions(start, endKey, limit).catch((error: unknown) => {
+  for (let start = startKey; routes.left > 0; ) {
+    const page = await pd.scanRegions(start, endKey, Math.min(routes.left, regionsPerPage)).catch((error: unknown) => {
       throw callErrorOf(error)
     })
     yield page
     const last = page.at(-1)?.region.endKey
     if (last === undefined || last.length === 0 || !isBeforeEnd(last, endKey)) return
     start = last
-    left -= page.length
   }
 }
 
+function scanResponseOf(routes: readonly RegionRoute[]): Sent<pdpb.ScanRegionsResponse> {
+  const regions = routes.map(scannedOut)
+  const regionMetas = regions.map(({ region }) => region!)
+  return { regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
+}
+
 async function* scan(pd: PdClient, request: pdpb.ScanRegionsRequest, header: Header): Parts<pdpb.ScanRegionsResponse> {
-  let unsent: Header | undefined = header
-  for await (const page of pagesOf(pd, request, request.limit > 0 ? request.limit : Infinity)) {
-    const regions = page.map(scannedOut)
-    const regionMetas = regions.map(({ region }) => region!)
-    yield { header: unsent, regions, regionMetas, leaders: regions.map(({ leader = {} }) => leader) }
-    unsent = undefined
+  const routes = new ScannedRoutes(request.limit)
+  for await (const page of pagesOf(pd, request, routes)) {
+    for (const route of page) routes.add(route)
+    if (routes.unsentCount >= regionsPerPage) yield scanResponseOf(routes.takeSettled())
   }
+  yield { header, ...scanResponseOf(routes.takeRest()) }
   return undefined
 }
 
@@ -179,33 +183,27 @@ async function* batchScan(
   { ranges, limit, containAllKeyRange }: pdpb.BatchScanRegionsRequest,
   header: Header,
 ): Parts<pdpb.BatchScanRegionsResponse> {
-  let left = limit > 0 ? limit : Infinity
-  /** The last route always stays here, because the next range or page may begin with a newer one of the same region. */
-  const unsent: RegionRoute[] = []
+  const routes = new ScannedRoutes(limit)
   for (const range of ranges) {
-    if (left === 0) break
     /** The regions cover the range below this key; undefined if they reach the end of all keys. */
     let reached: Uint8Array | undefined = range.startKey
     let hasHole = false
-    for await (const page of pagesOf(pd, range, left + 1)) {
+    for await (const page of pagesOf(pd, range, routes)) {
       for (const route of page) {
-        if (left === 0) break
-        const { regionId, startKey, endKey } = route.region
-        if (unsent.at(-1)?.region.regionId === regionId) unsent.pop()
-        else left--
-        unsent.push(route)
+        const { startKey, endKey } = route.region
+        routes.add(route)
         hasHole ||= reached !== undefined && compareBytes(startKey, reached) > 0
         reached = endKey.length === 0 ? undefined : endKey
       }
-      if (unsent.length >= regionsPerPage) yield { regions: unsent.splice(0, unsent.length - 1).map(scannedOut) }
+      if (routes.unsentCount >= regionsPerPage) yield { regions: routes.takeSettled().map(scannedOut) }
     }
     // If the limit has ended the scan, the rest of the range need not be covered.
-    hasHole ||= left > 0 && reached !== undefined && isBeforeEnd(reached, range.endKey)
+    hasHole ||= routes.left > 0 && reached !== undefined && isBeforeEnd(reached, range.endKey)
     if (containAllKeyRange && hasHole) {
       const reason = 'no region is known for a part of the keys'
       return { header: refusedHeader(pd.clusterId, 'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE', reason) }
     }
   }
-  yield { header, regions: unsent.map(scannedOut) }
+  yield { header, regions: routes.takeRest().map(scannedOut) }
   return undefined
 }
