@@ -4,7 +4,6 @@ import { storeId } from '../../src/common/ids.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
 import { PdUnavailableError } from '../../src/pd/api.js'
 import type { PdClient } from '../../src/pd/api.js'
-import { youngMs } from '../../src/server/store/store-pd.js'
 import { ModelGroups } from '../../src/sim/pd-model/model-groups.js'
 import { keyOf, keysEnd, shapeOf } from '../../src/sim/pd-model/model-region.js'
 import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
@@ -29,8 +28,6 @@ const idsPerRequest = 1 << 16
 const idsPerRegion = 4
 const beatsPerRequest = 256
 const triesMax = 5
-/** A store that has just started sends seven heartbeats a second. Those of hundreds would overload the one process that models them. */
-const startedAtOnce = 48
 /** How soon a store reports a region that has changed. */
 const changesMs = 20
 
@@ -118,11 +115,7 @@ export class ModelledCluster {
     }
     await stores[0]!.pd.bootstrap(stores[0]!.meta, whole)
     for (const store of stores) await store.pd.putStore(store.meta, false, { incarnation, previous: [] })
-    for (const [at, store] of stores.entries()) {
-      if (at > 0 && at % startedAtOnce === 0)
-        await new Promise<void>(resolve => this.#place.env.setTimer(youngMs, resolve))
-      store.start(at / stores.length)
-    }
+    for (const [at, store] of stores.entries()) store.start(at / stores.length)
   }
 
   /** Sends a heartbeat for each region that the store leads, one request at a time. */

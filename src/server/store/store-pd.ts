@@ -25,6 +25,8 @@ const knobs = {
  */
 export const youngMs = 5_000
 const earlyHeartbeatMs = 150
+/** In a cluster of more stores the interval grows, so that PD's load is bounded when all of them start together. */
+const earlyStoresMax = 16
 /** A recurring warning is logged at most this often. */
 const againMs = 30_000
 /** Bounds on the polling interval that PD requests. */
@@ -327,7 +329,7 @@ export class StorePdAdapter implements StorePd {
   #whileYoung(): void {
     const { env } = this.#options
     if (this.#isClosed || env.clock.monotonicMs() - (this.#bornAtMs ?? 0) > youngMs) return
-    env.setTimer(earlyHeartbeatMs, () => {
+    env.setTimer(earlyHeartbeatMs * Math.max(1, Math.ceil(this.#storeIds.length / earlyStoresMax)), () => {
       this.repeatHeartbeat()
       this.#whileYoung()
     })

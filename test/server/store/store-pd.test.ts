@@ -117,6 +117,25 @@ t.test('while PD is away heartbeats do not pile up: the newest of each region wa
   t.strictSame(got.flat(), [operator], 'an operator is carried out once, however many waited')
 })
 
+t.test(
+  'a young store sends fewer extra heartbeats in a large cluster, whose stores may all start together',
+  async t => {
+    const heartbeatsAmong = async (count: number): Promise<number> => {
+      const { adapter, env, reports } = new ScriptedPd()
+      const stores = Array.from({ length: count }, (_, at) => meta(at + 1))
+      adapter.storeHeartbeat(stats)
+      for (let ms = 0; ms < 10_000; ms += 50) {
+        reports.at(-1)!.resolve(stores)
+        await settle()
+        await env.advance(50)
+      }
+      return reports.length
+    }
+    t.equal(await heartbeatsAmong(3), 35)
+    t.equal(await heartbeatsAmong(480), 4)
+  },
+)
+
 t.test('many regions go in several requests', async t => {
   const { adapter, beats } = new ScriptedPd()
   adapter.regionHeartbeat(
