@@ -6,6 +6,7 @@ import type { PdConfig } from '../../src/pd/config.js'
 import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
 import { WaitingRegions } from '../../src/pd/core/waiting-regions.js'
 import { Routes } from '../../src/pd/regions/routes.js'
+import { hotRegions } from '../../src/pd/scheduling/schedule-views.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
 import { TestEnv, World } from './kit.js'
 import { Model } from './model-kit.js'
@@ -192,4 +193,14 @@ t.test('the regions of a rule that cannot be met do not delay the draining of a 
     return model.until('the store is empty', () => leaving.regions === 0, 600_000)
   })
   t.ok(tookMs[1]! <= tookMs[0]! + 5_000, `${tookMs.join(' and ')} ms`)
+})
+
+t.test('listing the hot regions reads the liveness of each store, not of each replica', async t => {
+  const model = filled(600)
+  for (const region of model.groups.regions.values()) region.writes = 1
+  model.run(12_000)
+  const { leadership } = model.pd
+  const lookups = t.capture(leadership.liveness, 'of', leadership.liveness.of)
+  t.ok(hotRegions(leadership).length > 300)
+  t.equal(lookups().length, model.first.length)
 })

@@ -69,15 +69,22 @@ export class Flows {
   /** Follower reads and stale reads per second that replicas other than the leader served. */
   followerReadsOf(region: RegionRecord): number {
     const { regionId, leaderStore } = region
-    return region
-      .peers()
-      .filter(({ storeId }) => storeId !== leaderStore && this.#formerlyLed.get(storeId)?.has(regionId) !== true)
-      .reduce((sum, { storeId }) => sum + (this.busiestOn(storeId).get(regionId)?.reads ?? 0), 0)
+    let sum = 0
+    for (let at = 0; at < region.peerCount; at++) {
+      const store = region.storeAt(at)
+      if (store === leaderStore) continue
+      const reads = this.#reports.get(store)?.busiest.get(regionId)?.reads ?? 0
+      if (reads > 0 && this.#formerlyLed.get(store)?.has(regionId) !== true && this.#isUp(store)) sum += reads
+    }
+    return sum
   }
 
-  /** The regions that are among the busiest of any store. */
-  busyRegions(): ReadonlySet<RegionId> {
-    return new Set([...this.#reports.keys()].flatMap(store => [...this.busiestOn(store).keys()]))
+  /** The regions that are among the busiest of any store, and are read there. */
+  readRegions(): ReadonlySet<RegionId> {
+    const ids = new Set<RegionId>()
+    for (const store of this.#reports.keys())
+      for (const [id, { reads }] of this.busiestOn(store)) if (reads > 0) ids.add(id)
+    return ids
   }
 
   #of(store: StoreId): Report {

@@ -111,10 +111,10 @@ export function operatorRecords(
 /** The busiest regions first. Reads include those that followers served, which the schedulers ignore: a leader transfer moves none. */
 export function hotRegions({ coordinator, flows, routes }: Leadership): readonly HotRegion[] {
   const hot = new Map<RegionId, HotRegion>()
-  coordinator.cluster.heat.each(coordinator.nowMs, (_region, flow, leader) => {
-    hot.set(flow.regionId, { ...flow, storeId: leader })
+  coordinator.cluster.heat.each(coordinator.nowMs, (_region, { regionId: id, reads, writes, writtenBytes }, leader) => {
+    hot.set(id, { regionId: id, storeId: leader, reads, writes, writtenBytes })
   })
-  for (const id of flows.busyRegions()) {
+  for (const id of flows.readRegions()) {
     const region = routes.tree.byId(id)
     const reads = region === undefined ? 0 : flows.followerReadsOf(region)
     if (reads === 0 || region?.leaderStore === undefined) continue
