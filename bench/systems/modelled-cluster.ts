@@ -2,6 +2,7 @@ import { createPdClient } from '../../src/client/pd-client.js'
 import { ignore } from '../../src/common/assert.js'
 import { storeId } from '../../src/common/ids.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
+import { PdUnavailableError } from '../../src/pd/api.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { ModelGroups } from '../../src/sim/pd-model/model-groups.js'
 import { keyOf, keysEnd, shapeOf } from '../../src/sim/pd-model/model-region.js'
@@ -26,6 +27,7 @@ export interface ModelledShape {
 const idsPerRequest = 1 << 16
 const idsPerRegion = 4
 const beatsPerRequest = 256
+const triesMax = 5
 /** How soon a store reports a region that has changed. */
 const changesMs = 20
 
@@ -119,8 +121,14 @@ export class ModelledCluster {
   /** Sends a heartbeat for each region that the store leads, one request at a time. */
   async reportAll({ model, pd }: ModelledStore): Promise<void> {
     model.changed.clear()
-    for (const led = [...model.led]; led.length > 0; )
-      await pd.regionHeartbeat(led.splice(0, beatsPerRequest).map(region => this.groups.heartbeatOf(region)))
+    for (let [led, failures] = [[...model.led], 0]; led.length > 0; ) {
+      try {
+        await pd.regionHeartbeat(led.slice(0, beatsPerRequest).map(region => this.groups.heartbeatOf(region)))
+        led = led.slice(beatsPerRequest)
+      } catch (error) {
+        if (!(error instanceof PdUnavailableError) || ++failures === triesMax) throw error
+      }
+    }
   }
 
   /** From now on the stores report by themselves, and carry out PD's operators. */

@@ -6,6 +6,7 @@ import type { PdConfig } from '../../src/pd/config.js'
 import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
 import { WaitingRegions } from '../../src/pd/core/waiting-regions.js'
 import { Routes } from '../../src/pd/regions/routes.js'
+import { hotRegions } from '../../src/pd/scheduling/schedule-views.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
 import { TestEnv, World } from './kit.js'
 import { Model } from './model-kit.js'
@@ -173,4 +174,33 @@ t.test('the patrol notices that a store can take replicas again, even if it stil
     return scheduler.circumstances(scheduler.storeViews())
   })
   t.not(seen[0], seen[1])
+})
+
+t.test('the regions of a rule that cannot be met do not delay the draining of a store', async t => {
+  const tookMs = [0, 3_000].map(others => {
+    const model = new Model(['a', 'a', 'a', 'a', 'a'], {
+      tickMs: 1_000,
+      regionScheduleLimit: 0,
+      leaderScheduleLimit: 0,
+    })
+    const [one, two, three, leaving] = model.first
+    const rare = model.addStore({ zone: 'b' })
+    model.setRules(['voter', 3, 'a'], ['learner', 1, 'b'])
+    model.kill(rare)
+    model.fill(others + 6, at => [one, two, at < others ? three : leaving])
+    model.run(30_000)
+    model.remove(leaving)
+    return model.until('the store is empty', () => leaving.regions === 0, 600_000)
+  })
+  t.ok(tookMs[1]! <= tookMs[0]! + 5_000, `${tookMs.join(' and ')} ms`)
+})
+
+t.test('listing the hot regions reads the liveness of each store, not of each replica', async t => {
+  const model = filled(600)
+  for (const region of model.groups.regions.values()) region.writes = 1
+  model.run(12_000)
+  const { leadership } = model.pd
+  const lookups = t.capture(leadership.liveness, 'of', leadership.liveness.of)
+  t.ok(hotRegions(leadership).length > 300)
+  t.equal(lookups().length, model.first.length)
 })

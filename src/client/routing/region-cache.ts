@@ -138,7 +138,7 @@ export class RegionCache {
   readonly #byId = new Map<RegionId, Route>()
   readonly #doubted = new Map<RegionId, Epoch>()
 
-  /** @param routesMax  above this size the cache is cleared, which only costs lookups */
+  /** @param routesMax  above this size the oldest routes are evicted, which only costs lookups */
   constructor(routesMax = 100_000) {
     this.#routesMax = routesMax
   }
@@ -190,7 +190,7 @@ export class RegionCache {
     this.#replace(from, to, route)
     if (known?.isCurrent) this.#remove(known)
     this.#byId.set(region.regionId, route)
-    if (this.#routes.length > this.#routesMax) this.#reset(route)
+    if (this.#routes.length > this.#routesMax) this.#evict()
     return route
   }
 
@@ -264,10 +264,15 @@ export class RegionCache {
     if (this.#byId.get(route.region.regionId) === route) this.#byId.delete(route.region.regionId)
   }
 
-  #reset(keep: Route): void {
-    for (const route of this.#routes) if (route !== keep) this.#forget(route)
-    this.#routes = [keep]
-    this.#heads = [headOf(keep.region.startKey)]
+  /** Drops the routes that were cached first: a hundredth at a time, because it takes a pass over all. */
+  #evict(): void {
+    let left = Math.ceil(this.#routesMax / 100)
+    for (const route of this.#byId.values()) {
+      if (left-- === 0) break
+      this.#forget(route)
+    }
+    this.#heads = this.#heads.filter((_, at) => this.#routes[at]!.isCurrent)
+    this.#routes = this.#routes.filter(route => route.isCurrent)
   }
 
   // Hot path: measure changes with bench regions spread.
