@@ -21,6 +21,7 @@ export class ServicesModel extends Model {
   rootHash = ''
   hasLog = false
   baseDamage: string | undefined
+  baseUnchecked: string | undefined
   /** The command dies after this many more scripts of these services. */
   scriptsLeft = Infinity
 
@@ -89,8 +90,10 @@ export class ServicesModel extends Model {
       })
     }
     if (script.endsWith('/etc/karst-backup status')) {
-      const { baseDamage } = this
-      return JSON.stringify(this.hasLog ? { kind: 'karst', ...(baseDamage && { baseDamage, baseTs: null }) } : null)
+      const { baseDamage, baseUnchecked } = this
+      return JSON.stringify(
+        this.hasLog ? { kind: 'karst', baseUnchecked, ...(baseDamage && { baseDamage, baseTs: null }) } : null,
+      )
     }
     if (script.includes('touch /var/lib/karst-backup/start')) {
       this.hasLog = true

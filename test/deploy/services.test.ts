@@ -93,6 +93,10 @@ t.test('edits, restarts and repairs touch only what they must', async t => {
   model.baseDamage = 'the newest base cannot be restored'
   t.match((await status(model.session.folder, model.session.world)).problems, [/the newest base cannot be restored/])
   t.same(await eventsOf(() => redeploy(model)), ['base'])
+  model.baseUnchecked = 'it has 100001 files'
+  const { problems, notes } = await status(model.session.folder, model.session.world)
+  t.strictSame([problems, notes], [[], ["the files of the backup's newest base were not checked: it has 100001 files"]])
+  model.baseUnchecked = undefined
   const before = model.rootHash
   await resetSqlPassword(model.session)
   t.not(model.rootHash, before)

@@ -251,6 +251,8 @@ async function status({ folder: { topology }, world, hosts, found }: StatusInput
     )
   else if (log?.baseDamage !== undefined)
     found.problems.push(`${log.baseDamage}. \`karst cluster deploy\` takes a new one`)
+  else if (log?.baseUnchecked !== undefined)
+    found.warnings.push(`the files of the backup's newest base were not checked: ${log.baseUnchecked}`)
   return addressesOf(topology, 'pd').map(address => {
     const one = hosts.find(({ host }) => host.address === address)
     if (one === undefined) return { address, service: 'backup', state: 'unknown' }
