@@ -22,7 +22,7 @@ export interface LogTask {
   readonly fromTs: Ts
   /** The checkpoint that a store has last written to the storage, as far as this PD leader knows. */
   readonly storedTs: Ts
-  /** For `karst backup`: the last `.meta` file of each store, as of the checkpoint. */
+  /** The last `.meta` file of each store, as of the checkpoint. For `br log`, stores up to 0.6.0 report none. */
   readonly heads: readonly string[]
   /** Why the task has ended for good. It is then paused too, and stores do not get it. */
   readonly endReason?: string | undefined

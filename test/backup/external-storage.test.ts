@@ -62,6 +62,40 @@ await t.test('a write that is cancelled during its sync leaves the file of that 
   t.same([readdirSync(root), readFileSync(join(root, 'a.sst'), 'utf8')], [['a.sst'], 'newer'])
 })
 
+await t.test('a confirmed write takes effect in the directory that was read, or in none', async t => {
+  const at = treeOf(realpathSync(t.testdir()), ['backups/own.sst', 'copy/other.sst'])
+  const storages = storeStorages(settings, undefined, () => [])
+  const storage = await inDirectory(storages, at('backups'))
+  const refusal = new RangeError('not the location')
+  const refused = storage.write('a.sst', bytes, signal, () => Promise.reject(refusal))
+  t.equal(await refused.catch((error: unknown) => error), refusal)
+  t.same(readdirSync(at('backups')), ['own.sst'])
+
+  await storage.write('a.sst', bytes, signal, async here => {
+    renameSync(at('backups'), at('moved'))
+    renameSync(at('copy'), at('backups'))
+    t.same(await here.read('own.sst', 9, signal), Buffer.from('private'))
+    await t.rejects(here.read('other.sst', 9, signal), { code: 'missing', message: /backups\/other.sst/ })
+    await t.rejects(here.read('../backups/other.sst', 9, signal), invalid)
+  })
+  t.same([readdirSync(at('moved')), readdirSync(at('backups'))], [['a.sst', 'own.sst'], ['other.sst']])
+
+  const rolledBack = storage.write('a.sst', bytes, signal, () => {
+    for (const name of readdirSync(at('backups'))) if (name !== 'other.sst') rmSync(at(`backups/${name}`))
+    return Promise.resolve()
+  })
+  await t.rejects(rolledBack, { code: 'missing' })
+  t.same(readdirSync(at('backups')), ['other.sst'])
+})
+
+await t.test('a store reads the record of `br log truncate`, and cannot write it', async t => {
+  const name = 'v1_stream_trancate_safepoint.txt'
+  const storages = storeStorages(settings, undefined, () => [])
+  const storage = await inDirectory(storages, realpathSync(t.testdir({ [name]: '42' })))
+  t.same(await storage.read(name, 9, signal), Buffer.from('42'))
+  await t.rejects(storage.write(name, bytes, signal), invalid)
+})
+
 await t.test('a directory', async t => {
   const at = treeOf(realpathSync(t.testdir()), ['backups/other.txt'])
   const storages = storeStorages(settings, undefined, () => [])

@@ -1,7 +1,6 @@
 // A store writes only to its task's location, and only while no copy of its cluster does.
 import { Readable } from 'node:stream'
 import t from 'tap'
-import type { Test } from 'tap'
 import { nameOf } from '../../src/backup/catalog.js'
 import { readLogs } from '../../src/backup/log/intervals.js'
 import { joinLog } from '../../src/backup/log/running-log.js'
@@ -9,96 +8,21 @@ import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
-import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
 import { encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { basesMax } from '../../src/logbackup/pd/advancer.js'
 import { describeFailure } from '../../src/logbackup/task-info.js'
-import { putOp } from '../../src/pd/api.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
-import { Bucket, plainCodec } from '../../src/sim/log-backup/bucket.js'
-import { play } from '../pd/cluster-kit.js'
+import { plainCodec } from '../../src/sim/log-backup/bucket.js'
+import type { Bucket } from '../../src/sim/log-backup/bucket.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
 import { Importer } from '../txn/watch/importer.js'
-import { folder, SimLog } from './kit.js'
+import { folder } from './kit.js'
+import type { SimLog } from './kit.js'
+import { backupmeta, directory, put, restart, startBrTask, withMounts } from './mounts.js'
+import type { Files } from './mounts.js'
 
-type Files = ReadonlyMap<string, Uint8Array>
-
-const directory = { local: { path: '/backups' } }
 const oneStore: Partial<Shape> = { stores: 1, pd: { maxReplicas: 1 } }
-const put = (c: Cluster, key: string): Promise<unknown> =>
-  c.client().transact(txn => Promise.resolve(txn.put(key, 'v')))
 const checkpointOf = async (c: Cluster): Promise<Ts> => (await c.pd.controlLogBackup({})).task!.checkpointTs
-
-/** A location, and what the stores see instead of it while it is not mounted. */
-class Mounts {
-  readonly log = new SimLog()
-  #other: Bucket | undefined
-  #isMisled = false
-
-  readonly host: SimLog['host'] = (env, c) => {
-    const real = this.log.host(env, c)
-    const other = (this.#other ??= new Bucket(c, c.random.fork('other'))).hostOf(env, this.log.settings)
-    const openStorage: typeof real.openStorage = async (...args) => {
-      const [right, wrong] = [await real.openStorage(...args), await other.openStorage(...args)]
-      const current = (): typeof right => (this.#isMisled ? wrong : right)
-      return {
-        read: (...request) => current().read(...request),
-        write: (...request) => {
-          this.beforeWrite?.(request[0])
-          return current().write(...request)
-        },
-        close: () => {},
-      }
-    }
-    return { ...real, openStorage }
-  }
-  beforeWrite: ((path: string) => void) | undefined
-
-  get strayWrites(): number {
-    return this.#other!.writes.length
-  }
-
-  mount(files: Files): void {
-    this.#other!.files.clear()
-    for (const [path, bytes] of files) this.#other!.files.set(path, bytes)
-    this.#isMisled = true
-  }
-
-  restore(): void {
-    this.#isMisled = false
-  }
-}
-
-function withMounts(
-  t: Test,
-  shape: Partial<Shape>,
-  script: (c: Cluster, mounts: Mounts) => Promise<void>,
-): Promise<void> {
-  const mounts = new Mounts()
-  return play(t, { members: 1, stores: 3, logBackup: mounts.host, ...shape }, c => {
-    mounts.log.bucket.files.set('location.json', utf8('{}'))
-    return script(c, mounts)
-  })
-}
-
-async function restart(c: Cluster, ...names: string[]): Promise<void> {
-  for (const name of names) c.kill(name)
-  await Promise.all(names.map(name => (name.startsWith('pd') ? c.startMember(name) : c.startStore(name))))
-}
-
-async function startBrTask(c: Cluster): Promise<void> {
-  await c.until('the features', () => [...c.stores.values()].every(store => store.supports('logBackup')))
-  const keys = keysOfTask('pitr')
-  const task = { storage: directory, startTs: await c.pd.tso(1) }
-  const info = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo').encode(task)
-  const success = [
-    putOp({ key: keyBytes(keys.info), value: info }),
-    putOp({ key: keyBytes(`${keys.ranges}t`), value: utf8('u') }),
-  ]
-  await c.members.get(c.leader)!.etcd.txn({ compare: [], success, failure: [] })
-}
 
 async function failureOf(c: Cluster): Promise<string> {
   await c.until('the end', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
@@ -284,7 +208,8 @@ t.test('a checkpoint that another cluster has left only in a spare file ends the
     log.bucket.files.set(path.replace(/\.json$/, '-2.json'), encodeCheckpoint(ahead, plainCodec))
     await c.startStore('store-1')
     await c.sleep(5_000)
-    t.match((await c.pd.controlLogBackup({})).task!.endReason, /the location is ahead of this cluster/)
+    const { endReason } = (await c.pd.controlLogBackup({})).task!
+    t.match(endReason, /the location is ahead of this cluster.*checkpoints\/\d+-2\.json has the checkpoint/)
   }),
 )
 
@@ -395,38 +320,10 @@ t.test('a log that release 0.5.0 began is continued', t =>
   }),
 )
 
-t.test('an older copy that is mounted just before a checkpoint is written does not pass for the location', t =>
-  withMounts(t, oneStore, async (c, mounts) => {
-    const { log } = mounts
-    await log.start(c, directory)
-    const olderCopy = new Map(log.bucket.files)
-    await put(c, 'flushed')
-    await log.catchUp(c)
-    mounts.beforeWrite = path => {
-      if (!path.endsWith('.json')) return
-      mounts.mount(olderCopy)
-      mounts.beforeWrite = undefined
-    }
-    await c.until('a checkpoint in the copy', () => mounts.strayWrites > 0, 120_000)
-    await put(c, 'later')
-    await c.sleep(5_000)
-    t.match((await c.pd.controlLogBackup({})).problems.join(), /is not the location of the task/)
-    t.equal(mounts.strayWrites, 1)
-    mounts.restore()
-    await log.catchUp(c)
-    t.same(await log.rows(), { flushed: 'v', later: 'v' })
-  }),
-)
-
 t.test("a task of br log writes only beside its cluster's backupmeta, and not behind a later checkpoint", t =>
   withMounts(t, oneStore, async (c, mounts) => {
     const { bucket, settings } = mounts.log
     settings.maxFlushIntervalMs = 2_500
-    const backupmeta = (clusterId: bigint): Uint8Array => {
-      const bytes = [0x08]
-      for (let rest = clusterId; rest > 0n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0))
-      return Uint8Array.of(...bytes, 0x12, 0)
-    }
     await c.pd.tso(1)
     bucket.files.set('backupmeta', backupmeta(c.pd.clusterId!))
     const client = connectFrom(c.env, ['pd-1:2379'], { pdTimeoutMs: 10_000, keyspace: 0xfffffe })

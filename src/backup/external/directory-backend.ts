@@ -47,9 +47,12 @@ function failure(action: string, shown: string, error: unknown): ExternalStorage
 export class DirectoryBackend implements Backend {
   readonly #root: string
   readonly #check: PathCheck
+  /** The path below which it reads: the root, or the root's descriptor while a write is confirmed. */
+  readonly #readRoot: string
 
-  private constructor(root: string, check: PathCheck) {
+  private constructor(root: string, check: PathCheck, readRoot = root) {
     this.#root = root
+    this.#readRoot = readRoot
     this.#check = check
   }
 
@@ -74,11 +77,17 @@ export class DirectoryBackend implements Backend {
     return this.#root.replace(/\/*$/, '/') + name
   }
 
-  async write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+  async write(
+    name: string,
+    bytes: Uint8Array,
+    signal: AbortSignal,
+    confirm?: (here: Backend) => Promise<void>,
+  ): Promise<void> {
     const shown = this.describe(name)
     const parts = name.split('/')
     const last = parts.pop()!
     const folders: FileHandle[] = []
+    let refusal: unknown
     try {
       folders.push(await this.#open(this.#root, asFolder, shown))
       for (const part of parts) {
@@ -90,10 +99,15 @@ export class DirectoryBackend implements Backend {
       }
       const target = join(pathOf(folders.at(-1)!), last)
       await this.#check(join(await realpath(pathOf(folders.at(-1)!)), last), shown)
-      await replaceFile(target, bytes, signal)
+      await replaceFile(target, bytes, signal, async () => {
+        await confirm?.(new DirectoryBackend(this.#root, this.#check, pathOf(folders[0]!))).catch((error: unknown) => {
+          refusal = error
+          throw error
+        })
+      })
       for (const folder of folders) await folder.sync()
     } catch (error) {
-      throw failure('write', shown, error)
+      throw error === refusal ? error : failure('write', shown, error)
     } finally {
       await Promise.all(folders.map(folder => folder.close()))
     }
@@ -101,7 +115,7 @@ export class DirectoryBackend implements Backend {
 
   async stream(name: string, consume: Consumer, _signal: AbortSignal, range?: ByteRange): Promise<void> {
     const shown = this.describe(name)
-    const file = await this.#open(shown, asFile, shown).catch((error: unknown) => {
+    const file = await this.#open(`${this.#readRoot}/${name}`, asFile, shown).catch((error: unknown) => {
       throw failure('read', shown, error)
     })
     try {
@@ -128,12 +142,19 @@ export class DirectoryBackend implements Backend {
   }
 }
 
-async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+/** @param confirm  runs while the temporary file exists. If the folder is rolled back after it, that file is gone and the rename fails. */
+async function replaceFile(
+  target: string,
+  bytes: Uint8Array,
+  signal: AbortSignal,
+  confirm: () => Promise<void>,
+): Promise<void> {
   const temporary = join(target, '..', `${randomUUID()}.tmp`)
   const file = await open(temporary, 'wx', 0o600)
   try {
     await file.writeFile(bytes, { signal })
     await file.sync()
+    await confirm()
     // A sync can hang for long, and the caller may have written a newer file of this name since it gave up.
     signal.throwIfAborted()
     await rename(temporary, target)

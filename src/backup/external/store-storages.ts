@@ -6,7 +6,7 @@ import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { StorageLocation } from '../../meta/files/external-storage.js'
 import type { KeyRing } from '../../engine/key-ring.js'
 import type { LogCiphers, NamedKey } from '../../kvproto/backup/log-keys.js'
-import type { DownloadOptions, ExternalStorage, ExternalStorages } from '../../kvproto/backup/storage.js'
+import type { Confirm, DownloadOptions, ExternalStorage, ExternalStorages } from '../../kvproto/backup/storage.js'
 import type { BackupSettings } from '../../config/backup-fields.js'
 import { StoreLogCiphers } from './log-ciphers.js'
 import { defaultClusterSecretFile } from '../../security/cluster-secret.js'
@@ -24,7 +24,7 @@ const suffixes = /\.(sst|token)$/
 /** Other programs use these suffixes too, so such a file must also be where a log backup puts it. */
 const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/(\d+-\d+\/)?[\w-]+\.(log|meta|json))$/
 /** A store reads these, and never writes them, to recognize the location of a log backup. */
-const locationFiles = ['backupmeta', 'location.json']
+const locationFiles = ['backupmeta', 'location.json', 'v1_stream_trancate_safepoint.txt']
 const defaultRetryMs = 300_000
 
 const noop: Backend = {
@@ -145,8 +145,13 @@ class CheckedStorage implements ExternalStorage {
     return this.#backend.describe(name)
   }
 
-  async write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
-    await this.#backend.write(checked(name), bytes, signal)
+  async write(name: string, bytes: Uint8Array, signal: AbortSignal, confirm?: Confirm): Promise<void> {
+    await this.#backend.write(
+      checked(name),
+      bytes,
+      signal,
+      confirm && (here => confirm(new CheckedStorage(here, this.#keys))),
+    )
   }
 
   async read(name: string, bytesMax: number, signal: AbortSignal, offset?: number): Promise<Buffer> {

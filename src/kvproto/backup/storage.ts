@@ -18,12 +18,21 @@ export interface DownloadOptions {
   readonly pace?: (bytes: number, offset: number) => Promise<void> | undefined
 }
 
+/** Decides whether a write takes effect: it rejects if not. @param here  reads the directory that the write goes to */
+export type Confirm = (here: {
+  read(...args: Parameters<ExternalStorage['read']>): Promise<Uint8Array>
+}) => Promise<void>
+
 /** Names are relative, have no part `.` or `..`, and end in `.sst` or `.token`. Methods reject with ExternalStorageError. */
 export interface ExternalStorage {
   /** The file's path or URL, for messages. */
   describe(name: string): string
-  /** Atomic and durable: a reader sees the whole file or none. */
-  write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void>
+  /**
+   * Atomic and durable: a reader sees the whole file or none.
+   * @param confirm  only for a directory. The file gets its name in the directory that this has read or in none, even if another one
+   *   is mounted meanwhile. Its error is passed on unchanged.
+   */
+  write(name: string, bytes: Uint8Array, signal: AbortSignal, confirm?: Confirm): Promise<void>
   /**
    * Copies a file to `toPath`, which is created or truncated, is not synced, and is removed on failure. It may be
    * encrypted there, so only the addon can read it.

@@ -16,7 +16,7 @@ export type EndCause = 'recovery' | 'copy'
 export interface Progress {
   readonly checkpointTs: Ts
   readonly fromTs: Ts
-  /** For `karst backup`: the last `.meta` file of each store, by store id. */
+  /** The last `.meta` file of each store, by store id. */
   readonly heads: Readonly<Record<string, string>>
   /** Set once the log has ended for good. It is kept here, because `br log resume` deletes the keys of a pause. */
   readonly endReason?: string

@@ -1,5 +1,5 @@
 /**
- * Checks, around each write of a store, that the storage is the task's location and that no other cluster writes to it.
+ * Checks, before each write of a store, that the storage is the task's location and that no other cluster writes to it.
  *
  * A copy of all data folders has the same ids, the same task and the same credentials as the original, so nothing inside a cluster can
  * tell that it is a copy. Only the location can. Its checkpoint files are copies of PD's checkpoint, which never goes back, so:
@@ -10,15 +10,17 @@
  * Neither can follow from a restart, a new PD leader or a write that arrives late, which only leave older checkpoints. A store reports
  * nothing before its first check, so the PD of a copy cannot catch up with the files unnoticed.
  *
- * A directory can also become another one under the same path, when a mount is missing or exchanged. So there the store checks after a
- * write too, and also that the directory is not an older copy of the location. Such a failure passes once the directory is back.
+ * A directory can also become another one under the same path, at any moment: when a mount is missing or exchanged, or an older copy
+ * is put back. One rule covers that. A file that vouches for others, a `.meta` file or a checkpoint, gets its name only in a directory
+ * that has those others, and the check reads the very directory that the write goes to. So no write makes an older copy look current.
+ * Such a failure passes once the location is back.
  */
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
-import { identityPath, metaPathsOf, parseMetaName } from '../format/continuous.js'
-import type { LogFile, LogLayout, StoredCheckpoint } from './log-layouts.js'
+import { identityPath } from '../format/continuous.js'
+import type { LogFile, LogLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
 
 /** The log must never be continued by this cluster. */
 export class OtherWriterError extends Error {
@@ -37,20 +39,18 @@ export interface GuardPorts {
   /** Updates both. @returns false if PD did not respond */
   readonly sync: () => Promise<boolean>
   readonly storeIds: () => Promise<readonly number[]>
-  /** @returns undefined if the file is missing or cannot be decrypted */
-  readonly read: (path: string) => Promise<Uint8Array | undefined>
-  /** The first bytes of a file as it is stored. @returns undefined if it is missing */
-  readonly peek: (path: string) => Promise<Uint8Array | undefined>
-  readonly write: (file: LogFile) => Promise<void>
+  readonly reader: LogReader
+  /** @param confirm  for a directory: reads the one that the file goes to, and rejects if the write must not take effect */
+  readonly write: (file: LogFile, confirm?: (here: LogReader) => Promise<void>) => Promise<void>
 }
 
-type Found = StoredCheckpoint & { readonly storeId: number; readonly bytes: Uint8Array }
+type Found = StoredCheckpoint & LogFile & { readonly storeId: number }
 
 /** What a directory must hold. */
 interface Expected {
   /** A checkpoint file that has reached this timestamp. */
   readonly storedTs: Ts
-  /** These `.meta` files, unless a checkpoint file names them: then `prune` may have deleted them. */
+  /** These `.meta` files, unless it covers them. */
   readonly heads: readonly string[]
   readonly paths: readonly string[]
 }
@@ -62,6 +62,8 @@ const spares = { writes: 64, files: 4 } as const
 
 /** The number of the registry's files that are written at a time. */
 const stepLanes = 8
+/** The number of files that a check looks for at a time. */
+const peekLanes = 64
 
 const sparePath = (path: string, spare: number): string => path.replace(/(?=\.\w+$)/, `-${spare}`)
 
@@ -74,17 +76,13 @@ export class LocationGuard {
   #newestId: number | undefined
   /** This cluster may have written this store's checkpoint file with any timestamp up to here. */
   #ownUpToTs: Ts
-  readonly #attempts: (LogFile & { readonly ts: Ts })[] = []
+  readonly #attempts: (LogFile & { readonly ts: Ts; readonly heads: readonly string[] })[] = []
   #head: string
   #hasSeenMarker = false
   #spare = 0
   #sparesLeft: number
   /** It stays while checks fail, so that a file system which caches for a long time can catch up with it. */
   #neededTs: Ts | undefined
-  /** The last file of this run's last flush. */
-  #flushedPath: string | undefined
-  /** Files that a directory lacked right after a checkpoint was written there. That write has made an older copy look current. */
-  #neededPaths: readonly string[] = []
   /** The newest checkpoint that was in the location at the first check, or that this run has written. */
   storedTs = tsZero
   /** The `registryTs` of the last checkpoint that this run has written. */
@@ -106,42 +104,43 @@ export class LocationGuard {
 
   /** Writes the files of a flush, or only checks if there are none. @throws OtherWriterError, or an error that may pass */
   async writeFlush(files: readonly LogFile[]): Promise<void> {
-    const { layout, directory, write } = this.#ports
+    const { layout, write } = this.#ports
     await this.#check({})
-    for (const file of files) await write(file)
-    if (files.length === 0) return
-    if (directory !== undefined) await this.#check({ paths: files.map(({ path }) => path) })
+    const meta = files.at(-1)
+    if (meta === undefined) return
+    const data = files.slice(0, -1)
+    for (const file of data) await write(file)
+    await this.#publish(meta, { paths: data.map(({ path }) => path) })
     this.#head = layout.head
-    this.#flushedPath = files.at(-1)!.path
   }
 
   /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
   async writeCheckpoint(task: LogTask): Promise<void> {
-    const { layout, directory, peek } = this.#ports
+    const { layout } = this.#ports
+    const { checkpointTs, heads } = task
     const file = layout.checkpointFile(task)
-    // Pruning may have deleted the file, so it is required after the write only if it is there before.
-    const flushed = directory === undefined ? undefined : this.#flushedPath
-    const wasThere = flushed !== undefined && (await peek(flushed)) !== undefined
-    await this.#check({ heads: task.heads })
-    await this.#writeSteps(layout.registryFiles?.(task) ?? [])
-    if (this.#attempts.push({ ...file, ts: task.checkpointTs }) > attemptsMax)
+    const steps = layout.registryFiles?.(task) ?? []
+    await this.#check({})
+    await this.#writeSteps(steps)
+    if (this.#attempts.push({ ...file, ts: checkpointTs, heads }) > attemptsMax)
       this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
-    await this.#writeWithSpare(file)
-    // A read that fails proves nothing, so the next check must find the file too.
-    if (wasThere && (await peek(flushed).catch(() => undefined)) === undefined) this.#neededPaths = [flushed]
-    if (directory !== undefined) await this.#check({ storedTs: task.checkpointTs })
-    this.storedTs = task.checkpointTs
+    await this.#writeWithSpare(file, { heads, paths: steps.map(({ path }) => path) })
+    this.storedTs = checkpointTs
     this.storedRegistryTs = task.registryTs
     this.#writtenSteps.clear()
   }
 
-  async #writeSteps(files: readonly LogFile[]): Promise<void> {
+  /** Writes a file that vouches for the expected ones. The caller has checked before, so that a mount point stays empty. */
+  #publish(file: LogFile, expected: Partial<Expected>): Promise<void> {
     const { directory, write } = this.#ports
+    return directory === undefined ? write(file) : write(file, here => this.#check(expected, here))
+  }
+
+  async #writeSteps(files: readonly LogFile[]): Promise<void> {
     const left = files.filter(({ path }) => !this.#writtenSteps.has(path))
     for (let at = 0; at < left.length; at += stepLanes) {
       const batch = left.slice(at, at + stepLanes)
-      await Promise.all(batch.map(write))
-      if (directory !== undefined) await this.#check({ paths: batch.map(({ path }) => path) })
+      await Promise.all(batch.map(file => this.#ports.write(file)))
       for (const { path } of batch) this.#writtenSteps.add(path)
     }
   }
@@ -150,11 +149,10 @@ export class LocationGuard {
    * A write that has failed can still arrive, and replace a later checkpoint. So for a while each checkpoint first goes to a spare file.
    * Readers take the newest of all files.
    */
-  async #writeWithSpare(file: LogFile): Promise<void> {
-    const { write } = this.#ports
+  async #writeWithSpare(file: LogFile, expected: Partial<Expected>): Promise<void> {
     try {
-      if (this.#sparesLeft > 0) await write({ ...file, path: sparePath(file.path, this.#spare) })
-      await write(file)
+      if (this.#sparesLeft > 0) await this.#publish({ ...file, path: sparePath(file.path, this.#spare) }, expected)
+      await this.#publish(file, expected)
       this.#sparesLeft = Math.max(0, this.#sparesLeft - 1)
     } catch (error) {
       this.#spare = (this.#spare + 1) % spares.files
@@ -163,41 +161,42 @@ export class LocationGuard {
     }
   }
 
-  async #check({ storedTs = tsZero, heads = [], paths = [] }: Partial<Expected>): Promise<void> {
+  async #check({ heads = [], paths = [] }: Partial<Expected>, reader = this.#ports.reader): Promise<void> {
     const { storeId, task, storeIds } = this.#ports
     this.#neededTs ??= laterTs(task().storedTs, this.storedTs)
-    const expected = {
-      storedTs: laterTs(storedTs, this.#neededTs),
-      heads: [this.#head, ...heads],
-      paths: [...paths, ...this.#neededPaths],
-    }
+    const expected = { storedTs: this.#neededTs, heads: [this.#head, ...heads], paths }
     // Two checkpoint files are usually enough, however many stores there are.
-    if (this.#newestId === undefined || (await this.#lackOf([storeId, this.#newestId], expected)) !== undefined) {
+    if (
+      this.#newestId === undefined ||
+      (await this.#lackOf([storeId, this.#newestId], expected, reader)) !== undefined
+    ) {
       for (const id of await storeIds()) this.#storeIds.add(id)
-      const lack = await this.#lackOf([storeId, ...this.#storeIds], expected)
-      if (lack !== undefined)
+      const lack = await this.#lackOf([storeId, ...this.#storeIds], expected, reader)
+      if (lack !== undefined) {
+        // They may have gone to another directory.
+        this.#writtenSteps.clear()
         throw new Error(
           `${this.#ports.directory ?? 'the storage'} is not the location of the task: ${lack}. Mount the location or put ` +
             'its files back. If it is lost, stop the task and start a new one',
         )
+      }
     }
     this.#neededTs = undefined
-    if (this.#neededPaths.every(path => expected.paths.includes(path))) this.#neededPaths = []
   }
 
   /** @returns what shows that the storage is not the location; undefined if it is */
-  async #lackOf(storeIds: readonly number[], expected: Expected): Promise<string | undefined> {
-    const { storeId, layout, directory, peek, write } = this.#ports
+  async #lackOf(storeIds: readonly number[], expected: Expected, reader: LogReader): Promise<string | undefined> {
+    const { storeId, layout, write } = this.#ports
     const { marker } = layout
-    const [markerStart, found] = await Promise.all([peek(marker.path), this.#readCheckpoints(storeIds)])
+    const [markerStart, found] = await Promise.all([reader.peek(marker.path), this.#readCheckpoints(storeIds, reader)])
     if (markerStart !== undefined && !marker.isOwn(markerStart)) return `its ${marker.path} is that of another cluster`
-    if (markerStart === undefined && !(await this.#mayLackMarker(found))) return `it has no ${marker.path}`
+    if (markerStart === undefined && !(await this.#mayLackMarker(found, reader))) return `it has no ${marker.path}`
     // A cluster that was stopped between the two writes of a checkpoint has left it only in a spare file.
     const spareFiles = Array.from({ length: this.hasPassed ? 0 : spares.files }, (_, spare) =>
-      this.#readCheckpoints(storeIds, spare),
+      this.#readCheckpoints(storeIds, reader, spare),
     )
-    await this.#checkWriters([...found, ...(await Promise.all(spareFiles)).flat()])
-    const lack = directory === undefined ? undefined : await this.#missingOf(found, expected)
+    await this.#checkWriters([...found, ...(await Promise.all(spareFiles)).flat()], reader)
+    const lack = await this.#missingOf(found, expected, reader)
     if (lack !== undefined) return lack
     if (markerStart === undefined && marker.bytes !== undefined) await write({ path: marker.path, bytes: marker.bytes })
     this.#hasSeenMarker ||= markerStart !== undefined
@@ -207,20 +206,21 @@ export class LocationGuard {
     return undefined
   }
 
-  async #readCheckpoints(storeIds: readonly number[], spare?: number): Promise<Found[]> {
-    const { layout, read } = this.#ports
+  async #readCheckpoints(storeIds: readonly number[], { read }: LogReader, spare?: number): Promise<Found[]> {
+    const { layout } = this.#ports
     const reads = [...new Set(storeIds)].map(async storeId => {
-      const path = layout.checkpointPath(storeId)
-      const bytes = await read(spare === undefined ? path : sparePath(path, spare))
+      const mainPath = layout.checkpointPath(storeId)
+      const path = spare === undefined ? mainPath : sparePath(mainPath, spare)
+      const bytes = await read(path)
       const checkpoint = bytes && layout.readCheckpoint(bytes)
-      return bytes === undefined || checkpoint === undefined ? [] : [{ ...checkpoint, storeId, bytes }]
+      return bytes === undefined || checkpoint === undefined ? [] : [{ ...checkpoint, storeId, path, bytes }]
     })
     return (await Promise.all(reads)).flat()
   }
 
   /** A log of `karst backup` has no marker when it begins, or if release 0.5.0 has written it so far. */
-  async #mayLackMarker(found: readonly Found[]): Promise<boolean> {
-    const { layout, directory, task, peek } = this.#ports
+  async #mayLackMarker(found: readonly Found[], { peek }: LogReader): Promise<boolean> {
+    const { layout, directory, task } = this.#ports
     // BR's marker matters only for a directory, and stores need not be allowed to read BR's bucket.
     if (layout.marker.bytes === undefined) return directory === undefined
     if (this.#hasSeenMarker || (found.length === 0 && task().checkpointTs !== tsZero)) return false
@@ -228,13 +228,16 @@ export class LocationGuard {
   }
 
   /** @throws OtherWriterError */
-  async #checkWriters(found: readonly Found[]): Promise<void> {
-    const { storeId, layout, checkpointTs, sync, write } = this.#ports
+  async #checkWriters(found: readonly Found[], reader: LogReader): Promise<void> {
+    const { storeId, checkpointTs, sync, write } = this.#ports
     const own = found.find(one => one.storeId === storeId && one.checkpointTs > this.#ownUpToTs)
     let foreign = own && !this.#attempts.some(({ bytes }) => equalBytes(bytes, own.bytes)) ? own : undefined
     const last = this.#attempts.at(-1)
     // The other cluster has replaced a later checkpoint, whose points must stay restorable.
-    if (foreign !== undefined && last !== undefined && foreign.checkpointTs < last.ts) await write(last)
+    if (foreign !== undefined && last !== undefined && foreign.checkpointTs < last.ts) {
+      const lack = await this.#missingOf(found, { storedTs: tsZero, heads: last.heads, paths: [] }, reader)
+      if (lack === undefined) await write(last)
+    }
     if (foreign === undefined && newestTsOf(found) > checkpointTs()) {
       if (!(await sync()))
         throw new Error("PD did not respond, so the location's checkpoint cannot be compared with it")
@@ -242,26 +245,30 @@ export class LocationGuard {
     }
     if (foreign === undefined) return
     throw new OtherWriterError(
-      `the location is ahead of this cluster, or has another writer: ${layout.checkpointPath(foreign.storeId)} has the ` +
+      `the location is ahead of this cluster, or has another writer: ${foreign.path} has the ` +
         `checkpoint ${foreign.checkpointTs}, which this cluster did not write. One of two clusters was started from a copy of ` +
         "the other's data folders. The log stays restorable. Run `karst backup stop` here, and start a new log: in another " +
         'location, unless the other cluster is gone for good',
     )
   }
 
-  async #missingOf(found: readonly Found[], { storedTs, heads, paths }: Expected): Promise<string | undefined> {
-    const { layout, peek } = this.#ports
+  async #missingOf(
+    found: readonly Found[],
+    { storedTs, heads, paths }: Expected,
+    reader: LogReader,
+  ): Promise<string | undefined> {
+    const { layout, directory } = this.#ports
+    if (directory === undefined) return undefined
     if (newestTsOf(found) < storedTs) return `its checkpoint is ${newestTsOf(found)}, and ${storedTs} was written`
-    const published = new Set(found.flatMap(one => one.heads))
-    const metaFiles = [...new Set(heads)].flatMap(name => (published.has(name) ? [] : (parseMetaName(name) ?? [])))
-    const wanted = [
-      ...metaFiles.map(file => metaPathsOf(file).map(path => `${layout.folder}/${path}`)),
-      ...paths.map(path => [path]),
+    const searches = [
+      ...[...new Set(heads)].map(head => () => layout.missingHead(head, found, reader)),
+      ...paths.map(path => async () => ((await reader.peek(path)) === undefined ? path : undefined)),
     ]
-    const lacks = wanted.map(async places => {
-      for (const path of places) if ((await peek(path)) !== undefined) return undefined
-      return `it has no ${places[0]!}`
-    })
-    return (await Promise.all(lacks)).find(lack => lack !== undefined)
+    for (let at = 0; at < searches.length; at += peekLanes) {
+      const results = await Promise.all(searches.slice(at, at + peekLanes).map(search => search()))
+      const missing = results.find(path => path !== undefined)
+      if (missing !== undefined) return `it has no ${missing}`
+    }
+    return undefined
   }
 }

@@ -1,6 +1,6 @@
 /** The files that a flush writes: in TiKV's layout for `br log`, and in the one of format/continuous.ts for `karst backup`. */
 import { assert } from '../../common/assert.js'
-import { toHex, utf8 } from '../../common/encoding/bytes.js'
+import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
@@ -57,9 +57,14 @@ export interface LogFile {
 
 export type StoredCheckpoint = Pick<LogCheckpoint, 'checkpointTs' | 'heads'>
 
+export interface LogReader {
+  /** @returns undefined if the file is missing or cannot be decrypted */
+  readonly read: (path: string) => Promise<Uint8Array | undefined>
+  /** The first bytes of a file as it is stored. @returns undefined if it is missing */
+  readonly peek: (path: string) => Promise<Uint8Array | undefined>
+}
+
 export interface LogLayout {
-  /** The folder of the log's files. */
-  readonly folder: string
   /** The file by which a store recognizes the location. */
   readonly marker: {
     readonly path: string
@@ -68,8 +73,14 @@ export interface LogLayout {
     /** @param start  its first bytes */
     readonly isOwn: (start: Uint8Array) => boolean
   }
-  /** The last `.meta` file that `filesOf` has named; empty in a layout without chains. */
+  /** Names the store's last `.meta` file, up to those of `filesOf`; empty before the first. PD keeps it, and does not parse it. */
   readonly head: string
+  /**
+   * Looks for the file of any store's head. A directory need not hold it once it covers the file: then it may have been pruned.
+   * @param checkpoints  of that directory
+   * @returns the file's path, if it is needed and missing
+   */
+  missingHead(head: string, checkpoints: readonly StoredCheckpoint[], reader: LogReader): Promise<string | undefined>
   /**
    * The files of a batch that is not empty. Write them in order, and all of them before the next call.
    * @param checkpointTs  the global checkpoint
@@ -122,29 +133,59 @@ function clusterIdOf(start: Uint8Array): bigint | undefined {
   return start.subarray(1, last + 1).reduceRight((id, byte) => (id << 7n) | BigInt(byte & 0x7f), 0n)
 }
 
-/** @param encrypter  for an encrypted log; its result begins a file */
+/** `br log truncate` writes its `--until` here, in decimal, before it deletes anything. The spelling is BR's. */
+const truncatedPath = 'v1_stream_trancate_safepoint.txt'
+
+/** A head of `br log` is `REACH:PATH`. The reach is the largest timestamp in that `.meta` file and in the store's earlier ones. */
+function parseBrHead(head: string): { readonly reachTs: Ts; readonly path: string } | undefined {
+  const [, reach, path] = /^(\d{1,20}):(.+)$/.exec(head) ?? []
+  return reach === undefined || path === undefined ? undefined : { reachTs: BigInt(reach) as Ts, path }
+}
+
+/** A file is covered by a checkpoint that has passed its reach, or by a truncation that has. */
+const missingBrHead: LogLayout['missingHead'] = async (head, checkpoints, { peek, read }) => {
+  const file = parseBrHead(head)
+  if (file === undefined || checkpoints.some(({ checkpointTs }) => checkpointTs >= file.reachTs)) return undefined
+  if ((await peek(file.path)) !== undefined) return undefined
+  const until = fromUtf8((await read(truncatedPath)) ?? new Uint8Array())
+  return /^\d{1,20}$/.test(until) && BigInt(until) >= file.reachTs ? undefined : file.path
+}
+
+/**
+ * @param firstHead  the last file of this store that PD knows of, or empty
+ * @param encrypter  for an encrypted log; its result begins a file
+ */
 export function brLayout(
   { storeId, clusterId, codec, random }: LayoutPorts,
+  firstHead: string,
   encrypter?: () => Promise<() => EncryptPart>,
 ): LogLayout {
   const uuid = (): string => toHex(random.bytes(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   const checkpointPath = (id: number): string => `v1/global_checkpoint/${id}.ts`
+  let head = firstHead
   return {
-    folder: 'v1',
     marker: { path: 'backupmeta', isOwn: start => (clusterIdOf(start) ?? clusterId) === clusterId },
-    head: '',
+    get head() {
+      return head
+    },
+    missingHead: missingBrHead,
     async filesOf({ rows, schema, destructions }, resolvedTs) {
       assert(destructions.length === 0, "TiKV's layout has no place for a range destruction")
+      const earlierTs = parseBrHead(head)?.reachTs ?? tsZero
       const sealed = []
       for (const [writer, folder] of [[rows, String(storeId)] as const, [schema, 'schema-meta'] as const]) {
         if (writer.bytes === 0) continue
         const { bytes, group } = await writer.seal(codec, resolvedTs, encrypter && (await encrypter())())
         const path = `v1/${hourFolderOf(physicalOf(group.maxTs))}/${folder}/${group.minTs}-${uuid()}.log`
-        sealed.push({ path, bytes, group: { ...group, path } })
+        // BR truncates by this bound. So it does not delete a head while an earlier file of the store is still needed.
+        sealed.push({ path, bytes, group: { ...group, path, maxTs: laterTs(group.maxTs, earlierTs) } })
       }
       const fileGroups = sealed.map(({ group }) => group)
-      const bytes = encodeMetadata({ storeId: BigInt(storeId), resolvedTs, fileGroups, ...boundsOf(fileGroups) })
-      return [...sealed, { path: `v1/backupmeta/${resolvedTs}-${uuid()}.meta`, bytes }]
+      const bounds = boundsOf(fileGroups)
+      const bytes = encodeMetadata({ storeId: BigInt(storeId), resolvedTs, fileGroups, ...bounds })
+      const path = `v1/backupmeta/${resolvedTs}-${uuid()}.meta`
+      head = `${bounds.maxTs}:${path}`
+      return [...sealed, { path, bytes }]
     },
     checkpointPath,
     checkpointFile({ checkpointTs }) {
@@ -177,6 +218,22 @@ export class ContinuousLayout implements LogLayout {
 
   get head(): string {
     return this.#last?.name ?? ''
+  }
+
+  /** A file is covered by a checkpoint that names it or a later one of its chain. No release's `prune` deletes any other. */
+  async missingHead(
+    head: string,
+    checkpoints: readonly StoredCheckpoint[],
+    { peek }: LogReader,
+  ): Promise<string | undefined> {
+    const file = parseMetaName(head)
+    if (file === undefined || checkpoints.some(({ heads }) => heads.includes(head))) return undefined
+    const paths = metaPathsOf(file).map(path => `${this.folder}/${path}`)
+    for (const path of paths) if ((await peek(path)) !== undefined) return undefined
+    const named = checkpoints.flatMap(({ heads }) => heads.flatMap(name => parseMetaName(name) ?? []))
+    return named.some(({ storeId, sequence }) => storeId === file.storeId && sequence > file.sequence)
+      ? undefined
+      : paths[0]
   }
 
   async filesOf({ rows, schema, destructions }: Batch, checkpointTs: Ts): Promise<LogFile[]> {

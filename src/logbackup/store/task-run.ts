@@ -9,6 +9,7 @@ import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import type { EncryptPart, WritingKeys } from '../../kvproto/backup/log-keys.js'
+import type { Confirm } from '../../kvproto/backup/storage.js'
 import type { RegionStore } from '../../store/api.js'
 import type { ChangeStream } from '../../txn/stream/api.js'
 import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
@@ -21,7 +22,7 @@ import { sleep } from './api.js'
 import type { LogBackupHost, LogStorage } from './api.js'
 import { LocationGuard, OtherWriterError } from './location-guard.js'
 import { Batch, brLayout, ContinuousLayout } from './log-layouts.js'
-import type { LogFile, LogLayout } from './log-layouts.js'
+import type { LogFile, LogLayout, LogReader } from './log-layouts.js'
 import { RegionFeeds } from './region-feeds.js'
 import { brKeys, continuousKeys } from './task-keys.js'
 import type { TaskKeys } from './task-keys.js'
@@ -118,7 +119,7 @@ export class TaskRun {
       const layoutPorts = { storeId, clusterId, codec: host.codec, random: env.random, logKey }
       const layout = this.#isContinuous
         ? new ContinuousLayout(layoutPorts, definition.folder, head)
-        : brLayout(layoutPorts, keys && (() => this.#openEncrypter(keys)))
+        : brLayout(layoutPorts, head, keys && (() => this.#openEncrypter(keys)))
       const feeds = this.#openFeeds(this.#isContinuous ? continuousKeys : brKeys(host.isV1(), task.ranges))
       this.#parts = { ...definition, layout, feeds }
     } catch (error) {
@@ -135,9 +136,8 @@ export class TaskRun {
       checkpointTs: () => this.#checkpointTs,
       sync: ports.sync,
       storeIds: ports.storeIds,
-      read: path => this.#read(path),
-      peek: path => this.#readStored(path, peekBytes, 0),
-      write: file => this.#write(file),
+      reader: this.#readerOf(undefined),
+      write: (file, confirm) => this.#write(file, confirm && (here => confirm(this.#readerOf(here)))),
     }))
     void this.#retrying('checkpoint', async () => {
       await this.#openStorage()
@@ -346,28 +346,33 @@ export class TaskRun {
     }
   }
 
-  async #write({ path, bytes }: LogFile): Promise<void> {
+  async #write({ path, bytes }: LogFile, confirm: Confirm | undefined): Promise<void> {
     const { logKey } = this.#parts!
     const stored = logKey === undefined ? bytes : await this.#ports.host.ciphers().sealFile(logKey, path, bytes)
-    await this.#request((storage, signal) => storage.write(path, stored, signal))
+    await this.#request((storage, signal) => storage.write(path, stored, signal, confirm))
     this.#ports.counters.files++
     this.#ports.counters.bytes += bytes.length
   }
 
-  #readStored(path: string, bytesMax: number, offset?: number): Promise<Uint8Array | undefined> {
-    return this.#request((storage, signal) =>
-      storage.read(path, bytesMax, signal, offset).catch((error: unknown) => {
-        if (error instanceof ExternalStorageError && (error.code === 'missing' || error.mayBeMissing)) return undefined
-        throw error
-      }),
-    )
-  }
-
-  async #read(path: string): Promise<Uint8Array | undefined> {
-    const { logKey } = this.#parts!
-    const stored = await this.#readStored(path, checkpointBytesMax)
-    if (stored === undefined || logKey === undefined) return stored
-    return await this.#ports.host.ciphers().openFile(logKey, path, stored)
+  /** @param here  the directory of a write; undefined for whatever is at the location's path */
+  #readerOf(here: Pick<LogStorage, 'read'> | undefined): LogReader {
+    const readStored = (path: string, bytesMax: number, offset?: number): Promise<Uint8Array | undefined> =>
+      this.#request((storage, signal) =>
+        (here ?? storage).read(path, bytesMax, signal, offset).catch((error: unknown) => {
+          if (error instanceof ExternalStorageError && (error.code === 'missing' || error.mayBeMissing))
+            return undefined
+          throw error
+        }),
+      )
+    return {
+      peek: path => readStored(path, peekBytes, 0),
+      read: async path => {
+        const { logKey } = this.#parts!
+        const stored = await readStored(path, checkpointBytesMax)
+        if (stored === undefined || logKey === undefined) return stored
+        return await this.#ports.host.ciphers().openFile(logKey, path, stored)
+      },
+    }
   }
 
   /** Repeats a step until it succeeds or the run ends. It never rejects. */

@@ -1,5 +1,6 @@
 /** The storage of a simulated log backup. */
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
+import type { Confirm } from '../../kvproto/backup/storage.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
 import type { LogBackupHost, LogBackupSettings } from '../../logbackup/store/api.js'
 import { TaskRun } from '../../logbackup/store/task-run.js'
@@ -32,9 +33,13 @@ export class Bucket {
   ) {}
 
   hostOf(env: SimEnv, settings: LogBackupSettings, isV1 = false): LogBackupHost {
+    const read = (path: string): Promise<Uint8Array> => this.#read(env, path)
     const storage = {
-      write: (path: string, bytes: Uint8Array) => this.#write(env, path, bytes),
-      read: (path: string) => this.#read(env, path),
+      write: (path: string, bytes: Uint8Array, _signal?: AbortSignal, confirm?: Confirm) =>
+        confirm === undefined
+          ? this.#write(env, path, bytes)
+          : confirm({ read }).then(() => this.#write(env, path, bytes)),
+      read,
       close: () => {},
     }
     return {
