@@ -48,8 +48,8 @@ class Scene {
     await this.catchUp()
   }
 
-  /** Moves all leaders to one store. The two with the lowest ids write the checkpoint. */
-  async lead(role: 'a writer' | 'no writer'): Promise<void> {
+  /** Moves all leaders to one store. The two with the lowest ids write the checkpoint. @returns its id */
+  async lead(role: 'a writer' | 'no writer'): Promise<number> {
     const { c } = this
     const to = [...c.storeIds.values()].sort((left, right) => left - right).at(role === 'a writer' ? 0 : -1)!
     await c.until('the transfers', async () => {
@@ -58,6 +58,7 @@ class Scene {
         if (route.leader) c.stores.get(c.nameOf(route.leader.storeId))!.transferLeader(contextOf(route), to, () => {})
       return others.length === 0
     })
+    return to
   }
 
   async put(): Promise<void> {
@@ -139,13 +140,13 @@ for (const kind of ['karst backup', 'br log'] as const) {
   t.test(`${kind}: a prune during a checkpoint's write does not stall the log, nor after a failed read`, t =>
     withScene(t, kind, async scene => {
       const { c, mounts } = scene
-      await scene.lead('a writer')
+      const writerId = await scene.lead('a writer')
       for (const readsFail of [false, true]) {
         await scene.put()
         await scene.catchUp()
         // A checkpoint covers all files by now. Like a prune of 0.6.0, this leaves no record.
         mounts.beforeWrite = path => {
-          if (!isCheckpoint(path)) return
+          if (!isCheckpoint(path) || !path.includes(`/${writerId}.`)) return
           mounts.beforeWrite = undefined
           for (const name of [...scene.files.keys()].filter(isFlushed)) scene.files.delete(name)
           if (readsFail) c.scheduler.after(0, () => mounts.failUntil(c.now + 200))
@@ -213,11 +214,14 @@ t.test('a checkpoint does not name a change of the registry that went to another
 t.test("a store does not put its checkpoint back into a clone's copy, which lacks the files", t =>
   withScene(t, 'karst backup', async scene => {
     const { c, mounts } = scene
+    const writerId = await scene.lead('a writer')
     const [copy, copied] = [new Map(scene.files), mounts.log.checkpoint!]
     await scene.put()
     await scene.catchUp()
+    // The other writer may have been first.
+    await c.sleep(2_000)
     const ofClone = encodeCheckpoint({ ...copied, checkpointTs: ts(copied.checkpointTs + 1n) }, plainCodec)
-    for (const path of copy.keys()) if (isCheckpoint(path)) copy.set(path, ofClone)
+    copy.set(`${folder}/checkpoints/${writerId}.json`, ofClone)
     mounts.mount(copy)
     await c.until('the end', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
     await c.sleep(1_000)
