@@ -88,12 +88,14 @@ await t.test('a confirmed write takes effect in the directory that was read, or 
   t.same(readdirSync(at('backups')), ['other.sst'])
 })
 
-await t.test('a store reads the record of `br log truncate`, and cannot write it', async t => {
-  const name = 'v1_stream_trancate_safepoint.txt'
+await t.test('a store reads the records of `br log truncate`, and cannot write them', async t => {
+  const names = ['v1_stream_trancate_safepoint.txt', 'v1/migrations/BASE']
   const storages = storeStorages(settings, undefined, () => [])
-  const storage = await inDirectory(storages, realpathSync(t.testdir({ [name]: '42' })))
-  t.same(await storage.read(name, 9, signal), Buffer.from('42'))
-  await t.rejects(storage.write(name, bytes, signal), invalid)
+  const storage = await inDirectory(storages, treeOf(realpathSync(t.testdir()), names)('.'))
+  for (const name of names) {
+    t.same(await storage.read(name, 9, signal), Buffer.from('private'))
+    await t.rejects(storage.write(name, bytes, signal), invalid)
+  }
 })
 
 await t.test('a directory', async t => {

@@ -1,6 +1,7 @@
 // No write makes an older copy of a log's directory look current, and no prune makes the location look like one.
 import t from 'tap'
 import type { Test } from 'tap'
+import { ByteWriter } from '../../src/common/encoding/byte-codec.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
@@ -22,6 +23,14 @@ type Kind = 'karst backup' | 'br log'
 const isCheckpoint = (path: string): boolean => /checkpoints?\//.test(path)
 const isFlushed = (path: string): boolean => /\.(log|meta)$/.test(path)
 const truncatedPath = 'v1_stream_trancate_safepoint.txt'
+const migrationPath = 'v1/migrations/BASE'
+
+/** `brpb.Migration` with an edit, `truncated_to` and a prefix to delete. */
+function migration(untilTs: bigint): Uint8Array {
+  const writer = new ByteWriter('varint').u8(0x0a).text('\n\x01m').u8(0x10)
+  for (let rest = untilTs; rest > 0n; rest >>= 7n) writer.u8(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0))
+  return writer.u8(0x22).text('v1/compactions/a').finish()
+}
 
 /** A task on three stores. The one that flushes is not among the two that write the checkpoint. */
 class Scene {
@@ -160,21 +169,23 @@ for (const kind of ['karst backup', 'br log'] as const) {
   )
 }
 
-t.test('br log: a truncation past the checkpoint does not stall the log', t =>
-  withScene(t, 'br log', async scene => {
-    const { c, files } = scene
-    const untilTs = ts((await c.pd.tso(1)) + (60_000n << 18n))
-    await scene.atCheckpoint(() => {
-      files.set(truncatedPath, utf8(String(untilTs)))
-      for (const name of [...files.keys()].filter(isFlushed)) files.delete(name)
-    })
-    await scene.catchUp()
-    await restart(c, ...c.stores.keys())
-    await scene.put()
-    await scene.catchUp()
-    t.equal(await scene.problems(), '')
-  }),
-)
+for (const command of ['truncate', 'truncate --clean-up-compactions'])
+  t.test(`br log ${command} past the checkpoint does not stall the log`, t =>
+    withScene(t, 'br log', async scene => {
+      const { c, files } = scene
+      const untilTs = ts((await c.pd.tso(1)) + (60_000n << 18n))
+      await scene.atCheckpoint(() => {
+        if (command === 'truncate') files.set(truncatedPath, utf8(String(untilTs)))
+        else files.set(migrationPath, migration(untilTs))
+        for (const name of [...files.keys()].filter(isFlushed)) files.delete(name)
+      })
+      await scene.catchUp()
+      await restart(c, ...c.stores.keys())
+      await scene.put()
+      await scene.catchUp()
+      t.equal(await scene.problems(), '')
+    }),
+  )
 
 t.test("a copy that is mounted just as a flush's .meta file is written does not get it", t =>
   withScene(t, 'br log', async scene => {
@@ -244,9 +255,9 @@ function flush(layout: LogLayout, commitTs: bigint): Promise<LogFile[]> {
   return layout.filesOf(batch, ts(1n))
 }
 
-function readerOf(files: Readonly<Record<string, string>>): LogReader {
+function readerOf(files: Readonly<Record<string, string | Uint8Array>>): LogReader {
   const read = (path: string): Promise<Uint8Array | undefined> =>
-    Promise.resolve(path in files ? utf8(files[path]!) : undefined)
+    Promise.resolve(path in files ? Buffer.from(files[path]!) : undefined)
   return { read, peek: read }
 }
 
@@ -264,6 +275,10 @@ t.test('br log: a file with older rows than its predecessor is needed, and kept,
   )
   for (const until of ['89', '', '9x']) t.equal(await missing(1n, { [truncatedPath]: until }), meta.path, until)
   t.equal(await missing(1n, { [truncatedPath]: '90' }), undefined)
+  for (const bytes of [migration(89n), migration(90n).subarray(0, -1), ''])
+    t.equal(await missing(1n, { [migrationPath]: bytes }), meta.path)
+  t.equal(await missing(1n, { [truncatedPath]: '89', [migrationPath]: migration(90n) }), undefined)
+  t.equal(await missing(1n, { [truncatedPath]: '90', [migrationPath]: migration(89n) }), undefined)
 })
 
 t.test(

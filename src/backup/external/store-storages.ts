@@ -24,7 +24,7 @@ const suffixes = /\.(sst|token)$/
 /** Other programs use these suffixes too, so such a file must also be where a log backup puts it. */
 const logFiles = /^(v1\/.+\.(log|meta|ts)|log-[\d-]+\/\w+\/(\d+-\d+\/)?[\w-]+\.(log|meta|json))$/
 /** A store reads these, and never writes them, to recognize the location of a log backup. */
-const locationFiles = ['backupmeta', 'location.json', 'v1_stream_trancate_safepoint.txt']
+const locationFiles = ['backupmeta', 'location.json', 'v1_stream_trancate_safepoint.txt', 'v1/migrations/BASE']
 const defaultRetryMs = 300_000
 
 const noop: Backend = {

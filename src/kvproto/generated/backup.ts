@@ -135,6 +135,10 @@ export interface StreamBackupError {
   readonly storeId: bigint
 }
 
+export interface Migration {
+  readonly truncatedTo: bigint
+}
+
 export const FileType = { Delete: 0, Put: 1 } as const
 
 export const MetaVersion = { V1: 0, V2: 1 } as const

@@ -1,7 +1,8 @@
 /** TiKV's `.meta` files, and the stored form of the parts that they describe. */
 import { equalBytes } from '../../common/encoding/bytes.js'
+import type { Ts } from '../../common/ids.js'
 import { CompressionType, MetaVersion } from '../../kvproto/generated/backup.js'
-import type { DataFileInfo, Metadata } from '../../kvproto/generated/backup.js'
+import type { DataFileInfo, Metadata, Migration } from '../../kvproto/generated/backup.js'
 import { codecOf } from '../../kvproto/proto-codec.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { damaged, LogFormatError } from './codec.js'
@@ -13,6 +14,7 @@ import type { LoggedChange } from './entries.js'
 export const partBytesMax = 512 << 20
 
 const metadataCodec = codecOf<Metadata>('backup.Metadata')
+const migrationCodec = codecOf<Migration>('backup.Migration')
 
 export const encodeMetadata = (metadata: Sent<Metadata>): Uint8Array =>
   metadataCodec.encode({ ...metadata, metaVersion: MetaVersion.V2 })
@@ -27,6 +29,15 @@ export function decodeMetadata(bytes: Uint8Array): Metadata {
   }
   if (metadata.files.length > 0) throw new LogFormatError('unsupported', 'it has the format of TiKV before 6.3')
   return metadata
+}
+
+/** The timestamp up to which a migration of BR truncates the log. @returns undefined if the file is damaged */
+export function truncatedTsOf(migration: Uint8Array): Ts | undefined {
+  try {
+    return migrationCodec.decode(migration).truncatedTo as Ts
+  } catch {
+    return undefined
+  }
 }
 
 /** What a reader has to know about a part. ImportSST's `KVMeta` has the same fields. */

@@ -25,7 +25,7 @@ import {
 } from '../format/continuous.js'
 import type { LogCheckpoint, MetaFile } from '../format/continuous.js'
 import { LogFileWriter } from '../format/log-file.js'
-import { encodeMetadata } from '../format/metadata.js'
+import { encodeMetadata, truncatedTsOf } from '../format/metadata.js'
 
 /** The contents of one flush. */
 export class Batch {
@@ -135,6 +135,8 @@ function clusterIdOf(start: Uint8Array): bigint | undefined {
 
 /** `br log truncate` writes its `--until` here, in decimal, before it deletes anything. The spelling is BR's. */
 const truncatedPath = 'v1_stream_trancate_safepoint.txt'
+/** With `--clean-up-compactions` it writes this file instead, also before it deletes anything. */
+const migrationPath = 'v1/migrations/BASE'
 
 /** A head of `br log` is `REACH:PATH`. The reach is the largest timestamp in that `.meta` file and in the store's earlier ones. */
 function parseBrHead(head: string): { readonly reachTs: Ts; readonly path: string } | undefined {
@@ -148,7 +150,9 @@ const missingBrHead: LogLayout['missingHead'] = async (head, checkpoints, { peek
   if (file === undefined || checkpoints.some(({ checkpointTs }) => checkpointTs >= file.reachTs)) return undefined
   if ((await peek(file.path)) !== undefined) return undefined
   const until = fromUtf8((await read(truncatedPath)) ?? new Uint8Array())
-  return /^\d{1,20}$/.test(until) && BigInt(until) >= file.reachTs ? undefined : file.path
+  if (/^\d{1,20}$/.test(until) && BigInt(until) >= file.reachTs) return undefined
+  const migration = await read(migrationPath)
+  return ((migration && truncatedTsOf(migration)) ?? tsZero) >= file.reachTs ? undefined : file.path
 }
 
 /**
