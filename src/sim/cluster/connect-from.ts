@@ -3,12 +3,12 @@ import type { ClientOptions } from '../../client/client.js'
 import type { OpenTunnel } from '../../client/routing/detour.js'
 import { createPdClient } from '../../client/pd-client.js'
 import type { WarningSink } from '../../client/warnings.js'
+import type { Env } from '../../common/env.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { protocolVersion } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
-import type { SimEnv } from '../sim-env.js'
 import type { Protocol } from './scene.js'
 
 interface Options extends ClientOptions {
@@ -23,7 +23,7 @@ interface Options extends ClientOptions {
 const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
 
 /** For tests that call nodes without the client library: one channel per address, opened on first use. */
-export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
+export function channelsFrom(env: Env): (address: string) => RpcChannel {
   const channels = new Map<string, RpcChannel>()
   return address => {
     if (!channels.has(address)) channels.set(address, openChannel({ env, address, hello }))
@@ -32,7 +32,7 @@ export function channelsFrom(env: SimEnv): (address: string) => RpcChannel {
 }
 
 /** Assembles the client library on a simulated machine, as `connect` does on a real one. */
-export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options: Options): KarstClient {
+export function connectFrom(env: Env, pdAddresses: readonly string[], options: Options): KarstClient {
   const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, onWarning, keyspaceName, ...rest } = options
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
