@@ -1,5 +1,6 @@
 import { isAbsolute } from 'node:path'
 import { Option, type Command } from 'commander'
+import { usableCores } from '../src/runtime/process/cpu-limit.js'
 import { bulkParts } from './bulk/parts.js'
 import { feedParts } from './feed/parts.js'
 import { geoClients, geoRows } from './geo/rows.js'
@@ -10,7 +11,8 @@ import type { RunContext } from './harness/run-context.js'
 import { missingForTikv } from './harness/tools.js'
 import { overloadRows } from './overload/rows.js'
 import { fewRegions, spreadParts } from './regions/parts.js'
-import { scaleOutParts } from './scale-out/rows.js'
+import { methodOf } from './scale-out/method.js'
+import { scaleOutParts, simulatedParts, uncappedCoresMin } from './scale-out/rows.js'
 import { shapeMibMin, shapeRows } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
 import { targets } from './targets/rows.js'
@@ -189,9 +191,10 @@ geo [ROW...] runs three zones with delays and limited rates between them. It exi
 ${geoRows.map(({ name, situation }) => `  ${name.padEnd(13)} ${situation}`).join('\n')}
 ${geoClients.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
-scale-out [PART...] compares three nodes of one store with three nodes of four. On a machine of under 40 cores it caps each store's CPU
-time. --records and --in-flight are for each store. It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
-${scaleOutParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+scale-out [PART...] simulates 3 to 96 stores, each on a virtual core whose charges are fitted to real processes. With ${uncappedCoresMin} cores or more,
+or with --store-cpu or --cap-with, it compares 3 real stores with 12 instead. --records and --in-flight are for each store.
+It exits with 1 if a row is invalid or misses its ratio, or if an operation fails.
+${[...simulatedParts, ...scaleOutParts].map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
   frames        only if named, and alone: Raft frames and CPU time for a put on 24 stores; --vs FOLDER compares with that checkout
 
 overload is the same as crowd. overload --open-loop [ROW...] caps the stores' CPU time, offers four times the capacity for 30 s,
@@ -249,7 +252,7 @@ Examples:
   karst bench sql range --rounds 3              one of them, briefly
   karst bench geo                               geo-replication, in about six minutes
   karst bench overload --open-loop txn          transactions at four times the capacity, and the recovery
-  karst bench scale-out                         throughput from 3 stores to 12
+  karst bench scale-out                         throughput from 3 stores to 96, simulated on a small machine
   karst bench bulk --vs ../karst-0.3.0          backup, restore and IMPORT INTO
   karst bench feed delay cpu                    the delay of the change feed, and its cost in CPU time
   karst bench shape gc import --mib 400         two rows of background work on a smaller store
@@ -303,6 +306,10 @@ export function register(program: Command): void {
         'scale-out, bulk, overload: how to limit the stores; default: cgroup if it is writable, else signals',
       ).choices(['cgroup', 'signals', 'none']),
     )
+    .option('--simulate', 'scale-out: simulate, also on a large machine')
+    .option('--stores <list>', 'scale-out: the sizes to simulate; default: 3,6,12,24,48,96', parse.stores)
+    .option('--nodes <n>', 'scale-out: the nodes that hold the simulated stores; default: 3', parse.nodes)
+    .option('--charges <file>', 'scale-out: simulate with the charges in the --json file of an earlier run')
     .option(
       '--pd <addresses>',
       'PD addresses of an existing cluster to measure; for client-go it may be TiKV',
@@ -402,6 +409,12 @@ async function main(
   if (options.svg !== undefined && special?.name !== 'tikv' && special?.name !== 'chart') {
     command.error('error: --svg needs --vs tikv, or the workload chart', usage)
   }
+  const simulates = (options.simulate ?? options.stores ?? options.nodes ?? options.charges) !== undefined
+  if (simulates && (special?.name !== 'scale-out' || names.includes('frames')))
+    command.error(
+      'error: --simulate, --stores, --nodes and --charges need the workload scale-out, without frames',
+      usage,
+    )
   if (options.scaleOut !== undefined && options.svg === undefined)
     command.error('error: --scale-out needs --svg', usage)
   const stop = new AbortController()
@@ -561,15 +574,17 @@ function scaleOutOf(names: readonly string[], options: BenchOptions, command: Co
     if (names.length > 1 || options.pd) command.error('error: scale-out frames takes no other part and no --pd', usage)
     return { name: 'scale-out', run: async (...of) => await (await import('./scale-out/frames.js')).runFrames(...of) }
   }
-  const known = scaleOutParts.map(part => part.name)
-  const unknown = names.find(name => !known.includes(name))
-  if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
+  const method = methodOf(names, options, usableCores())
+  if (method.kind === 'refused') command.error(`error: ${method.reason}`, usage)
   if (options.pd || options.vs !== undefined)
     command.error('error: scale-out starts its own clusters; remove --pd and --vs', usage)
-  const parts = names.length === 0 ? known : names
+  const { kind, parts } = method
   return {
     name: 'scale-out',
-    run: async (...of) => await (await import('./scale-out/run.js')).runScaleOut(parts, ...of),
+    run: async (...of) =>
+      kind === 'simulated'
+        ? await (await import('./scale-out/simulated/run.js')).runSimulated(parts, ...of)
+        : await (await import('./scale-out/run.js')).runScaleOut(parts, ...of),
   }
 }
 

@@ -45,6 +45,11 @@ export interface BenchOptions {
   readonly minutes: number
   /** The file for the charts. */
   readonly svg?: string
+  /** For `scale-out`: simulate also on a large machine, these sizes, on this many nodes, with the charges in this `--json` file. */
+  readonly simulate?: true
+  readonly stores?: readonly number[]
+  readonly nodes?: number
+  readonly charges?: string
   /** The `--json` file of a scale-out run, for the charts. */
   readonly scaleOut?: string
   /** `etcd`, `ws`, or the folder of another checkout. */
@@ -127,6 +132,8 @@ export const parse = {
   scanRows: whole(1, limits.scanRowsMax),
   seed: whole(1, 2 ** 31 - 1),
   regions: whole(1, 1_000_000),
+  stores: listOf(whole(3, 192)),
+  nodes: whole(3, 192),
   storeCpu: positive(1),
   api: whole(1, 2),
   keyspace: whole(0, keyspaceMax),

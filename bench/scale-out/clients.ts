@@ -18,6 +18,8 @@ export interface LoadCounts {
   readonly done: number
   readonly failed: number
   readonly firstError: string | undefined
+  /** The socket messages to and from stores. */
+  readonly storeMessages: number
   /** Since the previous command; the highest of the processes. */
   readonly p99Ms: number
 }
@@ -66,6 +68,7 @@ export class Clients {
     return all.reduce((sum, one) => ({
       done: sum.done + one.done,
       failed: sum.failed + one.failed,
+      storeMessages: sum.storeMessages + one.storeMessages,
       firstError: sum.firstError ?? one.firstError,
       p99Ms: Math.max(sum.p99Ms, one.p99Ms),
     }))

@@ -9,7 +9,7 @@ import { printSection, type Section } from '../harness/section.js'
 import type { LoadJob } from './clients.js'
 import { isValidRound, measure, type Window } from './measure.js'
 import { NodeCluster } from './node-cluster.js'
-import { peersPerStore, regionsOf, splitAndBalance } from './placement.js'
+import { peersPerStore, quickMoves, regionsOf, splitAndBalance } from './placement.js'
 import { patientElections } from './run.js'
 import { stepReporter, type ReportStep } from './steps.js'
 
@@ -18,11 +18,6 @@ const storesPerNode = 8
 const defaults = { seconds: 5, rounds: 9, records: 4_000, warmUp: 56, inFlight: [32] }
 /** A turn begins by waking the hibernating regions, so its window begins later. */
 const leadSeconds = 2
-/** These only shorten the set-up, because no replica moves during the rounds. A node divides its limit among its stores. */
-const quickMoves = {
-  nodes: ['server.concurrent-send-snap-limit=64'],
-  pd: ['schedule.max-pending-peer-count=48', 'schedule.move-cooldown=2s'],
-}
 /** The most that this tree may take, as a share of what the other checkout takes. */
 const required = { frames: 0.5, cpu: 0.85 }
 

@@ -1,13 +1,15 @@
 /** A client process of `karst bench scale-out`. Its load runs until it is stopped, and can be read meanwhile. */
 import { build } from 'hdr-histogram-js'
-import type { KarstClient } from '../../src/client/client.js'
-import { openConnection } from '../../src/client/connect/connection.js'
+import { defaultTimeoutMs, type KarstClient } from '../../src/client/client.js'
+import { openClientEnv } from '../../src/client/connect/client-env.js'
 import { commandTls } from '../../src/security/command-tls.js'
 import { noLog } from '../../src/runtime/process/logging.js'
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { inParallel } from '../harness/processes.js'
 import { clientTarget, valueMaker } from '../systems/client-target.js'
 import { keyOf } from '../workloads/workloads.js'
 import type { LoadCommand, LoadCounts, LoadJob } from './clients.js'
+import { countReceived, countSent } from './messages.js'
 import { workloadOf } from './rows.js'
 
 const [pd = '', seed = '1', valueBytes = '256'] = process.argv.slice(2)
@@ -15,18 +17,23 @@ const fill = { batchKeys: 200, lanes: 4 }
 const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))
 const clients = new Map<number, KarstClient>()
 const latenciesUs = build({ numberOfSignificantValueDigits: 2 })
-const counts: { done: number; failed: number; firstError: string | undefined } = {
+const counts: { done: number; failed: number; storeMessages: number; firstError: string | undefined } = {
   done: 0,
   failed: 0,
+  storeMessages: 0,
   firstError: undefined,
 }
 const load = { isRunning: false, lanes: [] as Promise<void>[] }
 let jobs = 0
 
+const { env } = openClientEnv({ name: 'bench', log: noLog, tls: commandTls() })
+const dial = env.network.dial.bind(env.network)
+const countMessage = (): void => void counts.storeMessages++
+env.network.dial = (address, handler) =>
+  address === pd ? dial(address, handler) : countSent(dial(address, countReceived(handler, countMessage)), countMessage)
+
 function clientOf(keyspace: number): KarstClient {
-  const client =
-    clients.get(keyspace) ??
-    openConnection({ name: 'bench', log: noLog, pdAddresses: [pd], keyspace, tls: commandTls() }).client
+  const client = clients.get(keyspace) ?? connectFrom(env, [pd], { keyspace, pdTimeoutMs: defaultTimeoutMs })
   clients.set(keyspace, client)
   return client
 }

@@ -88,6 +88,9 @@ export class NodeCluster {
   get pdAddress(): string {
     return this.#pd.pd.address
   }
+  get pdStatusAddress(): string {
+    return this.#pd.pd.statusAddress
+  }
   get pdPid(): number {
     return this.#pd.pd.child!.pid!
   }

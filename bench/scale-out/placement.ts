@@ -10,6 +10,11 @@ import type { NodeCluster } from './node-cluster.js'
 import type { ReportStep } from './steps.js'
 
 export const regionsPerStore = 16
+/** These only shorten the set-up, because no replica moves during the rounds. A node divides its limit among its stores. */
+export const quickMoves = {
+  nodes: ['server.concurrent-send-snap-limit=64'],
+  pd: ['schedule.max-pending-peer-count=48', 'schedule.move-cooldown=2s'],
+}
 const progress = { reportSeconds: 10, stuckSeconds: 120 }
 /** These schedulers pause during the scatter. They would move the same regions away from the first stores, so that many moved twice. */
 const rivals = ['balance-region', 'balance-leader', 'balance-hot-region', 'evict-slow-store']
@@ -140,9 +145,12 @@ export async function awaitRest(
 }
 
 /** The mean number of other stores with which a store shares a region. */
-export async function peersPerStore(cluster: NodeCluster): Promise<number> {
-  const pairs = (await regionsOf(cluster)).flatMap(({ peers }) =>
+export function meanPeers(regions: readonly Region[], stores: number): number {
+  const pairs = regions.flatMap(({ peers }) =>
     peers.flatMap(one => peers.flatMap(other => (one === other ? [] : `${one.storeId} ${other.storeId}`))),
   )
-  return new Set(pairs).size / cluster.stores.length
+  return new Set(pairs).size / stores
 }
+
+export const peersPerStore = async (cluster: NodeCluster): Promise<number> =>
+  meanPeers(await regionsOf(cluster), cluster.stores.length)

@@ -23,12 +23,27 @@ export const rows: readonly Row[] = [
 /** `add-node` runs only four stores, so each gets this multiple of the cap. */
 export const growthCapFactor = 3.5
 
-/** What `karst bench scale-out` can run. */
+/** What both methods of `karst bench scale-out` can run. */
 export const scaleOutParts: readonly { readonly name: string; readonly about: string }[] = [
   ...rows,
-  { name: 'add-node', about: 'add a fourth node to the small cluster under puts' },
+  { name: 'add-node', about: 'add a fourth node to three real ones under puts; a simulated run has it only if named' },
   { name: 'idle', about: 'memory and CPU time of an idle store' },
   { name: 'tso', about: "PD's greatest rate of timestamp requests through gRPC" },
 ]
+
+/** The parts that always use real processes. */
+export const processParts: readonly string[] = ['add-node', 'idle', 'tso']
+
+/** The parts that only the simulated method has. */
+export const simulatedParts: typeof scaleOutParts = [
+  {
+    name: 'fit',
+    about: 'fit the charges of the simulation to three real stores; it comes first unless --charges is given',
+  },
+  { name: 'check', about: 'the error of the charges on other real clusters, of 3 and 12 stores' },
+]
+
+/** Sixteen stores and their clients need this many cores without caps. */
+export const uncappedCoresMin = 40
 
 export const workloadOf = (name: RowName): Workload => (name === 'txn' ? uniformTxn(2) : findWorkload(name)!)

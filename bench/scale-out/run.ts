@@ -1,10 +1,10 @@
-/** `karst bench scale-out`: the throughput of 12 stores over that of 3. bench/README.md describes the method. */
+/** `karst bench scale-out` on real processes: the throughput of 12 stores over that of 3. bench/README.md describes the method. */
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'
 import { describe, machineFacts } from '../harness/machine.js'
 import type { BenchOptions } from '../harness/options.js'
-import type { RunContext } from '../harness/run-context.js'
+import { withDefaults, type RunContext } from '../harness/run-context.js'
 import { printSection } from '../harness/section.js'
 import type { LoadJob } from './clients.js'
 import { openCpuCaps, pinToCores, type CpuCaps } from './cpu-caps.js'
@@ -13,12 +13,10 @@ import { measure, operatorsSince, placementOf, spreadLoad } from './measure.js'
 import { NodeCluster } from './node-cluster.js'
 import { awaitRest, splitAndScatter } from './placement.js'
 import { sectionOf, verdictOf, type Results, type SizeResult } from './report.js'
-import { growthCapFactor, rows, type Row } from './rows.js'
+import { growthCapFactor, rows, uncappedCoresMin, type Row } from './rows.js'
 import { stepReporter, type ReportStep } from './steps.js'
 
 const storesPerNode = { small: 1, large: 4 }
-/** Sixteen stores and their clients need this many cores without caps. On a smaller machine each store gets a share of all cores. */
-const uncappedCoresMin = 40
 /** Under gets the clients take as much CPU time as the 15 stores, and the machine must keep idle time. */
 const shareOfMachine = 0.03
 /** `records` is for each store. */
@@ -45,20 +43,15 @@ export async function runScaleOut(
   context: RunContext,
 ): Promise<void> {
   const facts = describe(machineFacts(resolve(options.dir)))
-  const given = (['seconds', 'rounds', 'records'] as const)
-    .filter(name => context.isGiven(name))
-    .map(name => [name, options[name]] as const)
-  const run = new ScaleOut({ ...options, ...defaults, ...Object.fromEntries(given) }, context)
-  const { results } = run
+  const run = new ScaleOut(options, context)
   try {
     await run.run(parts)
   } finally {
     // The parts that have finished are reported even if a later one fails or is interrupted.
-    printSection(sectionOf(results), facts, options, context)
+    printSection(sectionOf(run.results), facts, options, context)
     await run.close()
   }
-  const isStuck = results.growth !== undefined && results.growth.seconds === undefined
-  if (results.failed > 0 || isStuck || !results.rows.every(row => verdictOf(row).isMet)) process.exitCode = 1
+  if (run.hasFailed) process.exitCode = 1
 }
 
 function shareOf({ storeCpu, capWith }: ScaleOutOptions): number | undefined {
@@ -67,7 +60,7 @@ function shareOf({ storeCpu, capWith }: ScaleOutOptions): number | undefined {
   return storeCpu ?? (isLarge ? undefined : Math.min(1, Number((shareOfMachine * usableCores()).toFixed(3))))
 }
 
-class ScaleOut {
+export class ScaleOut {
   readonly results: Results
   readonly #options: ScaleOutOptions
   readonly #context: RunContext
@@ -76,12 +69,18 @@ class ScaleOut {
   readonly #report = stepReporter()
 
   constructor(options: ScaleOutOptions, context: RunContext) {
-    this.#options = options
+    this.#options = withDefaults(options, defaults, context)
     this.#context = context
     const share = shareOf(options)
     const caps = (this.#caps =
       share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith))
     this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
+  }
+
+  get hasFailed(): boolean {
+    const { failed, growth, rows: measured } = this.results
+    const isStuck = growth !== undefined && growth.seconds === undefined
+    return failed > 0 || isStuck || !measured.every(row => verdictOf(row).isMet)
   }
 
   async run(parts: readonly string[]): Promise<void> {

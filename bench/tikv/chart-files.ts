@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { BenchError } from '../harness/figures.js'
 import { verdictOf, type Results } from '../scale-out/report.js'
+import { verdictOf as simulatedVerdictOf, type SimulatedResults } from '../scale-out/simulated/report.js'
 import { drawChart, type ChartData, type Curve } from './chart.js'
 import { figureNames } from './table.js'
 
@@ -22,16 +23,30 @@ function requireFigures(figures: readonly unknown[]): void {
   if (!figures.every(figure => Number.isFinite(figure))) throw new Error('a figure is missing')
 }
 
+const realCurves = ({ rows, cap }: Results): Curve[] =>
+  rows.map(result => ({
+    title: `${result.row.about}${verdictOf(result).isValid ? '' : ' (invalid run)'}`,
+    cpuShare: cap?.share,
+    points: result.sizes.map(size => ({
+      stores: size.stores,
+      ratio: verdictOf({ ...result, sizes: [result.sizes[0], size] }).ratio,
+    })),
+  }))
+
+const simulatedCurves = ({ rows }: SimulatedResults): Curve[] =>
+  rows.map(result => {
+    const { row, sizes } = result
+    const { shares, isValid } = simulatedVerdictOf(result)
+    return {
+      title: `${row.about}${isValid ? '' : ' (invalid run)'}`,
+      isSimulated: true,
+      points: sizes.map(({ stores }, at) => ({ stores, ratio: (shares[at]! * stores) / sizes[0]!.stores })),
+    }
+  })
+
 export const readCurves = (path: string): Curve[] =>
-  readResult(path, 'karst bench scale-out', ({ rows, cap }: Results) => {
-    const curves = rows.map(result => ({
-      title: `${result.row.about}${verdictOf(result).isValid ? '' : ' (invalid run)'}`,
-      cpuShare: cap?.share,
-      points: result.sizes.map(size => ({
-        stores: size.stores,
-        ratio: verdictOf({ ...result, sizes: [result.sizes[0], size] }).ratio,
-      })),
-    }))
+  readResult(path, 'karst bench scale-out', (results: Results | SimulatedResults) => {
+    const curves = 'method' in results ? simulatedCurves(results) : realCurves(results)
     requireFigures(curves.flatMap(({ points }) => points.flatMap(({ stores, ratio }) => [stores, ratio])))
     return curves
   })

@@ -6,6 +6,7 @@ export interface Curve {
   readonly title: string
   /** The share of a core that each store had. Absent without a limit. */
   readonly cpuShare?: number | undefined
+  readonly isSimulated?: boolean
   readonly points: readonly { readonly stores: number; readonly ratio: number }[]
 }
 
@@ -136,11 +137,16 @@ function drawCurves(curves: readonly Curve[], top: number): string[] {
       fill: curveColors[at % curveColors.length]!,
     })),
   ].sort((left, right) => right.ratio - left.ratio)
-  const { cpuShare } = curves[0]!
+  const { cpuShare, isSimulated } = curves[0]!
   const limit = cpuShare === undefined ? '' : `, each store limited to ${cpuShare} of a core`
   let labelY = -Infinity
   return [
-    text(margin, top + 18, `Scale-out: karst's throughput ÷ that with ${smallest} stores${limit}`, heading),
+    text(
+      margin,
+      top + 18,
+      `${isSimulated ? 'Simulated scale-out' : 'Scale-out'}: karst's throughput ÷ that with ${smallest} stores${limit}`,
+      heading,
+    ),
     ...ticks.flatMap(tick => [
       line(x(0), y(tick), x(largest), y(tick), colors.grid),
       text(x(0) - 8, y(tick) + 4, `${tick}×`, { ...muted, 'text-anchor': 'end' }),

@@ -1,0 +1,216 @@
+import type { Section } from '../../harness/section.js'
+import { isValidRound } from '../measure.js'
+import type { Verdict } from '../report.js'
+import type { Row } from '../rows.js'
+import { errorOf, predictedUs, sumOf, workNames, works, type Charges, type Sample, type Server } from './charges.js'
+import { clientPlan } from './cluster.js'
+import type { SimulatedSize } from './load.js'
+import { syncMs } from './servers.js'
+
+export interface SimulatedRow {
+  readonly row: Row
+  /** The smallest cluster first. */
+  readonly sizes: SimulatedSize[]
+}
+
+export interface SimulatedResults {
+  readonly method: 'simulated'
+  readonly nodes: number
+  charges?: Charges
+  /** The loads to which the charges were fitted, and those of the check. */
+  fit: readonly Sample[]
+  readonly check: Sample[]
+  readonly rows: SimulatedRow[]
+}
+
+const requiredShare = 0.85
+const errorAim = 0.25
+/** A size counts if a store was its limit, and if repeated requests do not inflate its rate of requests. */
+const validity = { busiestMin: 0.9, refusedMax: 0.01 }
+
+const whole = (value: number): string => Math.round(value).toLocaleString('en')
+const percent = (share: number, digits = 0): string => `${(100 * share).toFixed(digits)}%`
+const signed = (share: number): string => `${share < 0 ? '' : '+'}${percent(share)}`
+const meanOf = (values: readonly number[]): number => sumOf(values) / values.length
+
+/**
+ * The share of linear, in requests, because an operation needs more of them in a larger cluster. Linear is what the smallest cluster's
+ * stores serve while they are busy, so an uneven placement of that cluster flatters no other.
+ */
+export function shareOfLinear(base: SimulatedSize, size: SimulatedSize): number {
+  const perStore = (base.whole.perSecond * base.whole.requests) / sumOf(base.whole.storeShares)
+  return (size.sustained * size.whole.requests) / size.stores / perStore
+}
+
+/** The standard deviation of the rounds' rates of requests, as a share of their mean. */
+function variationOf({ windows }: SimulatedSize): number {
+  const rates = windows.map(window => window.perSecond * window.requests)
+  const mean = meanOf(rates)
+  return Math.sqrt(sumOf(rates.map(rate => (rate - mean) ** 2)) / (rates.length - 1)) / mean
+}
+
+function invalidReason({ whole: all, leaders, failed, firstError, refusedShare }: SimulatedSize): string | undefined {
+  const busiest = Math.max(...all.storeShares)
+  if (failed > 0) return `${failed} operations failed, the first with: ${firstError}`
+  if (all.perSecond === 0) return 'no operation completed'
+  if (Math.min(...leaders) < meanOf(leaders) / 2) return `PD left a store with ${Math.min(...leaders)} leaders`
+  if (all.splits > 0) return 'a region split'
+  if (refusedShare > validity.refusedMax) return `the stores refused ${percent(refusedShare, 1)} of the requests`
+  if (busiest < validity.busiestMin) return `the busiest store used ${percent(busiest)} of its core; raise --in-flight`
+  return undefined
+}
+
+/** The verdict on the largest cluster. `ratio` and `required` are multiples of the smallest one, as with real processes. */
+export function verdictOf({ row, sizes }: SimulatedRow): Verdict & { readonly shares: readonly number[] } {
+  const [base, largest] = [sizes[0]!, sizes.at(-1)!]
+  const shares = sizes.map(size => shareOfLinear(base, size))
+  const growth = largest.stores / base.stores
+  const isValid = sizes.every(size => invalidReason(size) === undefined)
+  return {
+    name: row.name,
+    shares,
+    ratio: shares.at(-1)! * growth,
+    required: requiredShare * growth,
+    invalidRounds: largest.windows.flatMap((window, at) => (isValidRound(window) ? [] : at + 1)),
+    isValid,
+    isMet: isValid && shares.at(-1)! >= requiredShare,
+  }
+}
+
+/** The charges, and how well they predict real processes. */
+export function chargesSection({ charges, fit, check }: SimulatedResults): Section {
+  const heads = [
+    'use',
+    'real load',
+    'stores',
+    'in flight',
+    'all threads µs',
+    'loop µs',
+    'predicted',
+    'error',
+    'PD error',
+  ]
+  const section = { heads, left: new Set(['use', 'real load']), figures: {} }
+  if (charges === undefined) return { ...section, rows: [], notes: [] }
+  const rowOf = (use: string, sample: Sample): string[] => {
+    const { load, stores, inFlight, operations, processUs, loopUs, counts } = sample
+    const times = [processUs, loopUs.store, predictedUs(charges, 'store', counts)]
+    const errors = [errorOf(charges, 'store', sample), errorOf(charges, 'pd', sample)].map(signed)
+    const perOperation = times.map(us => (operations === 0 ? '' : (us / operations).toFixed(1)))
+    return [use, load, String(stores), String(inFlight), ...perOperation, ...errors]
+  }
+  const notes = [
+    "Times are those of the stores, per operation. The charges predict the event loops' time from the counts of a real cluster.",
+    `Charges in µs: ${works.map(work => `${workNames[work]} ${charges[work].toFixed(1)}`).join('; ')}.`,
+  ]
+  for (const stores of new Set(check.map(sample => sample.stores))) {
+    const errorsOf = (server: Server): number[] =>
+      check.flatMap(one => (one.stores === stores ? Math.abs(errorOf(charges, server, one)) : []))
+    const errors = errorsOf('store')
+    const worst = Math.max(...errors)
+    notes.push(
+      `On ${stores} real stores that were not used for the fit, the stores' error is ${percent(meanOf(errors))} on average, and at ` +
+        `most ${percent(worst)} (aim: ${percent(errorAim)}): ${worst <= errorAim ? 'met' : 'MISSED'}. ` +
+        `PD's is at most ${percent(Math.max(...errorsOf('pd')))}.`,
+    )
+  }
+  if (check.length === 0) notes.push('This run did not check the charges on other clusters.')
+  const rows = [...fit.map(sample => rowOf('fit', sample)), ...check.map(sample => rowOf('check', sample))]
+  return { ...section, rows, notes }
+}
+
+const heads = [
+  'simulated',
+  'stores',
+  'leaders',
+  'peers',
+  'window ms',
+  'ops/s',
+  'variation',
+  'sustained',
+  'of linear',
+  'busy',
+  'PD busy',
+  'store µs',
+  'requests',
+  'messages',
+  'frames',
+  'syncs',
+]
+
+export function simulatedSection(results: SimulatedResults): Section {
+  const rows = results.rows.flatMap(({ row, sizes }) =>
+    sizes.map((size, at) => [
+      at === 0 ? row.about : '',
+      String(size.stores),
+      `${Math.min(...size.leaders)}-${Math.max(...size.leaders)}`,
+      size.peers.toFixed(1),
+      whole(size.roundMs * size.windows.length),
+      whole(size.whole.perSecond),
+      size.windows.length > 1 ? percent(variationOf(size), 1) : '',
+      whole(size.sustained),
+      shareOfLinear(sizes[0]!, size).toFixed(2),
+      percent(meanOf(size.whole.storeShares)),
+      percent(size.pdShare),
+      size.whole.storeCpuUs.toFixed(1),
+      size.whole.requests.toFixed(2),
+      size.whole.raftMessages.toFixed(2),
+      size.whole.raftFrames.toFixed(3),
+      size.whole.syncs.toFixed(3),
+    ]),
+  )
+  const sizes = results.rows.flatMap(row => row.sizes)
+  return {
+    heads,
+    rows,
+    left: new Set(['simulated']),
+    notes: rows.length === 0 ? [] : notesOf(results),
+    figures: { ...results, failed: sumOf(sizes.map(size => size.failed)), verdicts: results.rows.map(verdictOf) },
+  }
+}
+
+function notesOf(results: SimulatedResults): string[] {
+  const verdicts = results.rows.flatMap(result => {
+    const { row, sizes } = result
+    const { shares, isValid, isMet } = verdictOf(result)
+    const reasons = sizes.flatMap(size => {
+      const reason = invalidReason(size)
+      return reason === undefined ? [] : `${row.about}, ${size.stores} simulated stores: INVALID: ${reason}.`
+    })
+    if (sizes.length === 1) return reasons
+    const verdict =
+      `${row.about}: ${sizes.at(-1)!.stores} simulated stores reach ${shares.at(-1)!.toFixed(2)} of linear from ${sizes[0]!.stores}, at ` +
+      `equal requests for an operation (required: ${requiredShare}): ${isValid ? (isMet ? 'met' : 'MISSED') : 'INVALID'}.`
+    return [verdict, ...reasons]
+  })
+  return [
+    ...verdicts,
+    ...pdNotes(results),
+    '"Variation" is the standard deviation between rounds. "Sustained" is the rate that the stores with the most leaders allow in a long ' +
+      'run. The columns from "store µs" on are per operation.',
+    `These figures are simulated, on at most ${results.nodes} nodes. Each store and PD member has a virtual core for its event loop. A log ` +
+      `sync takes ${syncMs} ms, and ${clientPlan.count} clients take no CPU time.`,
+    "The simulation leaves out: limits of networks, disks and memory; RocksDB's compactions and cache misses; the other threads; pauses for " +
+      'garbage collection; TLS and gRPC; the smaller batches of many clients; skewed keys, failures, and splits and moves under load; ' +
+      "PD's work for many regions (karst bench pd).",
+  ]
+}
+
+/** Only transactions need PD for each operation. The limit is where its charges fill a core. */
+function pdNotes({ rows, charges, fit }: SimulatedResults): string[] {
+  const largest = rows.find(({ row }) => row.name === 'txn')?.sizes.at(-1)
+  if (largest === undefined || charges === undefined || !(charges.tsoRequest * largest.timestamps > 0)) return []
+  const requestsPerSecond = (1e6 - charges.pdSecond) / charges.tsoRequest
+  const perStore = largest.sustained / largest.stores
+  const limit = (requestsPerTxn: number): string => whole(requestsPerSecond / requestsPerTxn / perStore)
+  const real = fit.find(({ load }) => load === 'txn')
+  const batched = real && real.counts.tsoRequest / real.operations
+  return [
+    `By its charges, a saturated PD serves ${whole(requestsPerSecond)} timestamp requests/s. A simulated store runs ${whole(perStore)} transactions/s, ` +
+      `with ${largest.timestamps.toFixed(1)} timestamps each. If clients batch none, PD becomes the limit at ${limit(largest.timestamps)} stores.` +
+      (batched === undefined
+        ? ''
+        : ` With the batches of the fit's real client, ${batched.toFixed(2)} requests a transaction, it does at ${limit(batched)} stores.`),
+    'Raw puts and gets need no request to PD once the routes are cached.',
+  ]
+}

@@ -1,0 +1,166 @@
+/** `karst bench scale-out` by simulation. bench/README.md describes the method. */
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { loadConfig, mistakeText } from '../../../src/config/load.js'
+import { storeSchema, storeSettings } from '../../../src/config/store-schema.js'
+import type { StoreConfig } from '../../../src/store/api.js'
+import { BenchError } from '../../harness/figures.js'
+import { describe, machineFacts } from '../../harness/machine.js'
+import type { BenchOptions } from '../../harness/options.js'
+import { withDefaults, type RunContext } from '../../harness/run-context.js'
+import { printSection, saveFigures, type Section } from '../../harness/section.js'
+import { regionsPerStore } from '../placement.js'
+import { sectionOf } from '../report.js'
+import { processParts, rows, type Row, type RowName } from '../rows.js'
+import { ScaleOut } from '../run.js'
+import { stepReporter, type ReportStep } from '../steps.js'
+import { placeRegions } from './balancing.js'
+import { fitCharges, works, type Charges, type Sample } from './charges.js'
+import { SimulatedCluster } from './cluster.js'
+import { measureLoad } from './load.js'
+import { checkSamples, fitSamples } from './real-loads.js'
+import { chargesSection, simulatedSection, verdictOf, type SimulatedResults } from './report.js'
+
+/** `seconds` and `warmUp` are those of the real processes. `records` is for each store. */
+const defaults = { seconds: 3, warmUp: 12, rounds: 4, records: 4_000 }
+const defaultStores = [3, 6, 12, 24, 48, 96]
+const defaultNodes = 3
+/** In virtual time. A round of writes is a whole number of the intervals of lazy appends. */
+const times: Readonly<Record<RowName, { readonly warmUpMs: number; readonly roundMs: number }>> = {
+  put: { warmUpMs: 100, roundMs: 50 },
+  get: { warmUpMs: 50, roundMs: 10 },
+  txn: { warmUpMs: 150, roundMs: 50 },
+}
+/** A cluster with fewer stores has longer rounds, so that they cover as many operations. */
+const shortRoundsStoresMin = 12
+
+/** @param parts  names from `scaleOutParts` and `simulatedParts` */
+export async function runSimulated(parts: readonly string[], given: BenchOptions, context: RunContext): Promise<void> {
+  const options = withDefaults(given, defaults, context)
+  if (options.records < regionsPerStore)
+    throw new BenchError(`a store has ${regionsPerStore} regions: use --records ${regionsPerStore} or more`)
+  const facts = describe(machineFacts(resolve(options.dir)))
+  const run = new Simulation(options, context, facts)
+  const { results } = run
+  const others = parts.filter(name => processParts.includes(name))
+  try {
+    await run.run(parts)
+    if (others.length > 0) await (run.processes = new ScaleOut(given, context)).run(others)
+  } finally {
+    // What has finished is reported even if a later step fails or is interrupted.
+    const { json: _json, ...withoutFile } = options
+    if (results.charges !== undefined) printSection(chargesSection(results), facts, withoutFile, context)
+    printSection(run.section(), facts, options, context)
+    await run.processes?.close()
+  }
+  if (!results.rows.every(row => verdictOf(row).isMet) || run.processes?.hasFailed === true) process.exitCode = 1
+}
+
+/** Reads the `--json` file of an earlier run. @throws BenchError */
+export function readCharges(path: string): { readonly charges: Charges; readonly fit: readonly Sample[] } {
+  try {
+    const { charges, fit = [] } = JSON.parse(readFileSync(path, 'utf8')) as Partial<SimulatedResults>
+    const missing = works.find(work => !(Number.isFinite(charges?.[work]) && charges![work] >= 0))
+    if (missing !== undefined) throw new Error(`charges.${missing} is not a number of 0 or more`)
+    if (!fit.every(sample => sample.counts !== undefined && sample.loopUs !== undefined))
+      throw new Error('a load of its fit is incomplete')
+    return { charges: charges!, fit }
+  } catch (error) {
+    throw new BenchError(
+      `cannot read charges from ${path} (${(error as Error).message}); pass the file that karst bench scale-out fit --json wrote`,
+    )
+  }
+}
+
+/** A store's default settings, with those of `--set`. @throws BenchError */
+export function storeConfigOf(settings: readonly string[]): StoreConfig {
+  const keys = Object.fromEntries(settings.map(text => [text.split('=', 1)[0]!, text.slice(text.indexOf('=') + 1)]))
+  const loaded = loadConfig(storeSchema, { flags: {}, keys })
+  if (!loaded.ok) throw new BenchError(`--set: ${loaded.mistakes.map(mistakeText).join('; ')}`)
+  return storeSettings(loaded.values).raft
+}
+
+class Simulation {
+  readonly results: SimulatedResults
+  /** Runs the parts that always use real processes. */
+  processes: ScaleOut | undefined
+  readonly #options: BenchOptions
+  readonly #context: RunContext
+  readonly #facts: string
+  readonly #config: StoreConfig
+  readonly #report = stepReporter()
+
+  constructor(options: BenchOptions, context: RunContext, facts: string) {
+    this.#options = options
+    this.#context = context
+    this.#facts = facts
+    this.#config = storeConfigOf(options.set ?? [])
+    const saved = options.charges === undefined ? { fit: [] } : readCharges(options.charges)
+    this.results = { method: 'simulated', nodes: options.nodes ?? defaultNodes, ...saved, check: [], rows: [] }
+  }
+
+  section(): Section {
+    const own = simulatedSection(this.results)
+    if (this.processes === undefined) return own
+    const { results } = this.processes
+    const { idle, growth, tso } = results
+    const notes = [...own.notes, ...sectionOf(results).notes.map(note => `Real processes: ${note}`)]
+    return { ...own, notes, figures: { ...own.figures, idle, growth, tso } }
+  }
+
+  async run(parts: readonly string[]): Promise<void> {
+    const { results } = this
+    const setting = { options: this.#options, report: this.#report, signal: this.#context.signal }
+    if (results.charges === undefined) {
+      results.fit = await fitSamples(rows, setting)
+      results.charges = fitCharges(results.fit)
+      this.#save()
+    }
+    // The check follows the fit at once, because a machine's speed drifts.
+    if (parts.includes('check'))
+      await checkSamples(rows, setting, sample => {
+        results.check.push(sample)
+        this.#save()
+      })
+    const chosen = rows.filter(row => parts.includes(row.name))
+    // Raw keys and those of transactions are in different regions, so each kind has its own cluster.
+    const groups = [chosen.filter(row => row.name !== 'txn'), chosen.filter(row => row.name === 'txn')]
+    for (const stores of [...new Set(this.#options.stores ?? defaultStores)].sort((left, right) => left - right))
+      for (const group of groups) if (group.length > 0) await this.#simulate(stores, group, results.charges)
+  }
+
+  async #simulate(stores: number, group: readonly Row[], charges: Charges): Promise<void> {
+    const { keyspace, seed, valueBytes, rounds, inFlight } = this.#options
+    const { nodes } = this.results
+    const records = this.#options.records * stores
+    const reportOn =
+      (about: string): ReportStep =>
+      text =>
+        this.#report(`${stores} simulated stores, ${about}: ${text}`)
+    const plan = { stores, nodes, charges, keyspace, seed, config: this.#config }
+    const cluster = new SimulatedCluster(plan, this.#context.signal)
+    await cluster.start()
+    const placement = await placeRegions(cluster, { records, isTxn: group[0]!.name === 'txn' }, reportOn('placement'))
+    for (const row of group) {
+      const { warmUpMs, roundMs } = times[row.name]
+      const load = {
+        row: row.name,
+        records,
+        valueBytes,
+        rounds,
+        warmUpMs,
+        roundMs: roundMs * Math.ceil(shortRoundsStoresMin / stores),
+        inFlight: stores * (this.#context.isGiven('inFlight') ? inFlight[0]! : row.inFlight),
+      }
+      const size = await measureLoad(cluster, placement, load, reportOn(row.about))
+      const known = this.results.rows.find(result => result.row === row)
+      if (known === undefined) this.results.rows.push({ row, sizes: [size] })
+      else known.sizes.push(size)
+      this.#save()
+    }
+  }
+
+  #save(): void {
+    saveFigures(this.section().figures, this.#facts, this.#options, this.#context)
+  }
+}
