@@ -25,6 +25,7 @@ const panelWidth = (width - 2 * margin - labelWidth) / figureNames.length
 const valueWidth = 50
 const barsTop = 108
 const rowHeight = 22
+const sizeLabelWidth = 60
 const plot = { left: margin + labelWidth, width: 400, top: 44, height: 200, bottom: 50 }
 const labelHeight = 16
 
@@ -129,6 +130,9 @@ function drawCurves(curves: readonly Curve[], top: number): string[] {
   const x = (stores: number): number => plot.left + (plot.width * stores) / largest
   const y = (ratio: number): number => top + plot.top + plot.height * (1 - ratio / ratioMax)
   const ticks = Array.from({ length: 5 }, (_, at) => (at * ratioMax) / 4)
+  const labelled: number[] = []
+  for (const stores of sizes.toSorted((left, right) => left - right))
+    if (x(stores) - x(labelled.at(-1) ?? -Infinity) >= sizeLabelWidth) labelled.push(stores)
   const ends = [
     { title: 'linear', ratio: largest / smallest, fill: colors.muted },
     ...curves.map((curve, at) => ({
@@ -151,7 +155,7 @@ function drawCurves(curves: readonly Curve[], top: number): string[] {
       line(x(0), y(tick), x(largest), y(tick), colors.grid),
       text(x(0) - 8, y(tick) + 4, `${tick}×`, { ...muted, 'text-anchor': 'end' }),
     ]),
-    ...sizes.map(stores => text(x(stores), y(0) + 18, `${stores} stores`, { ...muted, 'text-anchor': 'middle' })),
+    ...labelled.map(stores => text(x(stores), y(0) + 18, `${stores} stores`, { ...muted, 'text-anchor': 'middle' })),
     line(x(0), y(0), x(largest), y(largest / smallest), colors.muted, dashed),
     ...curves.flatMap((curve, at) => {
       const color = curveColors[at % curveColors.length]!

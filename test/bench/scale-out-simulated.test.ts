@@ -113,6 +113,7 @@ t.test('simulated stores are charged for what their metrics count, and their cor
   await cluster.start()
   const placement = await placeRegions(cluster, { records: 6_000, isTxn: false }, () => {})
   t.equal(sumOf(placement.leaders), 96)
+  t.equal(placement.peers, 2, 'the stores form triples')
   t.ok(Math.min(...placement.leaders) >= 13, `PD has spread the leaders: ${placement.leaders.join()}`)
   const read = (): readonly [Counts, Counts] => [
     countsBy(work => sumOf(cluster.stores.map(({ core }) => core.counts[work]))),
@@ -141,7 +142,7 @@ t.test('simulated stores are charged for what their metrics count, and their cor
 t.test('the command says that it is simulated, and keeps the finished rows when it is interrupted', async t => {
   const dir = t.testdir()
   const [saved, json] = [join(dir, 'charges.json'), join(dir, 'out.json')]
-  writeFileSync(saved, JSON.stringify({ charges }))
+  writeFileSync(saved, JSON.stringify({ charges, check: samplesOf(charges).slice(0, 1) }))
   const options = { dir, json, charges: saved, stores: [3, 96], keyspace: 1, seed: 1, valueBytes: 16, rounds: 2 }
   const stop = new AbortController()
   const lines: string[] = []
@@ -161,6 +162,8 @@ t.test('the command says that it is simulated, and keeps the finished rows when 
   const text = lines.join('\n')
   for (const words of [/^simulated +stores/m, /The simulation leaves out: /, /PD becomes the limit at [\d,]+ stores/])
     t.match(text, words)
+  t.match(text, /independent triples/)
+  t.match(text, /On 3 real stores that were not used for the fit/, 'the saved check stays with its charges')
   const { method, rows } = JSON.parse(readFileSync(json, 'utf8')) as SimulatedResults
   const [row, size] = [rows[0]!, rows[0]!.sizes[0]!]
   t.strictSame([method, row.sizes.length, size.failed], ['simulated', 1, 0])

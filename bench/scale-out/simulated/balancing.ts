@@ -32,19 +32,22 @@ export async function placeRegions(
   { records, isTxn }: { readonly records: number; readonly isTxn: boolean },
   report: ReportStep,
 ): Promise<Placement> {
-  const { stores, keyspace } = cluster.plan
+  const { stores, nodes, keyspace } = cluster.plan
   const { pd } = cluster.clients[0]!.client
   const count = regionsPerStore * stores
   const keys = Array.from({ length: count }, (_, at) => keyOf(Math.floor((at * records) / count)))
-  const borders = keys.slice(1).map(key => engineKeyOf(isTxn ? toTxnKey(keyspace, key) : wireKeyOfText(keyspace, key)))
+  const borders = keys.map(key => engineKeyOf(isTxn ? toTxnKey(keyspace, key) : wireKeyOfText(keyspace, key)))
   const schedule = (action: string): Promise<unknown> =>
     cluster.complete(() => pd.changeScheduling({ action, scheduler: 'all' }))
   await cluster.complete(() => awaitReplicas(cluster))
-  // A split fails if its region moves meanwhile.
-  await schedule('pause')
-  await cluster.complete(() => split(cluster, borders))
-  await schedule('resume')
-  const movedSeconds = await awaitRest(cluster, report)
+  let movedSeconds = 0
+  for (const step of splitSteps(borders, stores > nodes && nodes === 3)) {
+    // A split fails if its region moves meanwhile.
+    await schedule('pause')
+    await cluster.complete(() => Promise.all(step.map(some => split(cluster, some))))
+    await schedule('resume')
+    movedSeconds += await awaitRest(cluster, report)
+  }
   const found = await cluster.complete(() => pd.scanRegions(emptyBytes, emptyBytes, count))
   const ledBy = (id: StoreId | undefined): number => found.filter(({ leader }) => leader?.storeId === id).length
   const leaders = cluster.stores.map(({ assembly }) => ledBy(assembly.identity?.storeId))
@@ -54,6 +57,21 @@ export async function placeRegions(
   )
   report(`a store leads ${Math.min(...leaders)} to ${Math.max(...leaders)} regions, after ${movedSeconds} virtual s`)
   return { keys, leaders, peers, seconds: movedSeconds }
+}
+
+/**
+ * Spreading one region for each store first saves most moves. On three nodes the result is the same, because the copysets fix each
+ * store's peers. On more nodes a store would end with too few of them.
+ *
+ * @param borders  the start of each region
+ * @returns for each step, the keys at which each of its regions is split
+ */
+function splitSteps(borders: readonly Uint8Array[], isCoarseFirst: boolean): (readonly Uint8Array[])[][] {
+  if (!isCoarseFirst) return [[borders.slice(1)]]
+  const parts = Array.from({ length: borders.length / regionsPerStore }, (_, at) =>
+    borders.slice(at * regionsPerStore, (at + 1) * regionsPerStore),
+  )
+  return [[parts.slice(1).map(part => part[0]!)], parts.map(part => part.slice(1))]
 }
 
 async function poll({ clients }: SimulatedCluster, isSo: () => Promise<boolean>): Promise<void> {

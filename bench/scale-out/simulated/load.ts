@@ -41,6 +41,9 @@ export interface SimulatedSize extends SizeResult {
   readonly firstError: string | undefined
 }
 
+/** The first writes reach the lazy followers within this time. That work would otherwise fall into the first round of gets. */
+const settleMs = 100
+
 type Reading = ReturnType<Load['read']>
 
 /**
@@ -69,6 +72,7 @@ export async function measureLoad(
 ): Promise<SimulatedSize> {
   const load = new Load(cluster, placement, plan)
   await cluster.complete(() => load.touchRegions())
+  if (plan.row === 'get') await cluster.advance(settleMs)
   load.start()
   await cluster.advance(plan.warmUpMs)
   const readings = [load.read()]

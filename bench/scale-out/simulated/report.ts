@@ -19,7 +19,7 @@ export interface SimulatedResults {
   charges?: Charges
   /** The loads to which the charges were fitted, and those of the check. */
   fit: readonly Sample[]
-  readonly check: Sample[]
+  check: Sample[]
   readonly rows: SimulatedRow[]
 }
 
@@ -114,7 +114,7 @@ export function chargesSection({ charges, fit, check }: SimulatedResults): Secti
         `PD's is at most ${percent(Math.max(...errorsOf('pd')))}.`,
     )
   }
-  if (check.length === 0) notes.push('This run did not check the charges on other clusters.')
+  if (check.length === 0) notes.push('These charges have not been checked on other clusters.')
   const rows = [...fit.map(sample => rowOf('fit', sample)), ...check.map(sample => rowOf('check', sample))]
   return { ...section, rows, notes }
 }
@@ -190,9 +190,11 @@ function notesOf(results: SimulatedResults): string[] {
       'run. The columns from "store µs" on are per operation.',
     `These figures are simulated, on at most ${results.nodes} nodes. Each store and PD member has a virtual core for its event loop. A log ` +
       `sync takes ${syncMs} ms, and ${clientPlan.count} clients take no CPU time.`,
+    'Two choices favour the result. On three nodes, copysets divide the stores into independent triples ("peers" is 2), which share only ' +
+      'PD and the clients. And the number of clients is fixed, so their batches do not shrink as the cluster grows.',
     "The simulation leaves out: limits of networks, disks and memory; RocksDB's compactions and cache misses; the other threads; pauses for " +
       'garbage collection; TLS and gRPC; the smaller batches of many clients; skewed keys, failures, and splits and moves under load; ' +
-      "PD's work for many regions (karst bench pd).",
+      "PD's work for many stores and regions (karst bench pd).",
   ]
 }
 
@@ -211,6 +213,7 @@ function pdNotes({ rows, charges, fit }: SimulatedResults): string[] {
       (batched === undefined
         ? ''
         : ` With the batches of the fit's real client, ${batched.toFixed(2)} requests a transaction, it does at ${limit(batched)} stores.`),
+    "These limits are upper bounds, because the charge for PD's timers is that of three stores.",
     'Raw puts and gets need no request to PD once the routes are cached.',
   ]
 }

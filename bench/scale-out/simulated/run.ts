@@ -15,7 +15,7 @@ import { processParts, rows, type Row, type RowName } from '../rows.js'
 import { ScaleOut } from '../run.js'
 import { stepReporter, type ReportStep } from '../steps.js'
 import { placeRegions } from './balancing.js'
-import { fitCharges, works, type Charges, type Sample } from './charges.js'
+import { fitCharges, works, type Charges } from './charges.js'
 import { SimulatedCluster } from './cluster.js'
 import { measureLoad } from './load.js'
 import { checkSamples, fitSamples } from './real-loads.js'
@@ -57,14 +57,14 @@ export async function runSimulated(parts: readonly string[], given: BenchOptions
 }
 
 /** Reads the `--json` file of an earlier run. @throws BenchError */
-export function readCharges(path: string): { readonly charges: Charges; readonly fit: readonly Sample[] } {
+export function readCharges(path: string): Pick<SimulatedResults, 'fit' | 'check'> & { readonly charges: Charges } {
   try {
-    const { charges, fit = [] } = JSON.parse(readFileSync(path, 'utf8')) as Partial<SimulatedResults>
+    const { charges, fit = [], check = [] } = JSON.parse(readFileSync(path, 'utf8')) as Partial<SimulatedResults>
     const missing = works.find(work => !(Number.isFinite(charges?.[work]) && charges![work] >= 0))
     if (missing !== undefined) throw new Error(`charges.${missing} is not a number of 0 or more`)
-    if (!fit.every(sample => sample.counts !== undefined && sample.loopUs !== undefined))
-      throw new Error('a load of its fit is incomplete')
-    return { charges: charges!, fit }
+    if (![...fit, ...check].every(sample => sample.counts !== undefined && sample.loopUs !== undefined))
+      throw new Error('a load of its fit or check is incomplete')
+    return { charges: charges!, fit, check }
   } catch (error) {
     throw new BenchError(
       `cannot read charges from ${path} (${(error as Error).message}); pass the file that karst bench scale-out fit --json wrote`,
@@ -95,8 +95,8 @@ class Simulation {
     this.#context = context
     this.#facts = facts
     this.#config = storeConfigOf(options.set ?? [])
-    const saved = options.charges === undefined ? { fit: [] } : readCharges(options.charges)
-    this.results = { method: 'simulated', nodes: options.nodes ?? defaultNodes, ...saved, check: [], rows: [] }
+    const saved = options.charges === undefined ? { fit: [], check: [] } : readCharges(options.charges)
+    this.results = { method: 'simulated', nodes: options.nodes ?? defaultNodes, ...saved, rows: [] }
   }
 
   section(): Section {
@@ -117,11 +117,13 @@ class Simulation {
       this.#save()
     }
     // The check follows the fit at once, because a machine's speed drifts.
-    if (parts.includes('check'))
+    if (parts.includes('check')) {
+      results.check = []
       await checkSamples(rows, setting, sample => {
         results.check.push(sample)
         this.#save()
       })
+    }
     const chosen = rows.filter(row => parts.includes(row.name))
     // Raw keys and those of transactions are in different regions, so each kind has its own cluster.
     const groups = [chosen.filter(row => row.name !== 'txn'), chosen.filter(row => row.name === 'txn')]
