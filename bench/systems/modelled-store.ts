@@ -12,7 +12,6 @@ import { surveyLocks } from '../../src/server/store/lock-survey.js'
 import { StorePdAdapter } from '../../src/server/store/store-pd.js'
 import type { ModelGroups } from '../../src/sim/pd-model/model-groups.js'
 import { keyOf, shapeOf } from '../../src/sim/pd-model/model-region.js'
-import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
 import { reportMs } from '../../src/sim/pd-model/model-store.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
 import type { StoreApi } from '../../src/store/api.js'
@@ -47,8 +46,6 @@ export class ModelledStore {
   readonly #groups: ModelGroups
   readonly #adapter: StorePdAdapter
   readonly #hello: () => Hello
-  /** The keys of the led regions, which every flush sends. */
-  readonly #spans = new WeakMap<ModelRegion, Omit<CheckpointSpan, 'ts'> & { readonly version: number }>()
   #server: RpcServer | undefined
   #log: Responses['SyncLogBackup'] | undefined
   #hasLogTask = false
@@ -242,15 +239,7 @@ export class ModelledStore {
   #spansAt(atMs: number): CheckpointSpan[] {
     const ts = composeTs(atMs, 0)
     const led = [...this.model.led].sort((left, right) => left.start - right.start)
-    return led.map(region => {
-      let keys = this.#spans.get(region)
-      if (keys?.version !== region.version)
-        this.#spans.set(
-          region,
-          (keys = { start: keyOf(region.start), end: keyOf(region.end), version: region.version }),
-        )
-      return { start: keys.start, end: keys.end, ts }
-    })
+    return led.map(({ start, end }) => ({ start: keyOf(start), end: keyOf(end), ts }))
   }
 
   #every(ms: number, phase: number, run: () => void): void {

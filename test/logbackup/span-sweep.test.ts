@@ -1,10 +1,12 @@
 // PD merges the stores' reports into the checkpoint in steps of a fixed size.
+import { queryObjects } from 'node:v8'
 import t from 'tap'
 import { compareBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import { allKeys } from '../../src/common/keys/key-range.js'
 import { Advancer } from '../../src/logbackup/pd/advancer.js'
 import type { AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
+import { PackedSpans } from '../../src/logbackup/pd/packed-spans.js'
 import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
 import type { TaskRecord } from '../../src/logbackup/pd/task-record.js'
 import { coveredTs } from '../../src/logbackup/spans.js'
@@ -23,7 +25,7 @@ const spanOf = (from: number, to: number, last: number, at: number): CheckpointS
 })
 
 function swept(reports: readonly (readonly CheckpointSpan[])[], spansMax: number): { ts: bigint; steps: number } {
-  const sweep = new SpanSweep(reports)
+  const sweep = new SpanSweep(reports.map(spans => new PackedSpans(spans)))
   for (let steps = 1; ; steps++) {
     const reached = sweep.step(spansMax)
     if (reached !== undefined) return { ts: reached, steps }
@@ -67,8 +69,13 @@ t.test('a checkpoint that takes several slices advances, and the log has every r
   })
 })
 
+class Span {}
+
 /** One store flushes every 2 s and syncs every second, for two minutes. @returns the reports that PD gets, and the largest lag */
-async function reported(count: number): Promise<{ reports: number; lagMs: number; problems: string[] }> {
+async function reported(
+  count: number,
+  inspect = (_advancer: Advancer) => {},
+): Promise<{ reports: number; lagMs: number; problems: string[] }> {
   let nowMs = 1_000
   const task = {
     revision: 1n,
@@ -95,7 +102,9 @@ async function reported(count: number): Promise<{ reports: number; lagMs: number
   const found = { reports: 0, lagMs: 0, problems: [] as string[] }
   for (let last: Responses['SyncLogBackup'] | undefined; (nowMs += 1_000) < 122_000; ) {
     const flush = Math.floor(nowMs / 2_000)
-    const spans = isWanted(flush, last) ? Array(count).fill({ ...allKeys, ts: composeTs(2_000 * flush, 0) }) : []
+    const spans = isWanted(flush, last)
+      ? Array(count).fill(Object.assign(new Span(), allKeys, { ts: composeTs(2_000 * flush, 0) }))
+      : []
     const common = { revision: 1n, incarnation: 1, startTs: 1n, wantedTs: 0n, head: '', problem: '', failure: [] }
     const request = { ...common, flush: spans.length > 0 ? flush : 0, spans, storedTs: task.progress.checkpointTs }
     last = await advancer.sync(1, request as unknown as Requests['SyncLogBackup'])
@@ -103,8 +112,16 @@ async function reported(count: number): Promise<{ reports: number; lagMs: number
     found.lagMs = Math.max(found.lagMs, nowMs - physicalOf(task.progress.checkpointTs))
     found.problems.push(...advancer.problems)
   }
+  inspect(advancer)
   return found
 }
+
+t.test('PD keeps no object for each span', async t => {
+  let kept: Advancer | undefined
+  await reported(10, advancer => (kept = advancer))
+  t.equal(queryObjects(Span, { format: 'count' }), 0)
+  t.ok(kept!.task.progress.checkpointTs > 0n)
+})
 
 t.test('in a large cluster, stores send spans only shortly before PD merges them', async t => {
   t.strictSame(await reported(1_000), { reports: 60, lagMs: 1_000, problems: [] })

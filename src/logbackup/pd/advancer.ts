@@ -8,11 +8,12 @@ import { droppedStepTs, lastStepTs, stepsAfter } from '../../meta/registry-journ
 import type { Registry } from '../../meta/registry.js'
 import { EtcdError } from '../../pd/api.js'
 import type { Slices } from '../../pd/slices.js'
-import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
+import type { LogTask } from '../../wire/log-backup-messages.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import { mayBeBase } from '../format/continuous.js'
 import { holdGc, isBackingUp } from './barriers.js'
 import type { Gc } from './barriers.js'
+import { PackedSpans } from './packed-spans.js'
 import { SpanSweep } from './span-sweep.js'
 import type { EndCause, TaskRecord } from './task-record.js'
 
@@ -33,7 +34,7 @@ interface Report {
   incarnation: number
   atMs: number
   flush: number
-  spans: readonly CheckpointSpan[]
+  spans: PackedSpans
   spansAtMs?: number
   head: string
   storedTs: Ts
@@ -195,7 +196,7 @@ export class Advancer {
       incarnation,
       atMs,
       flush: 0,
-      spans: [],
+      spans: new PackedSpans([]),
       head: '',
       storedTs: tsZero,
       problem,
@@ -206,7 +207,7 @@ export class Advancer {
     Object.assign(report, { incarnation, atMs, problem, flushIntervalMs, storedTs: laterTs(storedTs, report.storedTs) })
     // A request that timed out can arrive after its successor.
     if (flush > report.flush) {
-      Object.assign(report, { flush, spans, spansAtMs: atMs, head })
+      Object.assign(report, { flush, spans: new PackedSpans(spans), spansAtMs: atMs, head })
       this.#hasNews = true
     }
     this.#startTs = request.startTs

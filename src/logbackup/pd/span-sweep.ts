@@ -3,14 +3,14 @@ import type { Ts } from '../../common/ids.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
+import type { PackedSpans } from './packed-spans.js'
 
 /** The next span of one report. */
 interface Cursor {
-  readonly spans: readonly CheckpointSpan[]
-  at: number
+  readonly spans: PackedSpans
+  readonly at: number
+  readonly span: CheckpointSpan
 }
-
-const startOf = ({ spans, at }: Cursor): Uint8Array => spans[at]!.start
 
 /**
  * Computes `coveredTs` for all keys in steps, by merging the stores' reports in the order of the keys. Each report must be sorted by start
@@ -25,18 +25,18 @@ export class SpanSweep {
   #reached = emptyBytes
   #lowestTs = tsMax
 
-  constructor(reports: readonly (readonly CheckpointSpan[])[]) {
-    for (const spans of reports) this.#insert({ spans, at: 0 })
+  constructor(reports: readonly PackedSpans[]) {
+    for (const spans of reports) this.#insert(spans, 0)
   }
 
   /** Takes or passes at most `spansMax` spans. @returns the timestamp, or undefined if more steps are needed */
   step(spansMax: number): Ts | undefined {
     for (let left = spansMax; left > 0; left--) {
       const next = this.#cursors.at(-1)
-      if (next !== undefined && compareBytes(startOf(next), this.#reached) <= 0) {
+      if (next !== undefined && compareBytes(next.span.start, this.#reached) <= 0) {
         this.#cursors.pop()
-        this.#open.push(next.spans[next.at++]!)
-        this.#insert(next)
+        this.#open.push(next.span)
+        this.#insert(next.spans, next.at + 1)
         continue
       }
       this.#open = this.#open.filter(({ end }) => isBeforeEnd(this.#reached, end))
@@ -49,14 +49,15 @@ export class SpanSweep {
     return undefined
   }
 
-  #insert(cursor: Cursor): void {
-    if (cursor.at === cursor.spans.length) return
+  #insert(spans: PackedSpans, at: number): void {
+    if (at === spans.length) return
+    const span = spans.at(at)
     let [first, behind] = [0, this.#cursors.length]
     while (first < behind) {
       const middle = (first + behind) >>> 1
-      if (compareBytes(startOf(this.#cursors[middle]!), startOf(cursor)) > 0) first = middle + 1
+      if (compareBytes(this.#cursors[middle]!.span.start, span.start) > 0) first = middle + 1
       else behind = middle
     }
-    this.#cursors.splice(first, 0, cursor)
+    this.#cursors.splice(first, 0, { spans, at, span })
   }
 }

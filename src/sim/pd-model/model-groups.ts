@@ -140,7 +140,8 @@ export class ModelGroups {
   }
 
   #silentMs(peer: PeerRef): number {
-    return this.#time.now - (this.storeOf(peer).diedAtMs ?? Infinity)
+    const { diedAtMs } = this.storeOf(peer)
+    return diedAtMs === undefined ? 0 : this.#time.now - diedAtMs
   }
 
   #downOf({ peers }: ModelRegion): readonly PeerRef[] {
@@ -149,10 +150,12 @@ export class ModelGroups {
 
   /** Adds the regions to `store.changed` that a periodic report includes, as store/heartbeat/region-heartbeats.ts chooses them. */
   planReport(store: ModelStore): void {
+    const downBeforeMs = this.#time.now - peerDownMs
+    const isDown = (peer: PeerRef): boolean => (this.storeOf(peer).diedAtMs ?? Infinity) < downBeforeMs
     const isAnyDead = [...this.stores.values()].some(one => !one.isAlive)
     const routine: { readonly region: ModelRegion; readonly atMs: number; readonly hasDown: boolean }[] = []
     for (const region of store.led) {
-      const down = isAnyDead ? this.#downOf(region).length : 0
+      const down = isAnyDead ? region.peers.filter(isDown).length : 0
       const reported = this.#reported.get(region) ?? { atMs: 0, down: 0 }
       if (region.pending.length > 0 || down !== reported.down) store.changed.add(region)
       else if (down > 0 || region.writes > 0) routine.push({ region, atMs: reported.atMs, hasDown: down > 0 })

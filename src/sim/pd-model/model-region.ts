@@ -1,4 +1,4 @@
-import { emptyBytes, fromUtf8, utf8 } from '../../common/encoding/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 
@@ -26,8 +26,12 @@ export const keysEnd = 2 ** 30
 export const bytesPerWrite = 1_024
 
 /** A key that is padded to the length of a typical short engine key. */
-export const keyOf = (at: number): Uint8Array =>
-  at === 0 || at === keysEnd ? emptyBytes : utf8(String(at).padStart(27, '0'))
+export function keyOf(at: number): Uint8Array {
+  if (at === 0 || at === keysEnd) return emptyBytes
+  const key = new Uint8Array(27).fill(0x30)
+  for (let [left, place] = [at, key.length - 1]; left > 0; left = Math.floor(left / 10)) key[place--]! += left % 10
+  return key
+}
 export const numberOf = (key: Uint8Array): number => Number(fromUtf8(key))
 
 export const shapeOf = ({ regionId, start, end, confVer, version, peers }: ModelRegion): Region => ({
