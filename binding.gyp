@@ -1,7 +1,9 @@
 {
   "variables": {
     # Every file on its own by default. scripts/install/compile.mjs passes a few unity units instead.
-    "karst_sources%": "<!(find native -name '*.cc' | sort | xargs)"
+    "karst_sources%": "<!(find native -name '*.cc' | sort | xargs)",
+    # A folder whose include/ and lib/ have RocksDB, zstd and libnghttp2. Empty: the system's.
+    "karst_prefix%": ""
   },
   "targets": [
     {
@@ -14,8 +16,14 @@
         "NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS"
       ],
       "cflags_cc!": ["-fno-exceptions", "-fno-rtti", "-std=gnu++17", "-std=gnu++20"],
-      "cflags_cc": ["-std=c++17", "-O3", "-fexceptions", "-frtti", "-Wall", "-Wextra", "-Wno-unused-parameter"],
-      "libraries": ["-lrocksdb", "-lnghttp2", "-lzstd", "-lpthread"]
+      "cflags_cc": ["-std=c++20", "-O3", "-fexceptions", "-frtti", "-Wall", "-Wextra", "-Wno-unused-parameter"],
+      "libraries": ["-lrocksdb", "-lnghttp2", "-lzstd", "-lpthread"],
+      "conditions": [
+        ["karst_prefix != ''", {
+          "cflags": ["-isystem '<(karst_prefix)/include'"],
+          "ldflags": ["-L'<(karst_prefix)/lib'", "-Wl,-rpath,'<(karst_prefix)/lib'"]
+        }]
+      ]
     }
   ]
 }

@@ -184,6 +184,19 @@ void DeleteInfoLogs(const std::string& path) {
   }
 }
 
+rocksdb::Status OpenDb(const rocksdb::DBOptions& options, const std::string& path,
+                       const std::vector<rocksdb::ColumnFamilyDescriptor>& families,
+                       std::vector<rocksdb::ColumnFamilyHandle*>* handles, std::unique_ptr<rocksdb::DB>* db) {
+#if ROCKSDB_MAJOR < 10
+  rocksdb::DB* opened = nullptr;
+  const rocksdb::Status status = rocksdb::DB::Open(options, path, families, handles, &opened);
+  db->reset(opened);
+  return status;
+#else
+  return rocksdb::DB::Open(options, path, families, handles, db);
+#endif
+}
+
 }  // namespace
 
 Failure Engine::Open(const EngineOptions& options, std::unique_ptr<Engine>* result) {
@@ -215,7 +228,6 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   families[kFamilyWrite].options.memtable_factory = NewTreeMemtables(engine->insertions_);
   engine->rows_ = std::make_unique<RowCache>(rowBytes, options.knobs);
   engine->newestVersions_ = std::make_unique<RowCache>(newestBytes, options.knobs);
-  rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
   if (options.encrypted != nullptr) {
     engine->encrypted_ = options.encrypted;
@@ -226,15 +238,15 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   dbOptions.listeners = {engine->damage_, engine->counters_, engine->files_, std::make_shared<CompactionsGiveWay>()};
   engine->healer_ = std::make_unique<Healer>(options);
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
-  rocksdb::Status status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);
+  rocksdb::Status status = OpenDb(dbOptions, options.path, families, &engine->families_, &engine->db_);
   const bool isDamaged = status.IsCorruption();
   if (isDamaged) {
     // One table that cannot be opened: without the strict mode only reads of that table fail.
     dbOptions.paranoid_checks = false;
-    status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);
+    status = OpenDb(dbOptions, options.path, families, &engine->families_, &engine->db_);
   }
   if (!status.ok()) return Failure::Of(status);
-  engine->db_.reset(db);
+  rocksdb::DB* db = engine->db();
   engine->versions_->Attach(db, engine->families_[kFamilyWrite]);
   engine->files_->Attach(db, engine->families_);
   engine->readsFromCache_ = !isDamaged;

@@ -22,7 +22,7 @@ const shell = (command, input = '') => spawnSync(command, { shell: true, cwd: pa
 export function nativeInputsHash(files, ...extra) {
   const unit = addonSources().filter(path => path.startsWith('native/')).map(path => `#include "${path}"\n`).join('')
   const includes = `-Inode_modules/node-addon-api -I'${nodeHeaders() ?? '/usr'}/include/node'`
-  const { status, stdout } = shell(`${compiler} $CPPFLAGS $CXXFLAGS -M -x c++ -std=c++17 -DNAPI_DISABLE_CPP_EXCEPTIONS ${includes} -`, unit)
+  const { status, stdout } = shell(`${compiler} $CPPFLAGS $CXXFLAGS -M -x c++ -std=c++20 -DNAPI_DISABLE_CPP_EXCEPTIONS ${includes} -`, unit)
   if (status !== 0) return undefined
   const headers = createHash('sha256')
   for (const path of stdout.replaceAll('\\\n', '').trim().split(/(?<!\\)\s+/).slice(1)) {
