@@ -21,7 +21,8 @@
       "conditions": [
         ["karst_prefix != ''", {
           "cflags": ["-isystem '<(karst_prefix)/include'"],
-          "ldflags": ["-L'<(karst_prefix)/lib'", "-Wl,-rpath,'<(karst_prefix)/lib'"]
+          # No RPATH, so that the addon can be moved. The prefix's Node has one, which also applies to its addons.
+          "ldflags": ["-L'<(karst_prefix)/lib'"]
         }]
       ]
     }

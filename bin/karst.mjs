@@ -2,6 +2,10 @@
 // @ts-check
 import { pathToFileURL } from 'node:url'
 import { commandPath, SetupError } from '../scripts/install/first-use.mjs'
+import { continueOn, requiredNode } from '../scripts/install/pinned-node.mjs'
+
+const node = requiredNode()
+if (node !== undefined) await continueOn(node, process.argv.slice(1))
 
 try {
   await import(pathToFileURL(commandPath(process.argv.slice(2))).href)

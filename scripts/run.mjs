@@ -5,12 +5,17 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { packageRoot } from './install/package-root.mjs'
-import { chooseProgram } from './testing/programs.mjs'
+import { continueOn, requiredNode } from './install/pinned-node.mjs'
+import { chooseProgram, programs } from './testing/programs.mjs'
 
 const [script, ...given] = process.argv.slice(2)
 const { path, args, setUp } = chooseProgram(script, given)
 const { status } = spawnSync(process.execPath, [join(packageRoot, 'scripts/bootstrap.mjs'), ...setUp], { stdio: 'inherit' })
 if (status !== 0) process.exit(status ?? 1)
+
+// The test runner chooses the Node of its own children.
+const node = path === programs.test.usual.path ? undefined : requiredNode()
+if (node !== undefined) await continueOn(node, [join(packageRoot, path), ...args])
 
 // The program runs in this process, so that it receives the signals that npm forwards.
 process.argv.splice(1, Infinity, join(packageRoot, path), ...args)

@@ -5,6 +5,7 @@ import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
+import { addonPath } from './install/first-use.mjs'
 import { plantedFiles } from './plants.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -18,7 +19,7 @@ const cleanFailures = new Map()
  * @returns {string | undefined} the name of the first test that fails
  */
 function failureOf(dist, test) {
-  const env = { ...process.env, KARST_ADDON: join(root, 'build/Release/karst.node'), TAP_BAIL: '1', TAP_TIMEOUT: String(testMsMax / 1_000) }
+  const env = { ...process.env, KARST_ADDON: addonPath(), TAP_BAIL: '1', TAP_TIMEOUT: String(testMsMax / 1_000) }
   const options = { env, timeout: testMsMax, maxBuffer: 1 << 28 }
   const { status, stdout, stderr } = spawnSync(process.execPath, [join(dist, 'test', `${test}.test.js`)], options)
   if (status === 0) return undefined

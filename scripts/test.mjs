@@ -16,8 +16,9 @@ import { dirname, join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
+import { requiredNode } from './install/pinned-node.mjs'
 import { SetupError } from './install/setup-error.mjs'
-import { findRuntime } from './package/node-runtime.mjs'
+import { findRuntime, nodeAt } from './package/node-runtime.mjs'
 import { endOf } from './testing/child-end.mjs'
 import { expectedMs, failedLastTime, recordFailure, recordPass, recordTime } from './testing/earlier-runs.mjs'
 import { groupTests } from './testing/groups.mjs'
@@ -39,7 +40,7 @@ const tiers = isLong ? ['quick', 'rest', 'long'] : Object.entries(tiersByFlag).f
 const isQuickRun = words.length === 0 && !tiers.includes('rest')
 
 /** The Node of the test processes. The addon uses only Node-API and no package is compiled, so one build serves both versions. */
-const node = !flags.includes('--shipped-node') ? { path: process.execPath, version: process.versions.node } : await findRuntime().catch(error => {
+const node = !flags.includes('--shipped-node') ? nodeAt(requiredNode() ?? process.execPath) : await findRuntime().catch(error => {
   if (!(error instanceof SetupError)) throw error
   console.error(error.message)
   process.exit(1)

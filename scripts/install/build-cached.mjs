@@ -2,24 +2,16 @@
 // Usage: build-cached.mjs addon|typescript NAME
 // Builds one product of an installed package into the cache, then prints its path (or, with exit status 1, what went wrong).
 // The product appears under its name by a rename, so an interrupted build leaves nothing that a later run would load.
-import { cpSync, existsSync, mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
+import { cpSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { writableCache } from './cache.mjs'
-import { compileAddon } from './compile.mjs'
+import { compileAddonApart } from './compile.mjs'
+import { dependencyFolder } from './files.mjs'
 import { withLock } from './lock.mjs'
 import { manifest, packageRoot } from './package-root.mjs'
 import { SetupError } from './setup-error.mjs'
 import { run, runScript, withProgress } from './steps.mjs'
-import { installCommand, missingBuildPackages } from './system-packages.mjs'
-
-/** @param {string} name */
-function dependencyFolder(name) {
-  const folder = createRequire(import.meta.url).resolve.paths(name)?.map(parent => join(parent, name)).find(existsSync)
-  if (folder === undefined) throw new SetupError(`the dependency ${name} is not installed; install karst again`)
-  return realpathSync(folder)
-}
+import { installCommand, missingBuildPackages, rocksdbRefusal } from './system-packages.mjs'
 
 /** @param {readonly string[]} paths @param {string} folder */
 function copyFromPackage(paths, folder) {
@@ -30,14 +22,6 @@ function copyFromPackage(paths, folder) {
 function removeAtExit(path) {
   process.on('exit', () => { rmSync(path, { recursive: true, force: true, maxRetries: 3 }) })
   return path
-}
-
-/** Compiles in a temporary folder, because make cannot handle every character that an installation path may contain. @param {string} output */
-async function buildAddon(output) {
-  const folder = removeAtExit(mkdtempSync(join(tmpdir(), 'karst-addon-')))
-  copyFromPackage(['binding.gyp', 'native'], folder)
-  cpSync(dependencyFolder('node-addon-api'), join(folder, 'node_modules/node-addon-api'), { recursive: true })
-  cpSync(await compileAddon(folder, { isIncremental: false }), output)
 }
 
 /** Makes a copy of the package that has a dist/ folder. @param {string} output */
@@ -52,18 +36,28 @@ async function buildCopy(output) {
   await withProgress('transpiling', () => run('the TypeScript build', process.execPath, ['scripts/build.mjs'], output))
 }
 
-async function main() {
-  const [product, name = ''] = process.argv.slice(2)
-  const missing = product === 'addon' ? missingBuildPackages() : []
+function checkBuildPackages() {
+  const refusal = rocksdbRefusal()
+  if (refusal !== undefined) {
+    throw new SetupError(`the storage addon cannot be compiled: ${refusal}. Install a suitable RocksDB with its headers in /usr/local, `
+      + 'or run the servers from the archive or the container image, which have their own (docs/install.md)')
+  }
+  const missing = missingBuildPackages()
   if (missing.length > 0) {
     throw new SetupError(`the storage addon cannot be compiled without ${missing.join(', ')}. Run this as root, then try again:\n`
       + `  ${installCommand(missing)}`)
   }
+}
+
+async function main() {
+  const [product, name = ''] = process.argv.slice(2)
+  if (product === 'addon') checkBuildPackages()
   const path = join(writableCache(), name)
   await withLock(`${path}.lock`, async () => {
     if (existsSync(path)) return
     const unfinished = removeAtExit(`${path}.${process.pid}.tmp`)
-    await (product === 'addon' ? buildAddon(unfinished) : buildCopy(unfinished))
+    if (product === 'addon') cpSync(await compileAddonApart(), unfinished)
+    else await buildCopy(unfinished)
     renameSync(unfinished, path)
   })
   console.log(path)

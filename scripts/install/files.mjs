@@ -1,9 +1,11 @@
 // @ts-check
-// Listing and hashing the package's source files.
+// Finding, listing and hashing the package's source files.
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync, readdirSync } from 'node:fs'
+import { existsSync, readFileSync, readdirSync, realpathSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { packageRoot } from './package-root.mjs'
+import { SetupError } from './setup-error.mjs'
 
 /**
  * @param {string} folder  relative to the package root, as are the results
@@ -29,3 +31,10 @@ export function hashOf(paths, ...extra) {
 
 /** The files that the addon is compiled from. */
 export const addonSources = () => ['binding.gyp', ...filesBelow('native').filter(path => /\.(cc|h|c)$/.test(path))]
+
+/** @param {string} name  of an npm package */
+export function dependencyFolder(name) {
+  const folder = createRequire(import.meta.url).resolve.paths(name)?.map(parent => join(parent, name)).find(existsSync)
+  if (folder === undefined) throw new SetupError(`the dependency ${name} is not installed; install karst again`)
+  return realpathSync(folder)
+}

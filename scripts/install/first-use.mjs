@@ -9,8 +9,9 @@ import { fileURLToPath } from 'node:url'
 import { findCached } from './cache.mjs'
 import { addonSources, filesBelow, hashOf } from './files.mjs'
 import { entryPoints, isCheckout, manifest, packageRoot } from './package-root.mjs'
+import { pinnedAddon, pinnedNode, requiredNode, systemAddon } from './pinned-node.mjs'
 import { SetupError } from './setup-error.mjs'
-import { rocksdbLibraries } from './system-packages.mjs'
+import { requireLinux, rocksdbLibraries } from './system-packages.mjs'
 
 export { SetupError }
 
@@ -38,9 +39,13 @@ function runBuilder(script, ...args) {
 
 /** The path of karst.node, compiled now if there is none. KARST_ADDON names another build. @throws SetupError */
 export function addonPath() {
-  const checkoutBuild = join(packageRoot, 'build/Release/karst.node')
+  const checkoutBuild = pinnedNode() === process.execPath ? pinnedAddon : systemAddon
   const given = process.env['KARST_ADDON'] || (existsSync(checkoutBuild) && checkoutBuild)
   if (given) return given
+  requireLinux()
+  if (requiredNode() !== undefined) {
+    throw new SetupError(`this clone of karst uses the pinned RocksDB, which loads only in the pinned Node. Run the program with ${requiredNode()}`)
+  }
   const name = addonName()
   return findCached(name) ?? runBuilder('build-cached.mjs', 'addon', name)
 }

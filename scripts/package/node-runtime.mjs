@@ -13,7 +13,7 @@ export const shippedMajor = 24
 /** @typedef {{ path: string, version: string, abi: string }} Runtime */
 
 /** @param {string} path @returns {Runtime} */
-function runtimeAt(path) {
+export function nodeAt(path) {
   if (!existsSync(path)) throw new SetupError(`there is no Node at ${path}`)
   const [version = '', abi = ''] = execFileSync(path, ['-p', 'process.versions.node + " " + process.versions.modules'], { encoding: 'utf8' })
     .trim().split(' ')
@@ -23,7 +23,7 @@ function runtimeAt(path) {
 /** KARST_NODE, or else the Node that runs this script, or else conda-forge's. The addon uses only Node-API, so any Node can compile it. */
 export async function findRuntime() {
   const given = process.env['KARST_NODE']
-  const runtime = runtimeAt(given || process.execPath)
+  const runtime = nodeAt(given || process.execPath)
   if (parseInt(runtime.version) === shippedMajor) return runtime
   if (given || !hasCommand('micromamba')) {
     throw new SetupError(`the package ships Node ${shippedMajor}, and ${runtime.path} is ${runtime.version}. Run this with Node ${shippedMajor}, `
@@ -34,7 +34,7 @@ export async function findRuntime() {
     await withProgress(`installing Node ${shippedMajor} from conda-forge`,
       () => run('micromamba', 'micromamba', ['create', '-y', '-p', prefix, '-c', 'conda-forge', `nodejs=${shippedMajor}`], packageRoot))
   }
-  return runtimeAt(join(prefix, 'bin/node'))
+  return nodeAt(join(prefix, 'bin/node'))
 }
 
 /**

@@ -13,15 +13,19 @@ const compiler = process.env['CXX'] || 'g++'
 /** @param {string} command @param {string} [input] */
 const shell = (command, input = '') => spawnSync(command, { shell: true, cwd: packageRoot, input, encoding: 'utf8' })
 
+/** @param {readonly string[]} files @param {...string} extra */
+export const nativeInputsHash = (files, ...extra) => nativeInputsHashIn(undefined, files, ...extra)
+
 /**
  * The preprocessor lists the headers, so those of RocksDB, Node and the standard library count by their contents.
+ * @param {string | undefined} prefix  has the headers of Node and the libraries; undefined: the system's
  * @param {readonly string[]} files  more inputs, relative to the checkout
  * @param {...string} extra
  * @returns {string | undefined} undefined if the headers cannot be listed; the result must not be cached then
  */
-export function nativeInputsHash(files, ...extra) {
+export function nativeInputsHashIn(prefix, files, ...extra) {
   const unit = addonSources().filter(path => path.startsWith('native/')).map(path => `#include "${path}"\n`).join('')
-  const includes = `-Inode_modules/node-addon-api -I'${nodeHeaders() ?? '/usr'}/include/node'`
+  const includes = `-Inode_modules/node-addon-api -I'${prefix ?? nodeHeaders() ?? '/usr'}/include/node'${prefix ? ` -isystem '${prefix}/include'` : ''}`
   const { status, stdout } = shell(`${compiler} $CPPFLAGS $CXXFLAGS -M -x c++ -std=c++20 -DNAPI_DISABLE_CPP_EXCEPTIONS ${includes} -`, unit)
   if (status !== 0) return undefined
   const headers = createHash('sha256')

@@ -6,19 +6,26 @@ import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
 import type { Test } from 'tap'
-import { commandFolder, installedPackage, runNode, temporaryFolder } from './kit.js'
+import { commandFolder, installedPackage, libraryHeaders, runNode, temporaryFolder, writeFiles } from './kit.js'
 
 function setUp(t: Test): {
   folder: string
-  env: { PATH: string; HOME: string; TMPDIR: string }
+  env: { PATH: string; HOME: string; TMPDIR: string; CPATH: string }
   call: (name: string) => string[]
   builds: () => number
 } {
   const folder = installedPackage(t)
   const module = pathToFileURL(join(folder, 'scripts/install/first-use.mjs')).href
+  const headers = temporaryFolder(t)
+  writeFiles(headers, libraryHeaders('7.8.3'))
   return {
     folder,
-    env: { PATH: commandFolder(t, 'g++', 'make', 'python3'), HOME: temporaryFolder(t), TMPDIR: temporaryFolder(t) },
+    env: {
+      PATH: commandFolder(t, 'g++', 'make', 'python3'),
+      HOME: temporaryFolder(t),
+      TMPDIR: temporaryFolder(t),
+      CPATH: headers,
+    },
     call: name => [
       '-e',
       `import('${module}').then(m => console.log(m.${name}())).catch(e => { console.error(e.message); process.exitCode = 1 })`,
@@ -94,6 +101,15 @@ t.test('a missing compiler gets one message with the command to run', async t =>
     runNode(call('addonPath'), { ...env, PATH: commandFolder(t, 'make', 'python3', 'dnf') }).stderr,
     'dnf install -y gcc-c++',
   )
+})
+
+t.test('an unsuitable RocksDB is named before anything is compiled', async t => {
+  const { env, call } = setUp(t)
+  writeFiles(env.CPATH, libraryHeaders('6.11.4'))
+  t.match(runNode(call('addonPath'), env), {
+    status: 1,
+    stderr: /^the storage addon cannot be compiled: this system has RocksDB 6\.11\.4 .* from 7\.8 to 11\..*archive/,
+  })
 })
 
 t.test('a failed or killed build does not block the next one', async t => {

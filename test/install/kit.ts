@@ -48,6 +48,17 @@ export function installedPackage(t: Owner): string {
   return folder
 }
 
+/** The files of a folder for CPATH, which make the set-up find the addon's libraries. */
+export function libraryHeaders(rocksdbVersion: string): Record<string, string> {
+  const [major, minor, patch] = rocksdbVersion.split('.')
+  return {
+    'rocksdb/version.h': `#define ROCKSDB_MAJOR ${major}\n#define ROCKSDB_MINOR ${minor}\n#define ROCKSDB_PATCH ${patch}\n`,
+    'nghttp2/nghttp2.h': '',
+    'zstd.h': '',
+    'openssl/evp.h': '',
+  }
+}
+
 /** A folder for PATH in which the named commands exist. */
 export function commandFolder(t: Owner, ...names: readonly string[]): string {
   const folder = temporaryFolder(t)

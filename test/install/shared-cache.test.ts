@@ -45,7 +45,7 @@ t.test("a file's lint result depends on all that it imports", async t => {
   t.strictSame(changedBy({}, 'another configuration'), Object.keys(sources))
 })
 
-t.test('another checkout takes the compiled addon, unless a source, a header or a flag differs', async t => {
+t.test('another checkout takes the compiled addon, unless a source, a header, a flag or RocksDB differs', async t => {
   const home = temporaryFolder(t)
   writeFiles(home, { 'system.h': '', compiler: `#!/bin/sh\ncat >/dev/null; echo '-: ${home}/system.h'` })
   const checkout = () => {
@@ -53,8 +53,8 @@ t.test('another checkout takes the compiled addon, unless a source, a header or 
     cpSync(join(packageRoot, 'scripts/testing'), join(folder, 'scripts/testing'), { recursive: true })
     return folder
   }
-  const build = (folder: string, more = {}) => {
-    const script = "import('./scripts/testing/shared-addon.mjs').then(addon => addon.copyOrCompileAddon(''))"
+  const build = (folder: string, more = {}, call = "copyOrCompileAddon('')") => {
+    const script = `import('./scripts/testing/shared-addon.mjs').then(addon => addon.${call})`
     const env = { PATH: process.env['PATH'], HOME: home, CXX: join(home, 'compiler'), ...more }
     const { status, stderr } = runNode(['-e', script], env, folder)
     return status === 0 ? /compiling|an earlier build/.exec(stderr)?.[0] : stderr
@@ -67,4 +67,14 @@ t.test('another checkout takes the compiled addon, unless a source, a header or 
     appendFileSync(path, '\n')
     t.equal(build(other), 'compiling', path)
   }
+  const buildPinned = (rocksdb: string) => {
+    const prefix = temporaryFolder(t)
+    writeFiles(prefix, { [`conda-meta/rocksdb-${rocksdb}.json`]: '' })
+    return build(other, {}, `pinnedAddonBytes('${prefix}')`)
+  }
+  t.strictSame(['11.8.1-a_0', '11.8.1-a_0', '11.8.1-a_1'].map(buildPinned), [
+    'compiling',
+    'an earlier build',
+    'compiling',
+  ])
 })
