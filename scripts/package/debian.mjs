@@ -1,47 +1,22 @@
 // @ts-check
 // Usage: npm run pack:deb [-- FOLDER [REVISION]]
-// Builds karst_VERSION-REVISION_ARCH.deb for the Debian release that it runs on. The package holds the compiled addon and a Node (node-runtime.mjs).
+// Builds karst_VERSION-REVISION_ARCH.deb, which holds the compiled addon and the pinned Node and RocksDB. With KARST_NODE it holds that Node
+// instead, and depends on the RocksDB of the Debian release that builds it.
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { manifest, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { run, runScript, withProgress } from '../install/steps.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
-import { neededPrograms, programFiles } from './debian-contents.mjs'
-import { copyRuntime, findRuntime } from './node-runtime.mjs'
-
-/** They build the program, and the package is already built. */
-const buildTools = ['esbuild', 'node-gyp', 'node-addon-api']
+import { neededPrograms } from './debian-contents.mjs'
+import { writeProgramFolder } from './program-folder.mjs'
+import { findRuntime } from './node-runtime.mjs'
+import { systemAddon } from '../install/pinned-node.mjs'
 
 /** @param {string} program @param {readonly string[]} args @param {string} [cwd] */
 const output = (program, args, cwd = packageRoot) => execFileSync(program, args, { cwd, encoding: 'utf8', maxBuffer: 64 << 20 }).trim()
-
-/** @returns {string[]} the folders of the packages that a node needs, relative to the package root */
-function runtimeDependencies() {
-  /** @type {Record<string, { dependencies?: object, optionalDependencies?: object }>} */
-  const locked = JSON.parse(readFileSync(join(packageRoot, 'package-lock.json'), 'utf8')).packages
-  const folders = new Set(Object.keys(manifest.dependencies).filter(name => !buildTools.includes(name)).map(name => `node_modules/${name}`))
-  for (const folder of folders) {
-    for (const name of Object.keys({ ...locked[folder]?.dependencies, ...locked[folder]?.optionalDependencies })) {
-      // The nearest installed copy, as Node resolves it. Optional packages for other platforms have none.
-      let parent = folder
-      while (parent !== '.' && !existsSync(join(packageRoot, parent, 'node_modules', name))) parent = dirname(parent)
-      if (existsSync(join(packageRoot, parent, 'node_modules', name))) folders.add(join(parent, 'node_modules', name))
-    }
-  }
-  return [...folders]
-}
-
-/** @param {string} folder  becomes /opt/karst @param {string} abi  of the shipped Node */
-function copyProgram(folder, abi) {
-  const ownBinary = `uws_${process.platform}_${process.arch}_${abi}.node`
-  const isNeeded = (/** @type {string} */ path) => !/\/uws_\w+\.node$/.test(path) || path.endsWith(ownBinary)
-  for (const path of [...programFiles(), ...runtimeDependencies()]) {
-    cpSync(join(packageRoot, path), join(folder, path), { recursive: true, verbatimSymlinks: true, filter: isNeeded })
-  }
-}
 
 /** @param {string} root @returns {string[]} the configuration files */
 function copySystemFiles(root) {
@@ -61,6 +36,7 @@ function copySystemFiles(root) {
 
 /** @param {string} folder @param {readonly string[]} binaries @returns {string} the Debian packages that they link against */
 function libraryDependencies(folder, binaries) {
+  if (!hasCommand('dpkg-shlibdeps')) throw new SetupError("a package for the system's RocksDB needs dpkg-dev: apt-get install dpkg-dev")
   // dpkg-shlibdeps insists on a source package's control file.
   mkdirSync(join(folder, 'debian'))
   writeFileSync(join(folder, 'debian/control'), '')
@@ -68,23 +44,24 @@ function libraryDependencies(folder, binaries) {
 }
 
 await runScript(async () => {
-  if (!hasCommand('dpkg-shlibdeps')) throw new SetupError('building a Debian package needs dpkg-dev: apt-get install dpkg-dev')
+  if (!hasCommand('dpkg-deb')) throw new SetupError('building a Debian package needs dpkg. `npm run pack:archive` works on any Linux')
   const [destination = '.', revision = '1'] = process.argv.slice(2)
   const folder = mkdtempSync(join(tmpdir(), 'karst-deb-'))
   process.on('exit', () => { rmSync(folder, { recursive: true, force: true }) })
   const root = join(folder, 'root')
-  const runtime = await findRuntime()
-  copyProgram(join(root, 'opt/karst'), runtime.abi)
-  const binaries = [...copyRuntime(runtime, join(root, 'opt/karst/node')), join(root, 'opt/karst/build/Release/karst.node')]
+  const runtime = { ...await findRuntime(), addon: systemAddon, isPinned: false }
+  const { binaries, glibc } = writeProgramFolder(runtime, join(root, 'opt/karst'))
   const configuration = copySystemFiles(root)
+  // dpkg-shlibdeps resolves $ORIGIN only once the tree has its DEBIAN folder.
+  const libraries = runtime.isPinned ? `libc6 (>= ${glibc})` : libraryDependencies(folder, binaries)
   const [version, architecture] = [`${manifest.version}-${revision}`, output('dpkg', ['--print-architecture'])]
   writeFileSync(join(root, 'DEBIAN/conffiles'), `${configuration.join('\n')}\n`)
   writeFileSync(join(root, 'DEBIAN/control'), Object.entries({
     Package: 'karst', Version: version, Architecture: architecture, Maintainer: 'The karst authors', Section: 'database', Priority: 'optional',
     'Installed-Size': parseInt(output('du', ['-sk', root])), Suggests: 'logrotate',
-    Depends: [...Object.values(neededPrograms), libraryDependencies(folder, binaries)].join(', '),
+    Depends: [...Object.values(neededPrograms), libraries].join(', '),
     Description: `distributed transactional key-value database\n Raft-replicated regions on RocksDB, for TiDB and TiKV's clients.\n`
-      + ` Includes Node.js ${runtime.version}.`,
+      + ` Includes Node.js ${runtime.version}${runtime.isPinned ? ' and RocksDB' : ''}.`,
   }).map(([field, value]) => `${field}: ${value}\n`).join(''))
   // The builder's umask must not decide who can run the program.
   await run('setting modes', 'chmod', ['-R', 'u+rwX,go+rX,go-w', root], folder)

@@ -1,8 +1,8 @@
 // @ts-check
-// The Node release that the Debian package, and so the container image, ships.
+// Copies a Node into a package, with its libraries and their licences.
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join, relative } from 'node:path'
 import { packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
 import { run, withProgress } from '../install/steps.mjs'
@@ -53,16 +53,53 @@ export function relocateOpenssl(library, prefix) {
 }
 
 /**
- * Copies the executable to `folder`/node. A build that has libraries of its own finds them in `folder`/lib.
- * @param {Runtime} runtime @param {string} folder
+ * @param {string} node
+ * @param {string} [addon]  linked against the libraries beside that Node
+ * @returns {string[]} those of the libraries beside that Node which the two load, directly or not
+ */
+function ownLibraries(node, addon) {
+  // This is the executable's RPATH, which also applies to an addon.
+  const folder = `${dirname(node)}/../lib/`
+  const listing = execFileSync('ldd', [node], { encoding: 'utf8' })
+    + (addon === undefined ? '' : execFileSync('ldd', [addon], { encoding: 'utf8', env: { ...process.env, LD_LIBRARY_PATH: folder } }))
+  return [...listing.matchAll(/=> (.+) \(0x/g)].map(([, path = '']) => path).filter(path => path.startsWith(folder))
+}
+
+/**
+ * Copies the licences of the conda packages that the files come from, and lists those packages in `folder`/README.
+ * @param {string} prefix @param {readonly string[]} files @param {string} folder
+ * @returns {string[]} the packages whose licence texts are gone, because conda's package cache has been cleaned
+ */
+function copyCondaLicenses(prefix, files, folder) {
+  const lines = []
+  const missing = []
+  for (const file of readdirSync(join(prefix, 'conda-meta')).filter(name => name.endsWith('.json')).sort()) {
+    /** @type {{ name: string, version: string, build: string, license: string, files: string[], extracted_package_dir?: string }} */
+    const meta = JSON.parse(readFileSync(join(prefix, 'conda-meta', file), 'utf8'))
+    if (!files.some(path => meta.files.includes(relative(prefix, realpathSync(path))))) continue
+    const info = join(meta.extracted_package_dir ?? prefix, 'info')
+    if (!existsSync(info)) missing.push(meta.name)
+    if (existsSync(join(info, 'licenses'))) cpSync(join(info, 'licenses'), join(folder, meta.name), { recursive: true })
+    for (const path of meta.files.filter(one => one.startsWith('share/licenses/'))) cpSync(join(prefix, path), join(folder, meta.name, basename(path)))
+    lines.push(`${meta.name}=${meta.version}=${meta.build}  ${meta.license}\n`)
+  }
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'README'), `These builds come from conda-forge, whose recipes name their sources.\n\n${lines.join('')}`)
+  return missing
+}
+
+/**
+ * Copies the executable to `folder`/node. A conda build finds its libraries in `folder`/lib, and brings `folder`/bin/openssl.
+ * @param {{ path: string, addon: string, isPinned: boolean }} runtime
+ * @param {string} folder
  * @returns {string[]} the binaries
  */
-export function copyRuntime({ path }, folder) {
-  const prefix = dirname(dirname(path))
-  const libraries = [...execFileSync('ldd', [path], { encoding: 'utf8' }).matchAll(/=> (\S+)/g)].map(([, library = '']) => library)
-    .filter(library => library.startsWith(`${dirname(path)}/../lib/`))
-  const copies = new Map([[join(folder, 'node'), path]])
-  for (const library of libraries) copies.set(join(folder, 'lib', basename(library)), library)
+export function copyRuntime({ path: node, addon, isPinned }, folder) {
+  const prefix = dirname(dirname(node))
+  const isConda = existsSync(join(prefix, 'conda-meta'))
+  const copies = new Map([[join(folder, 'node'), node]])
+  if (isConda && existsSync(join(prefix, 'bin/openssl'))) copies.set(join(folder, 'bin/openssl'), join(prefix, 'bin/openssl'))
+  for (const library of ownLibraries(node, isPinned ? addon : undefined)) copies.set(join(folder, 'lib', basename(library)), library)
   // With `dereference`, Node 24 takes a link to a file for a directory.
   for (const [target, source] of copies) cpSync(realpathSync(source), target)
   for (const target of [...copies.keys()].filter(one => basename(one).startsWith('libcrypto.'))) {
@@ -70,10 +107,9 @@ export function copyRuntime({ path }, folder) {
   }
   const license = ['LICENSE', 'share/doc/nodejs/copyright', 'share/doc/nodejs/LICENSE'].map(name => join(prefix, name)).find(existsSync)
   if (license !== undefined) cpSync(license, join(folder, 'LICENSE'))
-  for (const name of existsSync(join(prefix, 'conda-meta')) ? readdirSync(join(prefix, 'conda-meta')) : []) {
-    const meta = name.endsWith('.json') ? JSON.parse(readFileSync(join(prefix, 'conda-meta', name), 'utf8')) : {}
-    const licenses = join(meta.extracted_package_dir ?? prefix, 'info/licenses')
-    if (existsSync(licenses)) cpSync(licenses, join(folder, 'licenses', meta.name), { recursive: true })
+  const unlicensed = isConda ? copyCondaLicenses(prefix, [...copies.values()], join(folder, 'licenses')) : []
+  if (isPinned && unlicensed.length > 0) {
+    throw new SetupError(`the licences of ${unlicensed.join(', ')} are no longer in conda's package cache. Remove ${prefix}, and start again`)
   }
   return [...copies.keys()]
 }

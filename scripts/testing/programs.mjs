@@ -35,6 +35,7 @@ export const programs = {
   compat: {
     usual: { path: 'scripts/compat.mjs' },
     named: {
+      archive: { path: 'scripts/package/check-archive.mjs', setUp: ['--dist'] },
       everything: { path: 'dist/test/everything/main.js' },
       install: { path: 'scripts/package/check-install.mjs' },
       programs: { path: 'dist/test/releases/programs/main.js' },

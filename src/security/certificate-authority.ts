@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
 import { StartupError } from '../runtime/process/startup-error.js'
 
 export interface CertificateFiles {
@@ -23,6 +23,15 @@ export interface IssueOptions {
 }
 
 const opensslMsMax = 60_000
+
+/** The archive and the Debian package have an `openssl` beside their Node. Any other installation uses the system's. */
+function opensslCommand(): { readonly program: string; readonly env: NodeJS.ProcessEnv } {
+  const shipped = join(dirname(process.execPath), 'bin/openssl')
+  // The system's configuration may have options that only the system's own build knows.
+  return existsSync(shipped)
+    ? { program: shipped, env: { ...process.env, OPENSSL_CONF: '/dev/null' } }
+    : { program: 'openssl', env: process.env }
+}
 
 /** A CA in a folder. It runs the `openssl` program. */
 export class CertificateAuthority {
@@ -130,8 +139,10 @@ export class CertificateAuthority {
   }
 
   #run(args: readonly string[], input = ''): string {
+    const { program, env } = opensslCommand()
     try {
-      return execFileSync('openssl', args, {
+      return execFileSync(program, args, {
+        env,
         cwd: this.folder,
         input,
         stdio: 'pipe',

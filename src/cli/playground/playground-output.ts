@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { relative } from 'node:path'
 import { shellWord } from '../../common/shell.js'
 import { farRttMs, nearRttMs, threeZones } from '../../verify/zones/three-zones.js'
@@ -165,6 +166,9 @@ const tlsCommands = ({ admin, reader }: PlaygroundTls, dashboard: string): reado
 function karst(): string {
   const called = process.argv[1] ?? 'karst'
   if (!called.endsWith('.mjs')) return 'karst'
+  // The archive and the Debian package have a launcher beside the script, which runs it on their own Node.
+  const launcher = called.replace(/\.mjs$/, '')
+  if (existsSync(launcher)) return shellWord(launcher)
   const path = relative(process.cwd(), called)
   return shellWord(/^\.\.?\//.test(path) ? path : `./${path}`)
 }
