@@ -8,12 +8,11 @@ import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { manifest, packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
-import { run, runScript, withProgress } from '../install/steps.mjs'
+import { run, runScript, say, withProgress } from '../install/steps.mjs'
 import { hasCommand } from '../install/system-packages.mjs'
 import { neededPrograms } from './debian-contents.mjs'
 import { writeProgramFolder } from './program-folder.mjs'
-import { findRuntime } from './node-runtime.mjs'
-import { systemAddon } from '../install/pinned-node.mjs'
+import { shippedRuntime } from './shipped-runtime.mjs'
 
 /** @param {string} program @param {readonly string[]} args @param {string} [cwd] */
 const output = (program, args, cwd = packageRoot) => execFileSync(program, args, { cwd, encoding: 'utf8', maxBuffer: 64 << 20 }).trim()
@@ -49,7 +48,8 @@ await runScript(async () => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-deb-'))
   process.on('exit', () => { rmSync(folder, { recursive: true, force: true }) })
   const root = join(folder, 'root')
-  const runtime = { ...await findRuntime(), addon: systemAddon, isPinned: false }
+  const runtime = shippedRuntime()
+  if (!runtime.isPinned) say("this package will use the system's RocksDB. For the pinned one, install micromamba or conda and leave KARST_NODE unset")
   const { binaries, glibc } = writeProgramFolder(runtime, join(root, 'opt/karst'))
   const configuration = copySystemFiles(root)
   // dpkg-shlibdeps resolves $ORIGIN only once the tree has its DEBIAN folder.

@@ -13,15 +13,14 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { packageRoot } from '#package'
 import { hasCommand } from '#scripts/install/system-packages.mjs'
-import { findRuntime } from '#scripts/package/node-runtime.mjs'
+import { shippedRuntime } from '#scripts/package/shipped-runtime.mjs'
 import { tidbProgram } from '../../../src/supervisor/tidb-process.js'
 import { buildRelease } from '../../releases/releases.js'
 import { run } from './machines.js'
 
-async function buildPackage(target: string, root: () => string): Promise<void> {
+function buildPackage(target: string, root: () => string): void {
   if (existsSync(target)) return
   console.log(`building ${target}`)
-  process.env['KARST_NODE'] = (await findRuntime()).path
   const built = run(process.execPath, join(root(), 'scripts/package/debian.mjs'), join(target, '..'))
   renameSync(built.split('\n').at(-1)!, target)
 }
@@ -63,8 +62,10 @@ const temporary = mkdtempSync(join(tmpdir(), 'karst-check-cluster-'))
 try {
   const folder = kept ?? temporary
   mkdirSync(folder, { recursive: true })
-  await buildPackage(join(folder, 'new.deb'), () => packageRoot)
-  await buildPackage(join(folder, 'old.deb'), () => buildRelease('30611a33'))
+  buildPackage(join(folder, 'new.deb'), () => packageRoot)
+  // The old release has no pinned runtime, and takes only its Node.
+  process.env['KARST_NODE'] = shippedRuntime().path
+  buildPackage(join(folder, 'old.deb'), () => buildRelease('30611a33'))
   bootstrap(join(folder, 'base'), [join(folder, 'old.deb'), join(folder, 'new.deb')])
   const removeMachines = (): void => rmSync(join(folder, 'machines'), { recursive: true, force: true })
   if (values.from === undefined) removeMachines()
