@@ -8,6 +8,7 @@ import { twoCitiesNetwork } from '../../verify/zones/three-zones.js'
 import { integerOption } from '../arguments.js'
 import { PlaygroundControl } from './playground-control.js'
 import type { ControlledZones, FaultyStore } from './playground-control.js'
+import { expose, exposedHosts } from './playground-expose.js'
 import { geoDataDir, geoOptions, placeInZones } from './playground-geo.js'
 import { announce, commandLine, defaultPdPort, reportExit } from './playground-output.js'
 import type { NodeRow, PlaygroundOptions, Running } from './playground-output.js'
@@ -16,6 +17,7 @@ import type { PlaygroundPlan } from './playground-processes.js'
 import { openPlaygroundTls } from './playground-tls.js'
 import type { PlaygroundTls } from './playground-tls.js'
 import { defaultTidbPort, PlaygroundTidb } from './playground-tidb.js'
+import type { TidbRow } from './playground-tidb.js'
 
 const help = `
 Examples:
@@ -24,6 +26,7 @@ Examples:
   karst playground --geo                    three zones, one of them 70 ms away; the data is in ${geoDataDir}
   karst playground --tidb                   add a TiDB server for SQL; the first run builds it with Go
   karst playground --tls                    mutual TLS, with a test CA and a certificate for each role
+  karst playground --expose                 in a container: let the host use the ports that it has published
   karst playground --stores 5 --pd 3
   karst playground --in-memory              one process, nothing on disk
   karst playground --pd-port 0 --json       use free ports, print endpoints and pids as one JSON line, and keep running
@@ -69,6 +72,12 @@ export function register(program: Command): void {
       ).argParser((text: string, before: readonly string[] = []) => [...before, text]),
     )
     .option('--tls', 'require mutual TLS; creates a test CA and certificates with the openssl program')
+    .addOption(
+      new Option(
+        '--expose [address]',
+        "also accept clients on this address, or on all of this machine's, and trust them as if they were local",
+      ).conflicts('geo'),
+    )
     .option(
       '--tidb [path]',
       'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go',
@@ -83,9 +92,10 @@ export function register(program: Command): void {
     .action(async (typed: PlaygroundOptions, command: Command) => {
       const given = typed.geo ? geoOptions(typed, option => command.getOptionValueSource(option) !== 'default') : typed
       const options = given.demo ? { ...given, set: [...demoSettings, ...(given.set ?? [])] } : given
+      const hosts = exposedHosts(options.expose)
       const tidb = await PlaygroundTidb.prepare(options)
       const tls = options.tls && openPlaygroundTls(options)
-      process.exitCode = await (options.inMemory ? runInMemory : runProcesses)(options, tidb, tls)
+      process.exitCode = await (options.inMemory ? runInMemory : runProcesses)(options, tidb, tls, hosts)
     })
 }
 
@@ -95,6 +105,7 @@ async function runProcesses(
   options: PlaygroundOptions,
   tidb: PlaygroundTidb,
   tls: PlaygroundTls | undefined,
+  exposedOn: readonly string[],
 ): Promise<number> {
   const startedAtMs = performance.now()
   const { dataDir, pd, stores, pdPort, set = [] } = options
@@ -150,7 +161,9 @@ async function runProcesses(
     // Offer no command to add a store with --geo, because the store would be behind no relay. TiDB is in the zone of its only PD address.
     const addStore = network ? undefined : commandLine(extraStoreArgs(plan, pdAddresses))
     const tidbRow = await tidb.start(network ? pdAddresses.slice(0, 1) : pdAddresses, tls?.tidb)
-    announce(options, running, { tidb: tidbRow, startedAtMs, problem, addStore, tls })
+    const standardGrpc = children.stores.map(({ line }) => line?.standardGrpcAddress ?? '')
+    await expose(exposedOn, [...addressesOf(running, tidbRow), ...standardGrpc], stopping.signal)
+    announce(options, running, { exposedOn, tidb: tidbRow, startedAtMs, problem, addStore, tls })
   } catch (error) {
     await tidb.stop()
     stopChildren(children)
@@ -165,6 +178,11 @@ async function runProcesses(
   if (!options.json) process.stderr.write(`stopped; the data stays in ${dataDir}\n`)
   return exitCodes.ok
 }
+
+const addressesOf = ({ pd, stores }: Running, tidb: TidbRow | undefined): string[] => [
+  ...[...pd, ...stores].flatMap(node => [node.address, node.statusAddress, node.grpcAddress]),
+  ...(tidb === undefined ? [] : [tidb.address, tidb.statusAddress]),
+]
 
 /** Wraps the store processes for fault injection. @param stores  a restarted store replaces its dead entry in this array */
 const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore[] =>
@@ -310,6 +328,7 @@ async function runInMemory(
   options: PlaygroundOptions,
   tidb: PlaygroundTidb,
   tls: PlaygroundTls | undefined,
+  exposedOn: readonly string[],
 ): Promise<number> {
   const startedAtMs = performance.now()
   const { startCluster } = await import('../../server/cluster.js')
@@ -354,34 +373,35 @@ async function runInMemory(
     }),
   )
   await takeControl(control, options, { pd: cluster.pdAddresses, stores: inMemory, tls }, stopping.signal)
-  const tidbRow = await tidb.start(cluster.pdAddresses, tls?.tidb).catch(async (error: unknown) => {
+  const { pid } = process
+  const running: Running = {
+    pd: cluster.pdAddresses.map((address, at) => ({
+      name: `pd-${at + 1}`,
+      address,
+      statusAddress: cluster.pdStatusAddresses[at] ?? '',
+      grpcAddress: cluster.pdGrpcAddresses[at] ?? '',
+      pid,
+    })),
+    stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) => ({
+      name: `store-${at + 1}`,
+      storeId,
+      address,
+      statusAddress,
+      grpcAddress,
+      pid,
+    })),
+  }
+  try {
+    const tidbRow = await tidb.start(cluster.pdAddresses, tls?.tidb)
+    const standardGrpc = cluster.stores.map(store => store.standardGrpcAddress)
+    await expose(exposedOn, [...addressesOf(running, tidbRow), ...standardGrpc], stopping.signal)
+    announce(options, running, { exposedOn, startedAtMs, problem: undefined, tidb: tidbRow, tls })
+  } catch (error) {
     stopping.abort()
     await tidb.stop()
     await cluster.close()
     throw error
-  })
-  const { pid } = process
-  announce(
-    options,
-    {
-      pd: cluster.pdAddresses.map((address, at) => ({
-        name: `pd-${at + 1}`,
-        address,
-        statusAddress: cluster.pdStatusAddresses[at] ?? '',
-        grpcAddress: cluster.pdGrpcAddresses[at] ?? '',
-        pid,
-      })),
-      stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) => ({
-        name: `store-${at + 1}`,
-        storeId,
-        address,
-        statusAddress,
-        grpcAddress,
-        pid,
-      })),
-    },
-    { startedAtMs, problem: undefined, tidb: tidbRow, tls },
-  )
+  }
   await onStopSignal(
     () => {
       stopping.abort()

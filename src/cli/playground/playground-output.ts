@@ -15,6 +15,7 @@ export interface PlaygroundOptions extends PlaygroundTidbOptions {
   readonly demo?: true
   readonly geo?: true
   readonly tls?: true
+  readonly expose?: string | true
   readonly set?: readonly string[]
 }
 
@@ -42,6 +43,8 @@ interface Outcome {
   readonly problem: string | undefined
   /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
   readonly addStore?: string | undefined
+  /** The addresses of `--expose`. */
+  readonly exposedOn: readonly string[]
   readonly tidb: TidbRow | undefined
   readonly tls: PlaygroundTls | undefined
 }
@@ -49,7 +52,7 @@ interface Outcome {
 export function announce(
   options: PlaygroundOptions,
   running: Running,
-  { startedAtMs, problem, addStore, tidb, tls }: Outcome,
+  { startedAtMs, problem, addStore, exposedOn, tidb, tls }: Outcome,
 ): void {
   const tookMs = Math.round(performance.now() - startedAtMs)
   const scheme = tls === undefined ? 'http' : 'https'
@@ -75,6 +78,7 @@ export function announce(
       endpoints: running.pd.map(one => one.address),
       gateway: { pd: extraGrpc },
       ...(zones && { zones }),
+      ...(exposedOn.length > 0 && { exposedOn }),
       pids: [...running.pd, ...running.stores, ...(tidb === undefined ? [] : [tidb])].map(one => one.pid),
       ...(tidb && { tidb }),
       ...(tls && { tls: { admin: tls.admin, writer: tls.writer, reader: tls.reader } }),
@@ -119,6 +123,7 @@ export function announce(
       dataDir === null
         ? '  data       in memory, lost on exit'
         : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`,
+      ...exposedOn.map(host => `  exposed    on ${host}${tls ? '' : ', where every client is an admin'}`),
       '',
       ...(tls === undefined ? [] : certificateLines(tls)),
       ...(zones ? zoneLines(zones) : []),

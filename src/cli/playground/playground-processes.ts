@@ -22,6 +22,7 @@ export interface ReadyLine {
   readonly pid: number
   readonly statusAddress: string
   readonly grpcAddress: string
+  readonly standardGrpcAddress?: string
   readonly dataDir: string
   readonly storeId?: number
   readonly address?: string
