@@ -1,7 +1,22 @@
 # docker build -t karst .          See docs/deploy/containers.md.
-FROM node:24-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends librocksdb-dev libnghttp2-dev libzstd-dev g++ make python3 dpkg-dev
+FROM mambaorg/micromamba:2 AS micromamba
+
+FROM debian:bookworm-slim AS build
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates g++ make python3
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
 WORKDIR /src
+# Each step copies only what it reads, so that an edit to anything else leaves it cached.
+COPY packaging/runtime.txt packaging/
+# The builds are pinned for x86-64. Another architecture gets the same versions of Node and RocksDB.
+RUN if [ "$(uname -m)" = x86_64 ]; then pins='^\w.*'; else pins='^(nodejs|rocksdb)=[^=]+'; fi \
+    && micromamba create --yes --quiet --prefix /runtime --override-channels --channel conda-forge $(grep -oE "$pins" packaging/runtime.txt)
+ENV KARST_RUNTIME=/runtime PATH=$PATH:/runtime/bin
+COPY package.json package-lock.json .npmrc binding.gyp ./
+COPY scripts/bootstrap.mjs scripts/
+COPY scripts/install scripts/install
+COPY scripts/testing/native-inputs.mjs scripts/testing/shared-addon.mjs scripts/testing/shared-cache.mjs scripts/testing/
+COPY native native
+RUN node scripts/bootstrap.mjs --pinned --addon
 COPY . .
 RUN npm run pack:deb -- /out
 
@@ -9,7 +24,10 @@ RUN npm run pack:deb -- /out
 FROM golang:1.26-bookworm AS tidb-build
 WORKDIR /src
 COPY packaging/tidb .
-RUN go build -tags=codes -o /out/tidb-server github.com/pingcap/tidb/cmd/tidb-server
+# The version is that of scripts/install/tidb.mjs.
+RUN tidb=github.com/pingcap/tidb && commit=$(sed -nE 's|.*pingcap/tidb v\S+-(\w+).*|\1|p' go.mod | head -n 1) \
+    && go build -tags=codes -o /out/tidb-server -ldflags "-X $tidb/pkg/parser/mysql.TiDBReleaseVersion=v8.5.0 \
+    -X $tidb/pkg/util/versioninfo.TiDBGitHash=$commit -X $tidb/pkg/util/versioninfo.TiDBEdition=Community" $tidb/cmd/tidb-server
 
 FROM debian:bookworm-slim AS tidb
 COPY --from=tidb-build /out/tidb-server /usr/local/bin/
@@ -21,7 +39,7 @@ FROM debian:bookworm-slim AS karst
 # The package generates a cluster secret, which must not be shared by everyone who has the image.
 RUN --mount=from=build,source=/out,target=/out \
     useradd --uid 10001 --user-group --home-dir /var/lib/karst --shell /usr/sbin/nologin karst \
-    && apt-get update && apt-get install -y --no-install-recommends curl /out/karst_*.deb \
+    && apt-get update && apt-get install -y --no-install-recommends ca-certificates curl /out/karst_*.deb \
     && rm -rf /var/lib/apt/lists/* /etc/karst/cluster-secret \
     && install -d -m 700 -o karst -g karst /var/lib/karst/data /var/lib/karst/.karst
 USER 10001:10001

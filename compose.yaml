@@ -1,8 +1,8 @@
 # PD and three nodes on one machine. See docs/deploy/containers.md.
 name: karst
 
+# Compose builds the services at the same time, so each has a tag of its own. They share all layers.
 x-node: &node
-  image: karst
   build: .
   restart: unless-stopped
   stop_grace_period: 90s
@@ -15,6 +15,7 @@ x-store: &store
 services:
   pd:
     <<: *node
+    image: karst
     hostname: pd
     # A request through the published port does not come from loopback, so the dashboard needs a token. The first start creates one.
     entrypoint:

@@ -23,6 +23,15 @@ const progressMs = 10_000
 /** The abbreviated hash of the pinned TiDB commit. */
 export const tidbCommit = () => /pingcap\/tidb v\S+-(\w+)/.exec(readFileSync(join(moduleFolder, 'go.mod'), 'utf8'))?.[1] ?? ''
 
+/** They give a program its version. The Dockerfile has the same. */
+export function tidbLinkerFlags() {
+  const versions = {
+    'pkg/parser/mysql.TiDBReleaseVersion': release, 'pkg/util/versioninfo.TiDBGitHash': tidbCommit(),
+    'pkg/util/versioninfo.TiDBEdition': 'Community',
+  }
+  return Object.entries(versions).map(([variable, value]) => `-X ${tidb}/${variable}=${value}`).join(' ')
+}
+
 /** @param {keyof typeof packages} program */
 const cacheName = program =>
   `${program}-${tidbCommit()}-${hashOf(['packaging/tidb/go.mod'], process.platform, process.arch).substring(0, 8)}`
@@ -63,15 +72,10 @@ export async function installTidb(program = 'tidb-server') {
 
 /** @param {keyof typeof packages} program @param {string} output @param {number} stale  how many packages have to be compiled */
 async function compile(program, output, stale) {
-  const versions = {
-    'pkg/parser/mysql.TiDBReleaseVersion': release, 'pkg/util/versioninfo.TiDBGitHash': tidbCommit(),
-    'pkg/util/versioninfo.TiDBEdition': 'Community',
-  }
-  const linkerFlags = Object.entries(versions).map(([variable, value]) => `-X ${tidb}/${variable}=${value}`).join(' ')
   let compiled = 0
   const ticker = setInterval(() => { say(`compiling ${program}: ${Math.min(compiled, stale)} of ${stale} packages`) }, progressMs)
   try {
-    const build = ['build', '-v', '-buildvcs=false', '-tags=codes', '-ldflags', linkerFlags, '-o', output, packages[program]]
+    const build = ['build', '-v', '-buildvcs=false', '-tags=codes', '-ldflags', tidbLinkerFlags(), '-o', output, packages[program]]
     // With -v, Go prints a line for each package.
     await run(`compiling ${program}`, 'go', build, moduleFolder, text => { compiled += text.split('\n').length - 1 })
   } finally {

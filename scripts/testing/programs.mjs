@@ -37,6 +37,7 @@ export const programs = {
     named: {
       archive: { path: 'scripts/package/check-archive.mjs', setUp: ['--dist'] },
       everything: { path: 'dist/test/everything/main.js' },
+      image: { path: 'scripts/package/check-image.mjs', setUp: ['--dist'] },
       install: { path: 'scripts/package/check-install.mjs' },
       programs: { path: 'dist/test/releases/programs/main.js' },
       'record-release': { path: 'dist/test/releases/record-main.js' },

@@ -4,14 +4,18 @@ import { once } from 'node:events'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import type { Test } from 'tap'
 import { parse } from 'yaml'
 import { programPath } from '#package'
+import { pinnedPackages } from '#scripts/install/pinned-runtime.mjs'
+import { tidbLinkerFlags } from '#scripts/install/tidb.mjs'
 import { neededPrograms, programFiles } from '#scripts/package/debian-contents.mjs'
 import { relocateOpenssl } from '#scripts/package/node-runtime.mjs'
 import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { markdownPages, prose, read, root } from '../docs/markdown.js'
+import { writeFiles } from './kit.js'
 
 /** @param entries  files, folders and recursive patterns, as in package.json */
 function deadLinks(entries: readonly string[]): string[] {
@@ -113,5 +117,42 @@ t.test("the package's OpenSSL reads nothing from the folder in which the builder
   t.equal(
     relocateOpenssl(library, '/root/n').toString('latin1'),
     'a\0/etc/ssl\0\0\0\0DIR: "/etc/ssl/certs"\0\0\0\0/root/next\0',
+  )
+})
+
+/** Runs the Dockerfile's step that calls `program`. @returns the arguments that the program gets */
+function argumentsInImage(t: Test, program: string, cwd: string, machine = 'x86_64'): string[] {
+  const steps = [
+    ...read('Dockerfile')
+      .replaceAll('\\\n', '')
+      .matchAll(/^RUN (.*)/gm),
+  ].map(([, step]) => step!)
+  const path = folder(t)
+  writeFiles(path, { [program]: '#!/bin/sh\nprintf "%s\\n" "$@"', uname: `#!/bin/sh\necho ${machine}` })
+  const options = { cwd: join(root, cwd), env: { PATH: `${path}:${process.env.PATH}` }, encoding: 'utf8' } as const
+  const step = steps.find(one => one.includes(`&& ${program} `))!
+  return execFileSync('sh', ['-c', step], options).trim().replace(/ +/g, ' ').split('\n')
+}
+
+t.test('the image has the pinned runtime, and the version of TiDB, that a clone has', async t => {
+  const packagesOn = (machine: string): string[] =>
+    argumentsInImage(t, 'micromamba', '.', machine).filter(word => word.includes('='))
+  t.strictSame(packagesOn('x86_64'), pinnedPackages('x64'))
+  t.strictSame(packagesOn('aarch64'), pinnedPackages('arm64'))
+  t.match(pinnedPackages('arm64'), [/^nodejs=24\.[\d.]+$/, /^rocksdb=[\d.]+$/])
+  t.strictSame(
+    pinnedPackages('x64').filter(pin => !/^[\w-]+=[\w.]+=\w+$/.test(pin)),
+    [],
+    'each package has a version and a build',
+  )
+  const args = argumentsInImage(t, 'go', 'packaging/tidb')
+  t.equal(args[args.indexOf('-ldflags') + 1], tidbLinkerFlags())
+})
+
+t.test('compose.yaml builds no tag twice', async t => {
+  const { services } = parse(read('compose.yaml'), { merge: true }) as { services: Record<string, { image?: string }> }
+  t.strictSame(
+    Object.values(services).flatMap(({ image }) => image ?? []),
+    ['karst'],
   )
 })
