@@ -5,7 +5,7 @@
 //   npm test -- --rest            what `npm run test:all` adds to it
 //   npm test -- --all             both: everything but *.long.test.js
 //   npm test -- store/split       files of any tier whose path contains the text
-//   npm test -- --shipped-node    on the Node of the packages, with the build of this one
+//   npm test -- --shipped-node    on the Node and the RocksDB of the packages
 //   npm test -- raft --rewrite    other flags reach the test file
 //   npm test -- --failed          the files that failed when they last ran; --quick or --rest limits them to a tier
 //   npm test -- --alone           each file in a process of its own
@@ -16,9 +16,10 @@ import { dirname, join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { Parser } from 'tap-parser'
-import { requiredNode } from './install/pinned-node.mjs'
+import { pinnedNode, requiredNode } from './install/pinned-node.mjs'
 import { SetupError } from './install/setup-error.mjs'
-import { findRuntime, nodeAt } from './package/node-runtime.mjs'
+import { nodeAt } from './package/node-runtime.mjs'
+import { shippedRuntime } from './package/shipped-runtime.mjs'
 import { endOf } from './testing/child-end.mjs'
 import { expectedMs, failedLastTime, recordFailure, recordPass, recordTime } from './testing/earlier-runs.mjs'
 import { groupTests } from './testing/groups.mjs'
@@ -39,12 +40,18 @@ const tiersByFlag = { '--all': ['quick', 'rest'], '--rest': ['rest'], '--quick':
 const tiers = isLong ? ['quick', 'rest', 'long'] : Object.entries(tiersByFlag).find(([flag]) => flags.includes(flag))?.[1] ?? ['quick']
 const isQuickRun = words.length === 0 && !tiers.includes('rest')
 
-/** The Node of the test processes. The addon uses only Node-API and no package is compiled, so one build serves both versions. */
-const node = !flags.includes('--shipped-node') ? nodeAt(requiredNode() ?? process.execPath) : await findRuntime().catch(error => {
-  if (!(error instanceof SetupError)) throw error
-  console.error(error.message)
-  process.exit(1)
-})
+/** The Node of the test processes. Its executable chooses the addon (install/pinned-node.mjs), and all else is the same build. */
+function chooseNode() {
+  try {
+    return flags.includes('--shipped-node') ? shippedRuntime() : nodeAt(requiredNode() ?? process.execPath)
+  } catch (error) {
+    if (!(error instanceof SetupError)) throw error
+    console.error(error.message)
+    process.exit(1)
+  }
+}
+
+const node = chooseNode()
 
 function testFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap(entry => {
@@ -146,7 +153,7 @@ if (node.path !== process.execPath && process.env.KARST_COVERAGE === undefined) 
   spawnSync(node.path, ['--input-type=module', '-e', `import { checkoutCache, writeCodeCache } from '#scripts/install/bundle-loader.mjs'
     writeCodeCache(checkoutCache)`], { cwd: root, env: environment, stdio: 'inherit' })
 }
-console.log(`${files.length} of ${all.length} test files, on Node ${node.version}`)
+console.log(`${files.length} of ${all.length} test files, on Node ${node.version}${node.path === pinnedNode() ? ' and the pinned RocksDB' : ''}`)
 const total = { passed: 0, failed: 0 }
 const groups = flags.includes('--alone') ? files.map(file => [file]) : groupTests(join(root, 'dist/test'), files)
 const failures = []

@@ -26,11 +26,11 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: test/compat/client-go/go.sum
-      - uses: actions/setup-node@v4
+      # For the second tier, which runs on the pinned runtime.
+      - uses: mamba-org/setup-micromamba@v2
         with:
-          node-version: 24
-      - name: Keep Node 24 for the second tier
-        run: echo "KARST_NODE=$(command -v node)" >>"$GITHUB_ENV"
+          init-shell: none
+          generate-run-shell: false
       - uses: actions/setup-node@v4
         with:
           node-version: 20

@@ -3,10 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
-import { packageRoot } from '../install/package-root.mjs'
 import { SetupError } from '../install/setup-error.mjs'
-import { run, withProgress } from '../install/steps.mjs'
-import { hasCommand } from '../install/system-packages.mjs'
 
 export const shippedMajor = 24
 
@@ -18,23 +15,6 @@ export function nodeAt(path) {
   const [version = '', abi = ''] = execFileSync(path, ['-p', 'process.versions.node + " " + process.versions.modules'], { encoding: 'utf8' })
     .trim().split(' ')
   return { path: realpathSync(path), version, abi }
-}
-
-/** KARST_NODE, or else the Node that runs this script, or else conda-forge's. The addon uses only Node-API, so any Node can compile it. */
-export async function findRuntime() {
-  const given = process.env['KARST_NODE']
-  const runtime = nodeAt(given || process.execPath)
-  if (parseInt(runtime.version) === shippedMajor) return runtime
-  if (given || !hasCommand('micromamba')) {
-    throw new SetupError(`the package ships Node ${shippedMajor}, and ${runtime.path} is ${runtime.version}. Run this with Node ${shippedMajor}, `
-      + 'set KARST_NODE to its executable, or install micromamba')
-  }
-  const prefix = join(packageRoot, `dist/tools/node-${shippedMajor}`)
-  if (!existsSync(join(prefix, 'bin/node'))) {
-    await withProgress(`installing Node ${shippedMajor} from conda-forge`,
-      () => run('micromamba', 'micromamba', ['create', '-y', '-p', prefix, '-c', 'conda-forge', `nodejs=${shippedMajor}`], packageRoot))
-  }
-  return nodeAt(join(prefix, 'bin/node'))
 }
 
 /**
