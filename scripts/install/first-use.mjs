@@ -39,13 +39,13 @@ function runBuilder(script, ...args) {
 
 /** The path of karst.node, compiled now if there is none. KARST_ADDON names another build. @throws SetupError */
 export function addonPath() {
+  if (requiredNode() !== undefined) {
+    throw new SetupError(`this copy of karst uses the pinned RocksDB, which loads only in the pinned Node. Run the program with ${requiredNode()}`)
+  }
   const checkoutBuild = pinnedNode() === process.execPath ? pinnedAddon : systemAddon
   const given = process.env['KARST_ADDON'] || (existsSync(checkoutBuild) && checkoutBuild)
   if (given) return given
   requireLinux()
-  if (requiredNode() !== undefined) {
-    throw new SetupError(`this clone of karst uses the pinned RocksDB, which loads only in the pinned Node. Run the program with ${requiredNode()}`)
-  }
   const name = addonName()
   return findCached(name) ?? runBuilder('build-cached.mjs', 'addon', name)
 }

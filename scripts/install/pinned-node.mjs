@@ -4,7 +4,7 @@
 // only in the runtime's own Node, to which build/pinned/node links. The executable of a process therefore chooses its addon.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, realpathSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { packageRoot } from './package-root.mjs'
 
@@ -18,9 +18,19 @@ export const pinnedNode = () => (existsSync(pinnedNodeLink) ? realpathSync(pinne
 /** Whether this clone can run servers only on the pinned runtime. */
 export const isPinnedOnly = () => !existsSync(systemAddon) && pinnedNode() !== undefined
 
+/** The Node of the archive or the Debian package, if this is one and it holds the pinned RocksDB. */
+function packagedNode() {
+  const libraries = join(packageRoot, 'node/lib')
+  const hasRocksdb = existsSync(libraries) && readdirSync(libraries).some(name => name.startsWith('librocksdb.'))
+  return hasRocksdb ? realpathSync(join(packageRoot, 'node/node')) : undefined
+}
+
 /** The Node that this process would have to be, in order to load an addon. @returns undefined if it need not be another */
-export const requiredNode = () =>
-  (!process.env['KARST_ADDON'] && isPinnedOnly() && pinnedNode() !== process.execPath ? pinnedNode() : undefined)
+export function requiredNode() {
+  if (process.env['KARST_ADDON']) return undefined
+  const node = isPinnedOnly() ? pinnedNode() : packagedNode()
+  return node === process.execPath ? undefined : node
+}
 
 /**
  * Runs a script on another Node, in place of this process. Before Node 22.15, which cannot replace a process, it runs as a child.

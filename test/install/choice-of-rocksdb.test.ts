@@ -80,6 +80,19 @@ t.test("--pinned keeps the system's addon, and each Node gets its own", async t 
   t.equal(addon(), `${checkout.folder}/build/pinned/karst.node\n`)
 })
 
+t.test("another Node hands over to a package's own, if the package has its own RocksDB", async t => {
+  const checkout = new Checkout(t, [])
+  writeFiles(checkout.folder, { 'build/Release/karst.node': '', 'node/node': '#!/bin/sh\necho own node "$2"' })
+  const addon = (): string =>
+    checkout.node('-e', "import('#first-use').then(m => m.addonPath()).then(console.log, e => console.log(e.message))")
+      .says
+  writeFiles(checkout.folder, { 'node/lib/libnode.so.137': '' })
+  t.equal(addon(), `${checkout.folder}/build/Release/karst.node\n`)
+  writeFiles(checkout.folder, { 'node/lib/librocksdb.so.11': '' })
+  t.match(addon(), `Run the program with ${checkout.folder}/node/node`)
+  t.same(checkout.node('bin/karst.mjs', 'store'), { code: 0, says: 'own node store\n' })
+})
+
 t.test('a Mac is told that servers need Linux, and not to install Debian packages', async t => {
   const checkout = new Checkout(t, []).stamp(...allButAddon)
   const onMac = ['--import', "data:text/javascript,Object.defineProperty(process, 'platform', { value: 'darwin' })"]
