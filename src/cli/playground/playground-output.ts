@@ -123,7 +123,7 @@ export function announce(
       dataDir === null
         ? '  data       in memory, lost on exit'
         : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`,
-      ...exposedOn.map(host => `  exposed    on ${host}${tls ? '' : ', where every client is an admin'}`),
+      ...exposedOn.map(host => `  exposed    on ${host}${exposureWarning(tls, tidb)}`),
       '',
       ...(tls === undefined ? [] : certificateLines(tls)),
       ...(zones ? zoneLines(zones) : []),
@@ -144,6 +144,12 @@ export function announce(
       'Ctrl-C stops the playground.',
     ].join('\n'),
   )
+}
+
+/** `--tls` does not cover TiDB's SQL port. */
+function exposureWarning(tls: PlaygroundTls | undefined, tidb: TidbRow | undefined): string {
+  if (tls === undefined) return ', where every client is an admin'
+  return tidb === undefined ? '' : ", where TiDB's root needs no certificate or password"
 }
 
 const zoneLines = (zones: readonly { readonly name: string; readonly pd: string }[]): readonly string[] => [
