@@ -6,6 +6,8 @@ import { basename, dirname, join, relative } from 'node:path'
 import { SetupError } from '../install/setup-error.mjs'
 
 export const shippedMajor = 24
+/** conda's builds of GCC's libraries have only the text of the exception to this licence. */
+const gplText = '/usr/share/common-licenses/GPL-3'
 
 /** @typedef {{ path: string, version: string, abi: string }} Runtime */
 
@@ -61,6 +63,7 @@ function copyCondaLicenses(prefix, files, folder) {
     if (!existsSync(info)) missing.push(meta.name)
     if (existsSync(join(info, 'licenses'))) cpSync(join(info, 'licenses'), join(folder, meta.name), { recursive: true })
     for (const path of meta.files.filter(one => one.startsWith('share/licenses/'))) cpSync(join(prefix, path), join(folder, meta.name, basename(path)))
+    if (meta.license.startsWith('GPL-3.0') && existsSync(gplText)) cpSync(gplText, join(folder, meta.name, 'COPYING3'))
     lines.push(`${meta.name}=${meta.version}=${meta.build}  ${meta.license}\n`)
   }
   mkdirSync(folder, { recursive: true })

@@ -36,6 +36,7 @@ t.test('the folder runs after a move, on its own Node', async t => {
   t.match(readFileSync(join(top, 'tls/node.pem'), 'utf8'), /BEGIN CERTIFICATE/, "it needs no system's openssl")
   t.match(readFileSync(join(folder, 'node/licenses/README'), 'utf8'), /^nodejs=[^]*^rocksdb=/m)
   t.match(readFileSync(join(folder, 'node/licenses/nodejs/LICENSE'), 'utf8'), /Node\.js/)
+  t.match(readFileSync(join(folder, 'node/licenses/libstdcxx/COPYING3'), 'utf8'), /GENERAL PUBLIC LICENSE\s+Version 3/)
 })
 
 t.test('a binary may need only glibc and the other binaries, and search only beside itself', async t => {
