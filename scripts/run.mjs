@@ -13,8 +13,8 @@ const { path, args, setUp } = chooseProgram(script, given)
 const { status } = spawnSync(process.execPath, [join(packageRoot, 'scripts/bootstrap.mjs'), ...setUp], { stdio: 'inherit' })
 if (status !== 0) process.exit(status ?? 1)
 
-// The test runner chooses the Node of its own children.
-const node = path === programs.test.usual.path ? undefined : requiredNode()
+// The test runner chooses the Node of its own children, and a program that is set up with --dist loads no addon.
+const node = path === programs.test.usual.path || setUp.includes('--dist') ? undefined : requiredNode()
 if (node !== undefined) await continueOn(node, [join(packageRoot, path), ...args])
 
 // The program runs in this process, so that it receives the signals that npm forwards.
