@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers'
 import { BenchError } from '../harness/figures.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
 
-/** See `plan` in test/compat/client-go/feed/main.go. */
+/** See `plan` in bench/native/client-go/feed/main.go. */
 export interface FeedPlan {
   readonly ranges: readonly (readonly [start: string, end: string])[]
   readonly stalls?: boolean

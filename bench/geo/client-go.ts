@@ -1,7 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { isCheckout } from '#package'
 import { threeZones } from '../../src/verify/zones/three-zones.js'
 import type { Zone } from '../../src/verify/zones/three-zones.js'
 import { BenchError } from '../harness/figures.js'
@@ -11,7 +10,7 @@ import type { ClientReport, Latencies } from './outcomes.js'
 import { sample, secondsText, tripsText, WrongDataError } from './trial.js'
 import type { Trial } from './trial.js'
 
-/** The requests of test/compat/client-go/geo, in an order in which each finds the data that it reads. */
+/** The requests of bench/native/client-go/geo, in an order in which each finds the data that it reads. */
 const requests = [
   'raw put',
   'raw get',
@@ -25,7 +24,7 @@ const staleMs = 5_000
 const forwardingMsMax = 60_000
 
 export async function clientGo(trial: Trial): Promise<ClientReport | string> {
-  if (!hasCommand('go') || !isCheckout()) return 'it needs Go and a checkout of karst'
+  if (!hasCommand('go')) return 'it needs Go'
   const program = await buildGoProgram('geo', trial.signal)
   const byZone: Record<string, Latencies> = {}
   for (const zone of threeZones) {

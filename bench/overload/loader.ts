@@ -1,5 +1,5 @@
 /**
- * A load program of the open loop: load-main.ts, or test/compat/client-go/overload. Both take their plan as an argument, then read one
+ * A load program of the open loop: load-main.ts, or bench/native/client-go/overload. Both take their plan as an argument, then read one
  * `Command` from each line of their input and print one `Account` for it. A program lives through all phases of its row, so that it
  * keeps its connections and what it has learnt about the stores.
  */

@@ -1,17 +1,16 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { builtPath, sourcePath } from '../harness/built-programs.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { run, runLoader } from './native-load.js'
 import type { Cell, Driver, RunSettings } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
 import { isTxn, type CommitOptions } from '../workloads/workloads.js'
 
-/** It shares the module, and so the pinned versions, of the compatibility test of the same client. */
-const moduleFolder = fileURLToPath(new URL('../../../test/compat/client-go/', import.meta.url))
-const programPath = (name: string): string => fileURLToPath(new URL(`../../native/go-${name}`, import.meta.url))
-const program = programPath('load')
+/** It pins the same versions as the compatibility test of this client. */
+const moduleFolder = sourcePath('client-go')
+const programPath = (name: string): string => builtPath(`go-${name}`)
 const buildSecondsMax = 1_200
 /** Drawn here, so that all clients run the same workloads. */
 const operationsDrawn = 50_000
@@ -19,7 +18,12 @@ const operationsDrawn = 50_000
 /** Builds a program of the module: minutes from an empty cache, a second afterwards. @returns its path */
 export async function buildGoProgram(name: 'load' | 'geo' | 'feed' | 'overload', signal: AbortSignal): Promise<string> {
   if (!hasCommand('go')) throw new BenchError('client-go needs Go 1.23 or later: https://go.dev/dl')
-  await run('go', ['build', '-C', moduleFolder, '-o', programPath(name), `./${name}`], buildSecondsMax, signal)
+  await run(
+    'go',
+    ['build', '-C', moduleFolder, '-buildvcs=false', '-o', programPath(name), `./${name}`],
+    buildSecondsMax,
+    signal,
+  )
   return programPath(name)
 }
 
@@ -33,7 +37,7 @@ export interface GoOperation {
   readonly commit?: CommitOptions
 }
 
-/** See `plan` in test/compat/client-go/load/main.go. */
+/** See `plan` in bench/native/client-go/load/main.go. */
 export interface GoPlan {
   readonly system: 'karst' | 'etcd'
   /** PD's addresses, comma-separated, or the URL of etcd's leader. */
@@ -51,7 +55,7 @@ export interface GoPlan {
 
 export async function runGo(plan: GoPlan, signal?: AbortSignal): Promise<LoadFigures> {
   return await runLoader(
-    program,
+    programPath('load'),
     folder => {
       writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
       return [join(folder, 'plan')]

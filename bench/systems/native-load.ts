@@ -1,27 +1,15 @@
 import { execFile, execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import {
-  accessSync,
-  constants,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-} from 'node:fs'
+import { accessSync, constants, existsSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { basename, dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { basename, join } from 'node:path'
+import { builtPath, sourcePath } from '../harness/built-programs.js'
 import { BenchError, figuresOf, type LoadFigures } from '../harness/figures.js'
 import { temporaryFolder } from '../harness/processes.js'
 import { hasCommand } from '../harness/tools.js'
 
 /** Which of the two native clients; they share everything but the protocol. */
 export type NativeProgram = 'karst' | 'etcd'
-
-const nativeFolder = fileURLToPath(new URL('../../../bench/native/', import.meta.url))
-const builtFolder = fileURLToPath(new URL('../../native/', import.meta.url))
 
 export interface NativeTemplate {
   readonly share: number
@@ -58,13 +46,12 @@ export interface NativePlan {
 
 /** Compiles a client once per version of its source. */
 export function buildLoader(program: NativeProgram): string {
-  const sources = ['load-core.h', `${program}-load.c`].map(name => join(nativeFolder, name))
+  const sources = ['load-core.h', `${program}-load.c`].map(sourcePath)
   const hash = createHash('sha256')
   for (const path of sources) hash.update(readFileSync(path))
-  const path = join(builtFolder, `${program}-load-${hash.digest('hex').substring(0, 12)}`)
+  const path = builtPath(`${program}-load-${hash.digest('hex').substring(0, 12)}`)
   if (existsSync(path)) return path
   if (!hasCommand('cc')) throw new BenchError('the native client needs a C compiler: apt-get install build-essential')
-  mkdirSync(dirname(path), { recursive: true })
   const draft = `${path}.${process.pid}`
   execFileSync('cc', ['-O2', '-Wall', '-o', draft, sources[1] ?? '', '-lm'])
   renameSync(draft, path)

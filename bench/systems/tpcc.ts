@@ -1,13 +1,13 @@
-/** TPC-C on a TiDB server, through the go-tpc that test/compat/go-tpc/go.mod pins. Its tables are in the database `tpcc`. */
+/** TPC-C on a TiDB server, through the go-tpc that bench/native/go-tpc/go.mod pins. Its tables are in the database `tpcc`. */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import { builtPath, sourcePath } from '../harness/built-programs.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { hasCommand } from '../harness/tools.js'
 import { run } from './native-load.js'
 
-const moduleFolder = fileURLToPath(new URL('../../../test/compat/go-tpc/', import.meta.url))
-const program = fileURLToPath(new URL('../../native/go-tpc', import.meta.url))
+const moduleFolder = sourcePath('go-tpc')
+const programPath = (): string => builtPath('go-tpc')
 const buildSecondsMax = 1_200
 const secondsMaxPerWarehouse = 900
 const graceSeconds = 120
@@ -41,7 +41,7 @@ export async function buildGoTpc(signal: AbortSignal): Promise<void> {
   if (!hasCommand('go')) throw new BenchError('TPC-C needs Go 1.24 or later: https://go.dev/dl')
   await run(
     'go',
-    ['build', '-C', moduleFolder, '-o', program, 'github.com/pingcap/go-tpc/cmd/go-tpc'],
+    ['build', '-C', moduleFolder, '-o', programPath(), 'github.com/pingcap/go-tpc/cmd/go-tpc'],
     buildSecondsMax,
     signal,
   )
@@ -110,7 +110,7 @@ export class Tpcc {
       `--interval=${intervals?.seconds ?? 2 * seconds}s`,
       '--ignore-error',
     )
-    const child = spawn(program, args, {
+    const child = spawn(programPath(), args, {
       stdio: ['ignore', 'pipe', 'pipe'],
       signal: this.signal,
       timeout: Math.ceil(1_000 * (seconds + graceSeconds)),
@@ -147,7 +147,7 @@ export class Tpcc {
   }
 
   #toEnd(...args: string[]): Promise<string> {
-    return run(program, this.#args(...args), secondsMaxPerWarehouse * this.warehouses, this.signal)
+    return run(programPath(), this.#args(...args), secondsMaxPerWarehouse * this.warehouses, this.signal)
   }
 
   #args(...args: string[]): string[] {

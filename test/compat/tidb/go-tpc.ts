@@ -1,11 +1,11 @@
-/** go-tpc, which test/compat/go-tpc/go.mod pins. */
+/** go-tpc, which bench/native/go-tpc/go.mod pins. */
 import { join } from 'node:path'
 import { packageRoot } from '#package'
 import type { TidbProcess } from '../../../src/supervisor/tidb-process.js'
 import { runProgram } from './programs.js'
 
 const go = (args: readonly string[]): Promise<string> =>
-  runProgram('go', args, { cwd: join(packageRoot, 'test/compat/go-tpc'), quiet: true })
+  runProgram('go', args, { cwd: join(packageRoot, 'bench/native/go-tpc'), quiet: true })
 
 /** @returns its output */
 export const goTpc = (tidb: TidbProcess, args: readonly string[]): Promise<string> =>

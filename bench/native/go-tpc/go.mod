@@ -1,4 +1,4 @@
-module karst.test/compat/go-tpc
+module karst.bench/go-tpc
 
 go 1.24
 
