@@ -237,7 +237,7 @@ read-write = ["app"]
 # shop-app = { read-write = ["shop"], read-only = ["catalog"] }
 
 [tidb]                                # for the hosts with the service "tidb"
-# program = "/opt/tidb-server"        # a file on this machine; by default the pinned version is built
+# program = "/opt/tidb-server"        # recommended: a release's, on this machine. Default: build a commit of TiDB's master
 # config.log.level = "warn"           # any key of TiDB's configuration file
 # hosts = ["10.0.0.21"]               # other hosts, on which you run TiDB by hand
 

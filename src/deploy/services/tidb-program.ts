@@ -20,6 +20,29 @@ export interface TidbProgram {
 
 const elfMachines: Readonly<Record<number, string>> = { 62: 'amd64', 183: 'arm64' }
 
+/** TiDB records its bootstrap version in the database. Check these figures when packaging/tidb/go.mod pins another commit. */
+export const pinnedTidb = { commit: 'ec8b81b98edc', label: 'v8.5.0', bootstrapVersion: 239 } as const
+const olderRelease = "TiDB 8.5.6's is 227"
+
+/** What an operator must know before the first TiDB server changes to the pinned program, or from it. */
+function versionWarning(servers: readonly Surveyed[], named: string | undefined): string | undefined {
+  const { commit, label, bootstrapVersion } = pinnedTidb
+  const running = servers.map(({ facts }) => originOf(facts) ?? '')
+  if (named === undefined && !running.some(origin => origin.startsWith('pinned-'))) {
+    return (
+      `the TiDB that karst builds calls itself ${label}, but is commit ${commit} of TiDB's master branch. It gives the database the ` +
+      `bootstrap version ${bootstrapVersion}, and ${olderRelease}, so a later move to an 8.5 release is a downgrade, which TiDB does ` +
+      'not support. For data that you will keep, set tidb.program to the tidb-server of a release now'
+    )
+  }
+  if (named === undefined || !running.includes(`pinned-${commit}`)) return undefined
+  return (
+    `tidb.program ${named} replaces a commit of TiDB's master branch, whose bootstrap version is ${bootstrapVersion}. ` +
+    `${olderRelease}: if the new program is an 8.5 release, this is a downgrade, which TiDB does not support. ` +
+    'Move the data to a new cluster instead'
+  )
+}
+
 export const originOf = (facts: Facts): string | undefined => facts.lines('tidb-origin')[0]?.[0]
 
 async function inspect(path: string): Promise<{ sha256: string; architecture: string | undefined }> {
@@ -80,6 +103,8 @@ export async function chooseProgram(
         'set tidb.program to theirs, or run `karst cluster upgrade` first',
     )
   if (hosts.length === 0) return undefined
+  const warning = versionWarning(servers, named)
+  if (warning !== undefined) found.warnings.push(warning)
   const what = named === undefined ? 'a tidb-server that this machine builds' : `tidb.program ${named}`
   for (const { host, facts } of hosts.filter(one => one.facts.architecture !== architecture))
     found.refuse(
