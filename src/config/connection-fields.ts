@@ -18,7 +18,7 @@ export const connectionFields = (table: string): readonly Field[] => [
     default: defaultListenerLimits.sockets,
     choices,
     doc:
-      'WebSocket server library. ws uses more CPU than uWebSockets.js, but also stops reading from a client that is not consuming its ' +
+      'WebSocket server library. Unlike uWebSockets.js, ws stops reading from a client that is not consuming its ' +
       'responses. auto: uWebSockets.js if it can be loaded, otherwise ws; the log reports the choice. TLS always uses ws.',
   },
   {

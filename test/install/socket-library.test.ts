@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { manifest, packageRoot } from '#package'
+import { fallbackAdvice, thisSystem } from '../../src/transport/sockets/fallback-advice.js'
 import { loadUws } from '../../src/transport/sockets/server-library.js'
 import { runNode, temporaryFolder, writeFiles } from './kit.js'
 
@@ -20,7 +21,7 @@ const hasPinned = { skip: loadUws(packageRoot).fallback && 'the pinned build has
 t.test('the official package comes first, although npm nests the pinned one closer', hasPinned, async t => {
   for (const [code, reason] of [
     ['exports.App = () => {}', /^official build 20\.99\.0$/],
-    ['throw new Error("unsupported Node\\nmore")', /^pinned build .*; official build: unsupported Node$/],
+    ['throw new Error("unsupported Node\\nmore")', /^pinned build .*; official build: unsupported Node more$/],
   ] as const) {
     const project = temporaryFolder(t)
     writeFiles(project, official(code))
@@ -54,6 +55,36 @@ t.test('ws is the last resort, and the reason names every build that failed', as
     fallback: true,
     reason: /official build: it exports no App; pinned build: no binary for Node \d+/,
   })
+})
+
+t.test("the reason has all lines of the loader's error, because the cause is in the last", async t => {
+  const project = temporaryFolder(t)
+  const message = "This version supports only Node.js 22 and 24.\n\nError: libc.so.6: version `GLIBC_2.38' not found\n"
+  writeFiles(project, official(`throw new Error(${JSON.stringify(message)})`))
+  t.match(
+    loadUws(project).reason,
+    /official build: This version .* and 24\. Error: libc\.so\.6: version `GLIBC_2\.38' not found[;)]/,
+  )
+})
+
+t.test('the advice names only a release that fits the versions of Node and glibc', async t => {
+  const cases = [
+    ['Debian 12', 24, '2.36', 'v20.52.0'],
+    ['Debian 12', 26, '2.36', undefined],
+    ['Debian 13', 24, '2.41', 'v20.67.0'],
+    ['Debian 13', 20, '2.41', 'v20.52.0'],
+    ['Debian 13', 21, '2.41', undefined],
+    ['Debian 11', 24, '2.31', undefined],
+    ['a version that is no decimal fraction', 24, '2.4', undefined],
+    ['Alpine or macOS', 24, undefined, undefined],
+  ] as const
+  for (const [system, nodeMajor, glibc, release] of cases) {
+    const advice = fallbackAdvice({ nodeMajor, glibc })
+    t.equal(/v20\.[\d.]+\d/.exec(advice)?.[0], release, `${system}, Node ${nodeMajor}`)
+    t.match(advice, 'sockets = "ws"')
+  }
+  const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } }
+  t.equal(thisSystem().glibc, header.glibcVersionRuntime)
 })
 
 t.test(

@@ -20,9 +20,6 @@ export interface SocketLibrary extends SocketLibraryStatus {
   readonly uws?: Uws
 }
 
-export const fallbackAdvice =
-  'ws is slower; install the official uWebSockets.js beside karst (see docs/reference/installation.md)'
-
 const packageName = 'uWebSockets.js'
 
 /**
@@ -60,7 +57,8 @@ export function loadUws(root: string): SocketLibrary {
           uws,
         }
       } catch (error) {
-        failures.push(`${build} build: ${(error as Error).message.split('\n')[0]}`)
+        // The official package blames the Node version in its first line, and gives the real cause, such as an old glibc, in a later one.
+        failures.push(`${build} build: ${(error as Error).message.trim().replace(/\s*\n\s*/g, ' ')}`)
       }
     }
   }

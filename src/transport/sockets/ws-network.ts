@@ -8,7 +8,8 @@ import type { TlsCredentials } from '../tls/credentials.js'
 import { UwsListener } from './uws-listener.js'
 import { WsListener } from './ws-listener.js'
 import { DialNetwork } from './dial.js'
-import { fallbackAdvice, socketLibrary } from './server-library.js'
+import { fallbackAdvice } from './fallback-advice.js'
+import { socketLibrary } from './server-library.js'
 import { probe } from './port-probe.js'
 
 const listenAttemptsMax = 5
@@ -79,7 +80,7 @@ class WsNetwork implements WsNetworkHandle {
     }
     const fields = { address: formatAddress(place), sockets: library, why: reason }
     if (uws === undefined && sockets === 'auto')
-      this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice })
+      this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice() })
     else this.#env.log('info', 'transport.sockets', fields)
     const onGone = (): void => {
       this.#listeners.delete(listener)
