@@ -11,6 +11,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { proxyFor } from '../../src/backup/storage/proxies.js'
+import { s3Agent } from '../../src/backup/storage/s3-agents.js'
 import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
@@ -181,6 +182,57 @@ await t.test('requests go through HTTP and HTTPS proxies', async t => {
   })
   t.ok(await roundTrip(`https://127.0.0.1:${tlsPort}`, variables))
   t.same(proxied, [], 'loopback is reached directly')
+})
+
+await t.test('a tunnel that cannot be opened fails with a code that says whether to retry', async t => {
+  let onRequest = (_client: Socket): unknown => undefined
+  let received = ''
+  const clientsClosed: Promise<unknown>[] = []
+  const proxy = createServer(client => {
+    clientsClosed.push(new Promise(resolve => client.on('error', () => {}).on('close', resolve)))
+    client.once('data', data => {
+      received = String(data)
+      onRequest(client)
+    })
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  const before = process.env
+  t.teardown(() => {
+    proxy.close()
+    process.env = before
+  })
+  process.env = { ...before, HTTPS_PROXY: `http://me:100%@127.0.0.1:${(proxy.address() as AddressInfo).port}` }
+  const failure = async (
+    act: (client: Socket, agent: https.Agent) => unknown,
+    silenceMs = 120_000,
+  ): Promise<unknown> => {
+    const agent = s3Agent(true, { silenceMs, retryMs: 1_000 }) as https.Agent
+    onRequest = client => act(client, agent)
+    const [error] = (await once(https.get({ host: '2001:db8::1', agent }), 'error')) as [NodeJS.ErrnoException]
+    return { name: error.name, code: error.code ?? 'none', message: error.message }
+  }
+  const responding = (text: string) => failure(client => client.write(text))
+  t.match(await responding('HTTP/1.1 502 No\r\n\r\n'), { code: 'ECONNREFUSED', message: /responds with HTTP 502$/ })
+  t.match(received, /^CONNECT \[2001:db8::1]:443 HTTP\/1\.1\r\n/)
+  t.match(received, `Basic ${btoa('me:100%')}\r\n`)
+  t.match(await responding('HTTP/1.1 403 No\r\n\r\n'), { code: 'none', message: /responds with HTTP 403$/ })
+  t.notMatch(await responding('SSH-2.0-server\r\n\r\n'), { code: /^E(CONN|TIMEDOUT)/ })
+  t.match(await failure(client => client.end()), { code: 'ECONNRESET' })
+  t.match(await failure(() => undefined, 50), { code: 'ETIMEDOUT' })
+  t.match(await failure((_, agent) => agent.destroy()), { name: 'AbortError' })
+  await Promise.all(clientsClosed)
+})
+
+await t.test("an HTTPS proxy's CA that is installed later is trusted without a restart", async t => {
+  const file = join(folder, 'proxy-later.pem')
+  const variables = { HTTPS_PROXY: `https://me:secret@127.0.0.1:${tlsProxyPort}`, SSL_CERT_FILE: file }
+  let nowMs = performance.now()
+  t.capture(performance, 'now', () => nowMs)
+  await t.rejects(roundTrip('https://s3.test', variables), { message: /certificate/ })
+  t.strictSame(proxied, [], 'the proxy has not received the credentials')
+  copyFileSync(caPath, file)
+  nowMs += 10_001
+  t.ok(await roundTrip('https://s3.test', variables))
 })
 
 await t.test('requests go through a SOCKS5 proxy', async t => {
