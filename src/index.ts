@@ -16,8 +16,9 @@ export type { StartupCode } from './runtime/process/startup-error.js'
 
 /**
  * Starts PD and stores on loopback in this process, and resolves when the cluster serves requests. The first call loads the server,
- * and compiles the storage addon if there is no build yet.
+ * and compiles the storage addon if there is no build yet. Where that is not possible, as on macOS and Windows, a cluster in memory
+ * runs without the addon, and serves no gRPC.
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  return await (await import('./server/cluster.js')).startCluster(options)
+  return await (await import('./server/cluster-loader.js')).loadAndStartCluster(options)
 }

@@ -249,7 +249,8 @@ declare class StartupError extends Error {
 
 /**
  * Starts PD and stores on loopback in this process, and resolves when the cluster serves requests. The first call loads the server,
- * and compiles the storage addon if there is no build yet.
+ * and compiles the storage addon if there is no build yet. Where that is not possible, as on macOS and Windows, a cluster in memory
+ * runs without the addon, and serves no gRPC.
  */
 declare function startCluster(options?: ClusterOptions): Promise<Cluster>;
 

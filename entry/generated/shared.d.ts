@@ -38,7 +38,7 @@ declare class PackedKeys {
     };
 }
 
-type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_GETTER_NOT_STORED' | 'KARST_SCHEMA_CHANGES_VALUE';
+type WarningCode = 'KARST_UNKNOWN_OPTION' | 'KARST_DROPPED_CONDITION' | 'KARST_LOST_UPDATE' | 'KARST_V1_KEYSPACE' | 'KARST_MISSING_INDEX' | 'KARST_GETTER_NOT_STORED' | 'KARST_SCHEMA_CHANGES_VALUE' | 'KARST_NO_ADDON';
 type WarningSink = (code: WarningCode, text: string) => void;
 /** The fields that an options object may have. */
 interface OptionNames {

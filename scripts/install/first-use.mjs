@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import { findCached } from './cache.mjs'
 import { addonSources, filesBelow, hashOf } from './files.mjs'
 import { entryPoints, isCheckout, manifest, packageRoot } from './package-root.mjs'
@@ -36,8 +37,9 @@ function runBuilder(script, ...args) {
   return stdout.trim()
 }
 
-/** The path of karst.node, compiled now if there is none. KARST_ADDON names another build. @throws SetupError */
+/** The path of karst.node, compiled now if there is none. KARST_ADDON names another build, or is `none`. @throws SetupError */
 export function addonPath() {
+  if (process.env['KARST_ADDON'] === 'none') throw new SetupError('the storage addon is turned off by KARST_ADDON=none')
   const checkoutBuild = join(packageRoot, 'build/Release/karst.node')
   const given = process.env['KARST_ADDON'] || (existsSync(checkoutBuild) && checkoutBuild)
   if (given) return given
@@ -56,6 +58,35 @@ export function loadAddon() {
     throw new SetupError(`the storage addon ${path} cannot be loaded: ${reason}. ${advice}`, { cause: error })
   }
 }
+
+/** The key of the reason why this process runs without the addon. Worker threads inherit it, and so do not try to compile. */
+const absence = 'karst.addonAbsence'
+
+/** False once `tryAddon` has failed. It loads nothing. */
+export const hasAddon = () => getEnvironmentData(absence) === undefined
+
+/**
+ * Loads the addon, or else lets this process run without it from now on. Call it before importing src/engine/native.ts.
+ * @returns {string | undefined} why the addon cannot be had
+ * @throws SetupError if KARST_ADDON names a build that does not load, because its user asked for that build
+ */
+export function tryAddon() {
+  try {
+    if (hasAddon()) loadAddon()
+  } catch (error) {
+    if (!(error instanceof SetupError) || (process.env['KARST_ADDON'] || 'none') !== 'none') throw error
+    setEnvironmentData(absence, error.message)
+  }
+  return /** @type {string | undefined} */ (getEnvironmentData(absence))
+}
+
+/** The message for a request that a process without the addon cannot serve. @param {string} feature */
+export const needsAddon = feature => `${feature} needs the storage addon, and this karst cluster runs without it. `
+  + 'Run the cluster in a container or on Linux, where `karst setup` says what is missing: see docs/reference/installation.md'
+
+/** The addon's exports, or without the addon an object whose every function throws a SetupError. @returns {unknown} @throws SetupError */
+export const addonExports = () => hasAddon() ? loadAddon()
+  : new Proxy({}, { get: (_, name) => () => { throw new SetupError(needsAddon(String(name))) } })
 
 /**
  * The path of an entry module. Only a bare clone, or a package installed from a git URL, has to be transpiled first.

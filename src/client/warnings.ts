@@ -18,6 +18,7 @@ export type WarningCode =
   | 'KARST_MISSING_INDEX'
   | 'KARST_GETTER_NOT_STORED'
   | 'KARST_SCHEMA_CHANGES_VALUE'
+  | 'KARST_NO_ADDON'
 export type WarningSink = (code: WarningCode, text: string) => void
 
 /** The fields that an options object may have. */

@@ -1,4 +1,4 @@
-import { loadAddon } from '#first-use'
+import { addonExports } from '#first-use'
 import { StorageError } from '../common/errors.js'
 import type { RegionId } from '../common/ids.js'
 import type { KnobValues } from '../common/knobs.js'
@@ -212,7 +212,7 @@ export interface Addon {
 }
 
 /** Importing this module compiles the addon if no build exists yet, so client code must never import it. */
-export const addon = loadAddon() as Addon
+export const addon = addonExports() as Addon
 
 /** Locks a file. @returns a descriptor that holds the lock until it is closed; undefined if it is taken @throws StorageError */
 export function lockFile(path: string): number | undefined {

@@ -1,3 +1,4 @@
+import { hasAddon } from '#first-use'
 import { mergeMetrics } from '../common/metrics/merge-metrics.js'
 import { turnCpu } from '../runtime/process/boot-clock.js'
 import { usableCores } from '../runtime/process/cpu-limit.js'
@@ -27,6 +28,7 @@ export class NodeMetrics {
     this.#lateLabels = lateLabels
     this.add(processMetrics)
     this.add(() => loopDelay.metrics())
+    if (!hasAddon()) return
     turnCpu()
     this.add(turnMetrics)
   }

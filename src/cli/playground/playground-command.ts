@@ -312,7 +312,7 @@ async function runInMemory(
   tls: PlaygroundTls | undefined,
 ): Promise<number> {
   const startedAtMs = performance.now()
-  const { startCluster } = await import('../../server/cluster.js')
+  const { loadAndStartCluster } = await import('../../server/cluster-loader.js')
   const { pdPort, stores, pd, set = [] } = options
   const preferred = (count: number, first: number, step: number): number[] =>
     Array.from({ length: count }, (_, at) => first + at * step)
@@ -322,7 +322,7 @@ async function runInMemory(
   }
   const [control, stopping] = [new PlaygroundControl(faults.filter(fault => fault !== 'pause')), new AbortController()]
   const inner = Array.from({ length: stores }, () => new StoreFaults())
-  const cluster = await startCluster({
+  const cluster = await loadAndStartCluster({
     playground: { control, faults: inner },
     stores,
     pd,

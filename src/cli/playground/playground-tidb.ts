@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { loadAddon } from '#first-use'
 import type { CertificateFiles } from '../../security/test-authority.js'
 import { TidbProcess, tidbProgram } from '../../supervisor/tidb-process.js'
 
@@ -39,6 +40,8 @@ export class PlaygroundTidb {
   /** Finds or builds the program, before any node is started. */
   static async prepare(options: PlaygroundTidbOptions): Promise<PlaygroundTidb> {
     const { tidb } = options
+    // TiDB speaks gRPC, which a cluster in memory serves only with the addon.
+    if (tidb !== undefined) loadAddon()
     return new PlaygroundTidb(
       options,
       tidb === undefined ? undefined : await tidbProgram(tidb === true ? undefined : tidb),

@@ -13,7 +13,7 @@ export interface ColumnBlock {
   readonly decodedIn: Float64Array
 }
 
-const blockBytes = 17 * batchRowsMax + 8
+export const blockBytes = 17 * batchRowsMax + 8
 /** Memory for up to this many columns is reused, so that a small request allocates none. */
 const reusedColumns = 32
 const reusedMax = 4

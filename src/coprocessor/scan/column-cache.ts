@@ -17,16 +17,16 @@ export class ColumnCache {
   }
 
   metrics(): Record<string, number> {
-    const counters = new DataView(addon.columnCacheFigures(this.#id).slice().buffer)
+    const counters = this.#id === 0 ? undefined : new DataView(addon.columnCacheFigures(this.#id).slice().buffer)
     return Object.fromEntries(
       ['bytes', 'hits_total', 'misses_total', 'evictions_total'].map((name, at) => [
         `coprocessor_column_cache_${name}`,
-        Number(counters.getBigUint64(8 * at, true)),
+        Number(counters?.getBigUint64(8 * at, true) ?? 0),
       ]),
     )
   }
 
   close(): void {
-    addon.columnCacheClose(this.#id)
+    if (this.#id !== 0) addon.columnCacheClose(this.#id)
   }
 }

@@ -9,9 +9,17 @@ import type { FieldType } from '../types/field-type.js'
 /** TiDB's highest `table-column-count-limit`, and the pseudo columns. */
 export const scanColumnsMax = 4_096 + 3
 
-const modes = { table: 0, index: 1, pairs: 2 } as const
-const Source = { value: 0, intHandle: 1, commonHandle: 2, indexKey: 3, tableId: 4, wholeKey: 5, wholeValue: 6 } as const
-const nativeKinds = {
+export const modes = { table: 0, index: 1, pairs: 2 } as const
+export const Source = {
+  value: 0,
+  intHandle: 1,
+  commonHandle: 2,
+  indexKey: 3,
+  tableId: 4,
+  wholeKey: 5,
+  wholeValue: 6,
+} as const
+export const nativeKinds = {
   int: 0,
   duration: 0,
   unsigned: 1,
@@ -23,8 +31,8 @@ const nativeKinds = {
   vector: 7,
 } as const
 const Flag = { notNull: 1, countsSpaces: 2 } as const
-const headerBytes = 8
-const entryBytes = 20
+export const headerBytes = 8
+export const entryBytes = 20
 
 /** Collations whose index key is the string without its trailing spaces: utf8mb4_bin, latin1_bin, ascii_bin and utf8_bin. */
 const trimmingCollations = new Set([46, 47, 65, 83])

@@ -1,3 +1,4 @@
+import { hasAddon } from '#first-use'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { rowHeaderBytes } from '../../common/encoding/rows.js'
@@ -11,6 +12,7 @@ import type { PageRequest, RowPage } from './row-pages.js'
 import { BlockedError } from './row-source.js'
 import type { BatchReader } from './row-source.js'
 import { BatchSummary } from './summary.js'
+import { decodeTableColumns } from './table-decoder.js'
 
 export type FetchPage = (request: PageRequest) => Promise<RowPage>
 
@@ -45,7 +47,8 @@ export class PageReader implements BatchReader {
       })
       return undefined
     }
-    const summary = new BatchSummary(addon.decodeColumns(columns, rows.subarray(this.#bytes), rowsMax, blocks, heap))
+    const decode = hasAddon() ? addon.decodeColumns : decodeTableColumns
+    const summary = new BatchSummary(decode(columns, rows.subarray(this.#bytes), rowsMax, blocks, heap))
     let lastRowAt = -1
     for (let left = summary.rows; left > 0; left--) {
       this.rangeCounts[rowRanges[this.#rows++]!]!++

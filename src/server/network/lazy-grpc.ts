@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { hasAddon } from '#first-use'
 import type { Env } from '../../common/env.js'
 import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'
 import { hostOf, isAnyHost, portOf } from '../../runtime/network/advertise.js'
@@ -17,7 +18,7 @@ export class LazyGrpc {
 
   constructor(env: Env, load: () => Promise<Server>) {
     this.#env = env
-    this.#load = load
+    this.#load = hasAddon() ? load : async () => (await import('./grpc-refusal.js')).grpcRefusal(env)
   }
 
   readonly accept = (socket: Socket): void => {

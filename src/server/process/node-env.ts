@@ -1,3 +1,4 @@
+import { hasAddon } from '#first-use'
 import type { Env } from '../../common/env.js'
 import type { Knobs } from '../../common/knobs.js'
 import type { ListenerLimits } from '../../transport/incoming/admission.js'
@@ -43,7 +44,8 @@ export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
   const env = new RealEnv({
     name: options.name,
     log: options.log,
-    clock: bootClock(),
+    // Without the addon, all nodes are in this process. They share its clock, so their leases hold even if it stops during a suspend.
+    ...(hasAddon() && { clock: bootClock() }),
     knobs: options.knobs,
     failpoint: createFailpoints(options.failpoints ?? []),
     network: real => {

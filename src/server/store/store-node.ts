@@ -1,3 +1,4 @@
+import { hasAddon } from '#first-use'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { RateBorrower } from '../../common/flow/shared-rate.js'
@@ -337,7 +338,7 @@ export class StoreNode implements StorePageSource {
       serveAfter: settings.serveAfter,
       slowLog: settings.slowLog,
       raftQueueBytes: settings.raftQueueBytes,
-      compression: settings.compressesZones ? zstd : undefined,
+      compression: settings.compressesZones && hasAddon() ? zstd : undefined,
       logBackup: {
         settings: () => settings.backup.log,
         codec: logCodec,
