@@ -2,11 +2,11 @@
 import { once, setMaxListeners } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'
-import { connect, isIP, isIPv6 } from 'node:net'
+import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
-import { unescape } from 'node:querystring'
 import { connect as connectTls } from 'node:tls'
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
+import { authorizationOf, connectByHttp } from './http-tunnel.js'
 import { isSocks, proxyFor } from './proxies.js'
 import type { Destination } from './proxies.js'
 import { connectBySocks } from './socks.js'
@@ -75,16 +75,12 @@ interface Patience {
   readonly closed: AbortSignal
 }
 
-/**
- * Waits for a step in setting up a connection, and destroys the connection if the step fails.
- * @returns the event's arguments
- */
-async function step(subject: Socket | http.ClientRequest, event: string, patience: Patience): Promise<unknown[]> {
+/** Waits for a step in setting up a connection, and destroys the connection if the step fails. */
+async function step(subject: Socket, event: string, patience: Patience): Promise<void> {
   const timer = setTimeout(() => subject.destroy(timedOut('connecting has timed out')), patience.silenceMs)
   try {
-    return (await once(subject, event, { signal: patience.closed })) as unknown[]
+    await once(subject, event, { signal: patience.closed })
   } catch (error) {
-    subject.on('error', () => {})
     subject.destroy()
     throw error
   } finally {
@@ -117,16 +113,12 @@ async function open({ isTls, host, port }: Destination, more: ConnectionOptions,
 async function dial(destination: Destination, patience: Patience): Promise<Socket> {
   const proxy = proxyFor(destination, process.env)
   if (proxy === undefined) return await open(destination, {}, patience)
-  const isTls = proxy.protocol === 'https:'
-  const address = {
-    isTls,
-    host: proxy.hostname.replace(/^\[|\]$/g, ''),
-    port: Number(proxy.port || (isSocks(proxy) ? 1080 : isTls ? 443 : 80)),
-  }
-  const socket = await open(address, {}, patience)
+  const socket =
+    destination.isTls && !isSocks(proxy)
+      ? await connectByHttp(proxy, destination, dialing, patience)
+      : await open(addressOf(proxy), {}, patience)
   try {
     if (isSocks(proxy)) await connectBySocks(socket, proxy, destination, patience)
-    else if (destination.isTls) await connectByHttp(socket, proxy, destination, patience)
   } catch (error) {
     socket.destroy()
     throw error
@@ -134,23 +126,8 @@ async function dial(destination: Destination, patience: Patience): Promise<Socke
   return destination.isTls ? await open(destination, { socket }, patience) : socket
 }
 
-async function connectByHttp(
-  socket: Socket,
-  proxy: URL,
-  { host, port }: Destination,
-  patience: Patience,
-): Promise<void> {
-  const path = `${isIPv6(host) ? `[${host}]` : host}:${port}`
-  const headers = { host: path, ...authorizationOf(proxy) }
-  const request = http.request({ method: 'CONNECT', path, headers, createConnection: () => socket }).end()
-  const [{ statusCode = 0 }] = (await step(request, 'connect', patience)) as [http.IncomingMessage]
-  if (statusCode === 200) return
-  // The SDK retries an error with this code.
-  const temporary = statusCode >= 500 && { code: 'ECONNREFUSED' }
-  throw Object.assign(new Error(`the proxy ${proxy.host} responds with HTTP ${statusCode}`), temporary)
-}
-
-function authorizationOf({ username, password }: URL): Record<string, string> {
-  if (username + password === '') return {}
-  return { 'proxy-authorization': `Basic ${Buffer.from(unescape(`${username}:${password}`)).toString('base64')}` }
+function addressOf(proxy: URL): Destination {
+  const isTls = proxy.protocol === 'https:'
+  const port = Number(proxy.port || (isSocks(proxy) ? 1080 : isTls ? 443 : 80))
+  return { isTls, host: proxy.hostname.replace(/^\[|\]$/g, ''), port }
 }
