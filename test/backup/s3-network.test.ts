@@ -216,11 +216,41 @@ await t.test('a tunnel that cannot be opened fails with a code that says whether
   t.match(received, /^CONNECT \[2001:db8::1]:443 HTTP\/1\.1\r\n/)
   t.match(received, `Basic ${btoa('me:100%')}\r\n`)
   t.match(await responding('HTTP/1.1 403 No\r\n\r\n'), { code: 'none', message: /responds with HTTP 403$/ })
-  t.notMatch(await responding('SSH-2.0-server\r\n\r\n'), { code: /^E(CONN|TIMEDOUT)/ })
+  // In each of these cases the proxy keeps the connection open, and the client must not wait for more.
+  const atOnce = (text: string) => failure(client => client.write(text), 3_000)
+  const notHttp = { code: 'none', message: /does not respond in HTTP$/ }
+  for (const text of [
+    'SSH-2.0-server\r\n',
+    'ICY 200 OK\r\n\r\n',
+    'HTTP/1.1 200 OK\n\n',
+    'HTTP/1.1 200 OK\r\nx\r\n\r\n',
+  ])
+    t.match(await atOnce(text), notHttp, JSON.stringify(text))
+  const headOf = (bytes: number): string => `${'HTTP/1.1 403 No\r\nx: '.padEnd(bytes - 4, 'x')}\r\n\r\n`
+  const tooLong = { code: 'none', message: /response head of more than 16384 bytes$/ }
+  t.match(await atOnce(headOf(16_384) + 'body\n'.repeat(20_000)), { message: /responds with HTTP 403$/ })
+  t.match(await atOnce(headOf(16_385)), tooLong)
+  t.match(await atOnce(headOf(100_000).trimEnd()), tooLong, 'a head without an end')
   t.match(await failure(client => client.end()), { code: 'ECONNRESET' })
   t.match(await failure(() => undefined, 50), { code: 'ETIMEDOUT' })
   t.match(await failure((_, agent) => agent.destroy()), { name: 'AbortError' })
   await Promise.all(clientsClosed)
+})
+
+await t.test("an HTTPS proxy's response head has the same limit", async t => {
+  const proxy = https.createServer(identity).on('connect', (_, client: Socket) => {
+    client.on('error', () => {}).end(`HTTP/1.1 200 OK\r\nx: ${'x'.repeat(100_000)}`)
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  const before = process.env
+  t.teardown(() => {
+    proxy.close()
+    process.env = before
+  })
+  const { port } = proxy.address() as AddressInfo
+  process.env = { ...before, HTTPS_PROXY: `https://127.0.0.1:${port}`, SSL_CERT_FILE: caPath }
+  const agent = s3Agent(true, { silenceMs: 120_000, retryMs: 1_000 }) as https.Agent
+  t.match(await once(https.get({ host: 's3.test', agent }), 'error'), [{ message: /more than 16384 bytes$/ }])
 })
 
 await t.test("an HTTPS proxy's CA that is installed later is trusted without a restart", async t => {
