@@ -11,6 +11,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { proxyFor } from '../../src/backup/storage/proxies.js'
+import { s3Agent } from '../../src/backup/storage/s3-agents.js'
 import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import { accessKeyOf, bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
@@ -181,6 +182,87 @@ await t.test('requests go through HTTP and HTTPS proxies', async t => {
   })
   t.ok(await roundTrip(`https://127.0.0.1:${tlsPort}`, variables))
   t.same(proxied, [], 'loopback is reached directly')
+})
+
+await t.test('a tunnel that cannot be opened fails with a code that says whether to retry', async t => {
+  let onRequest = (_client: Socket): unknown => undefined
+  let received = ''
+  const clientsClosed: Promise<unknown>[] = []
+  const proxy = createServer(client => {
+    clientsClosed.push(new Promise(resolve => client.on('error', () => {}).on('close', resolve)))
+    client.once('data', data => {
+      received = String(data)
+      onRequest(client)
+    })
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  const before = process.env
+  t.teardown(() => {
+    proxy.close()
+    process.env = before
+  })
+  process.env = { ...before, HTTPS_PROXY: `http://me:100%@127.0.0.1:${(proxy.address() as AddressInfo).port}` }
+  const failure = async (
+    act: (client: Socket, agent: https.Agent) => unknown,
+    silenceMs = 120_000,
+  ): Promise<unknown> => {
+    const agent = s3Agent(true, { silenceMs, retryMs: 1_000 }) as https.Agent
+    onRequest = client => act(client, agent)
+    const [error] = (await once(https.get({ host: '2001:db8::1', agent }), 'error')) as [NodeJS.ErrnoException]
+    return { name: error.name, code: error.code ?? 'none', message: error.message }
+  }
+  const responding = (text: string) => failure(client => client.write(text))
+  t.match(await responding('HTTP/1.1 502 No\r\n\r\n'), { code: 'ECONNREFUSED', message: /responds with HTTP 502$/ })
+  t.match(received, /^CONNECT \[2001:db8::1]:443 HTTP\/1\.1\r\n/)
+  t.match(received, `Basic ${btoa('me:100%')}\r\n`)
+  t.match(await responding('HTTP/1.1 403 No\r\n\r\n'), { code: 'none', message: /responds with HTTP 403$/ })
+  // In each of these cases the proxy keeps the connection open, and the client must not wait for more.
+  const atOnce = (text: string) => failure(client => client.write(text), 3_000)
+  const notHttp = { code: 'none', message: /does not respond in HTTP$/ }
+  for (const text of [
+    'SSH-2.0-server\r\n',
+    'ICY 200 OK\r\n\r\n',
+    'HTTP/1.1 200 OK\n\n',
+    'HTTP/1.1 200 OK\r\nx\r\n\r\n',
+  ])
+    t.match(await atOnce(text), notHttp, JSON.stringify(text))
+  const headOf = (bytes: number): string => `${'HTTP/1.1 403 No\r\nx: '.padEnd(bytes - 4, 'x')}\r\n\r\n`
+  const tooLong = { code: 'none', message: /response head of more than 16384 bytes$/ }
+  t.match(await atOnce(headOf(16_384) + 'body\n'.repeat(20_000)), { message: /responds with HTTP 403$/ })
+  t.match(await atOnce(headOf(16_385)), tooLong)
+  t.match(await atOnce(headOf(100_000).trimEnd()), tooLong, 'a head without an end')
+  t.match(await failure(client => client.end()), { code: 'ECONNRESET' })
+  t.match(await failure(() => undefined, 50), { code: 'ETIMEDOUT' })
+  t.match(await failure((_, agent) => agent.destroy()), { name: 'AbortError' })
+  await Promise.all(clientsClosed)
+})
+
+await t.test("an HTTPS proxy's response head has the same limit", async t => {
+  const proxy = https.createServer(identity).on('connect', (_, client: Socket) => {
+    client.on('error', () => {}).end(`HTTP/1.1 200 OK\r\nx: ${'x'.repeat(100_000)}`)
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  const before = process.env
+  t.teardown(() => {
+    proxy.close()
+    process.env = before
+  })
+  const { port } = proxy.address() as AddressInfo
+  process.env = { ...before, HTTPS_PROXY: `https://127.0.0.1:${port}`, SSL_CERT_FILE: caPath }
+  const agent = s3Agent(true, { silenceMs: 120_000, retryMs: 1_000 }) as https.Agent
+  t.match(await once(https.get({ host: 's3.test', agent }), 'error'), [{ message: /more than 16384 bytes$/ }])
+})
+
+await t.test("an HTTPS proxy's CA that is installed later is trusted without a restart", async t => {
+  const file = join(folder, 'proxy-later.pem')
+  const variables = { HTTPS_PROXY: `https://me:secret@127.0.0.1:${tlsProxyPort}`, SSL_CERT_FILE: file }
+  let nowMs = performance.now()
+  t.capture(performance, 'now', () => nowMs)
+  await t.rejects(roundTrip('https://s3.test', variables), { message: /certificate/ })
+  t.strictSame(proxied, [], 'the proxy has not received the credentials')
+  copyFileSync(caPath, file)
+  nowMs += 10_001
+  t.ok(await roundTrip('https://s3.test', variables))
 })
 
 await t.test('requests go through a SOCKS5 proxy', async t => {
