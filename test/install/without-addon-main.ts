@@ -99,6 +99,8 @@ const results = {
   ],
 }
 await cluster.killStore(0)
+// A write that is sent before the client sees its connection close is undetermined. A read is retried.
+await client.raw.get('later')
 await client.raw.put('later', 'without a store')
 await cluster.startStore(0)
 await cluster.stopStore(1)
