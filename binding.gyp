@@ -1,7 +1,9 @@
 {
   "variables": {
     # Every file on its own by default. scripts/install/compile.mjs passes a few unity units instead.
-    "karst_sources%": "<!(find native -name '*.cc' | sort | xargs)"
+    "karst_sources%": "<!(find native -name '*.cc' | sort | xargs)",
+    # A folder whose include/ and lib/ have RocksDB, zstd and libnghttp2. Empty: the system's.
+    "karst_prefix%": ""
   },
   "targets": [
     {
@@ -14,8 +16,15 @@
         "NODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS"
       ],
       "cflags_cc!": ["-fno-exceptions", "-fno-rtti", "-std=gnu++17", "-std=gnu++20"],
-      "cflags_cc": ["-std=c++17", "-O3", "-fexceptions", "-frtti", "-Wall", "-Wextra", "-Wno-unused-parameter"],
-      "libraries": ["-lrocksdb", "-lnghttp2", "-lzstd", "-lpthread"]
+      "cflags_cc": ["-std=c++20", "-O3", "-fexceptions", "-frtti", "-Wall", "-Wextra", "-Wno-unused-parameter"],
+      "libraries": ["-lrocksdb", "-lnghttp2", "-lzstd", "-lpthread"],
+      "conditions": [
+        ["karst_prefix != ''", {
+          "cflags": ["-isystem '<(karst_prefix)/include'"],
+          # No RPATH, so that the addon can be moved. The prefix's Node has one, which also applies to its addons.
+          "ldflags": ["-L'<(karst_prefix)/lib'"]
+        }]
+      ]
     }
   ]
 }

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { relative } from 'node:path'
 import { shellWord } from '../../common/shell.js'
 import { farRttMs, nearRttMs, threeZones } from '../../verify/zones/three-zones.js'
@@ -14,6 +15,7 @@ export interface PlaygroundOptions extends PlaygroundTidbOptions {
   readonly demo?: true
   readonly geo?: true
   readonly tls?: true
+  readonly expose?: string | true
   readonly set?: readonly string[]
 }
 
@@ -41,6 +43,8 @@ interface Outcome {
   readonly problem: string | undefined
   /** Shell command that adds a store. An in-memory playground has none, because its secret is in no file. */
   readonly addStore?: string | undefined
+  /** The addresses of `--expose`. */
+  readonly exposedOn: readonly string[]
   readonly tidb: TidbRow | undefined
   readonly tls: PlaygroundTls | undefined
 }
@@ -48,7 +52,7 @@ interface Outcome {
 export function announce(
   options: PlaygroundOptions,
   running: Running,
-  { startedAtMs, problem, addStore, tidb, tls }: Outcome,
+  { startedAtMs, problem, addStore, exposedOn, tidb, tls }: Outcome,
 ): void {
   const tookMs = Math.round(performance.now() - startedAtMs)
   const scheme = tls === undefined ? 'http' : 'https'
@@ -74,6 +78,7 @@ export function announce(
       endpoints: running.pd.map(one => one.address),
       gateway: { pd: extraGrpc },
       ...(zones && { zones }),
+      ...(exposedOn.length > 0 && { exposedOn }),
       pids: [...running.pd, ...running.stores, ...(tidb === undefined ? [] : [tidb])].map(one => one.pid),
       ...(tidb && { tidb }),
       ...(tls && { tls: { admin: tls.admin, writer: tls.writer, reader: tls.reader } }),
@@ -118,6 +123,7 @@ export function announce(
       dataDir === null
         ? '  data       in memory, lost on exit'
         : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`,
+      ...exposedOn.map(host => `  exposed    on ${host}${exposureWarning(tls, tidb)}`),
       '',
       ...(tls === undefined ? [] : certificateLines(tls)),
       ...(zones ? zoneLines(zones) : []),
@@ -138,6 +144,12 @@ export function announce(
       'Ctrl-C stops the playground.',
     ].join('\n'),
   )
+}
+
+/** `--tls` does not cover TiDB's SQL port. */
+function exposureWarning(tls: PlaygroundTls | undefined, tidb: TidbRow | undefined): string {
+  if (tls === undefined) return ', where every client is an admin'
+  return tidb === undefined ? '' : ", where TiDB's root needs no certificate or password"
 }
 
 const zoneLines = (zones: readonly { readonly name: string; readonly pd: string }[]): readonly string[] => [
@@ -165,6 +177,9 @@ const tlsCommands = ({ admin, reader }: PlaygroundTls, dashboard: string): reado
 function karst(): string {
   const called = process.argv[1] ?? 'karst'
   if (!called.endsWith('.mjs')) return 'karst'
+  // The archive and the Debian package have a launcher beside the script, which runs it on their own Node.
+  const launcher = called.replace(/\.mjs$/, '')
+  if (existsSync(launcher)) return shellWord(launcher)
   const path = relative(process.cwd(), called)
   return shellWord(/^\.\.?\//.test(path) ? path : `./${path}`)
 }
