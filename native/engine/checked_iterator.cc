@@ -1,12 +1,11 @@
 #include "checked_iterator.h"
 
-#include <rocksdb/version.h>
+#include "rocks_version.h"
 
 namespace karst {
 namespace {
 
-constexpr int kVersion = 100 * ROCKSDB_MAJOR + ROCKSDB_MINOR;
-constexpr bool kForgetsStatus = kVersion >= 707 && kVersion <= 806;
+constexpr bool kForgetsStatus = kRocksVersion < 807;
 
 /** Blocks and files that this thread wanted and did not get. Only the difference over one call means something. */
 thread_local uint64_t unread = 0;

@@ -4,16 +4,16 @@
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
-#include <rocksdb/version.h>
+#include <rocksdb/sst_file_writer.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <mutex>
 #include <string>
 #include <vector>
 
-#include "../common/bytes.h"
-#include "../common/crc32c.h"
 #include "engine.h"
+#include "manifest_log.h"
 
 namespace karst::discard {
 
@@ -46,28 +46,64 @@ inline bool IsWithin(const LiveFileMetaData& file, const std::string& first, con
   return file.smallestkey >= first && file.largestkey <= last;
 }
 
-#if ROCKSDB_MAJOR < 10
 /**
- * Deletes level-0 files within [first, last], oldest first. RocksDB allows that only while all lower levels are empty.
+ * Runs `drop` while nothing else can pick the family's files.
  *
- * DB::DeleteFile does not reserve the file while it writes the MANIFEST. A compaction or a second DeleteFile that picks the file then
- * fails to commit, and stays at the head of the MANIFEST queue: every later flush, ingest and compaction hangs. So neither may start
- * meanwhile. A compaction that is already running is safe, because DeleteFile skips its inputs.
+ * RocksDB does not reserve a file of level 0 while it writes its deletion to the MANIFEST. A compaction or a second deletion that picks
+ * the file then fails to commit, and stays at the head of the MANIFEST queue: every later flush, ingest and compaction hangs. So neither
+ * may start meanwhile. A compaction that is already running is safe, because RocksDB refuses to delete its inputs.
  */
-inline void DropOldestOfLevel0(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
-  static std::mutex mutex;
-  const std::lock_guard<std::mutex> lock(mutex);
-  const auto canDrop = [&](const LiveFileMetaData& file) { return file.level == 0 && IsWithin(file, first, last); };
-  const std::vector<LiveFileMetaData> files = FilesOf(engine, family);
+template <typename Drop>
+void WithFilesReserved(Engine& engine, rocksdb::ColumnFamilyHandle* family, Drop drop) {
   // SetOptions queues behind writers, which a full disk can stall indefinitely.
-  if (files.empty() || !canDrop(files.back()) || engine.damage().IsOutOfSpace()) return;
+  if (engine.damage().IsOutOfSpace()) return;
+  const std::lock_guard<std::mutex> lock(engine.fileDeletionMutex());
   rocksdb::DB* db = engine.db();
   db->DisableManualCompaction();
-  bool isOk = db->SetOptions(family, {{"disable_auto_compactions", "true"}}).ok();
-  for (auto file = files.rbegin(); isOk && file != files.rend() && canDrop(*file); ++file) isOk = db->DeleteFile(file->name).ok();
+  if (db->SetOptions(family, {{"disable_auto_compactions", "true"}}).ok()) drop();
   // The option takes effect in memory even if RocksDB fails to persist it.
   db->SetOptions(family, {{"disable_auto_compactions", "false"}}).PermitUncheckedError();
   db->EnableManualCompaction();
+}
+
+#if KARST_ROCKS_VERSION < 1000
+/** Deletes level-0 files within [first, last], oldest first. RocksDB allows that only while all lower levels are empty. */
+inline void DropOldestOfLevel0(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
+  const auto canDrop = [&](const LiveFileMetaData& file) { return file.level == 0 && IsWithin(file, first, last); };
+  const std::vector<LiveFileMetaData> files = FilesOf(engine, family);
+  if (files.empty() || !canDrop(files.back())) return;
+  WithFilesReserved(engine, family, [&] {
+    auto file = files.rbegin();
+    while (file != files.rend() && canDrop(*file) && engine.db()->DeleteFile(file->name).ok()) ++file;
+  });
+}
+#elif KARST_ROCKS_VERSION >= 1001
+/**
+ * RocksDB 10 has no DB::DeleteFile. Instead an ingest can replace all files of [first, last], in every level and without reading them.
+ * It fails while a file lies partly in the range, or is being compacted.
+ */
+inline void ReplaceByTombstone(Engine& engine, rocksdb::ColumnFamilyHandle* family, const std::string& first, const std::string& last) {
+  bool hasLevel0 = false;
+  for (const LiveFileMetaData& file : FilesOf(engine, family)) {
+    if (file.largestkey < first || file.smallestkey > last) continue;
+    if (!IsWithin(file, first, last)) return;
+    hasLevel0 = hasLevel0 || file.level == 0;
+  }
+  if (!hasLevel0) return;
+  const std::string path = engine.db()->GetName() + "/staged-" + std::to_string(engine.NextStagedFile());
+  rocksdb::Options options = engine.db()->GetOptions(family);
+  options.table_properties_collector_factories.clear();  // they expect the key of a row
+  rocksdb::SstFileWriter writer(rocksdb::EnvOptions(options), options, family);
+  rocksdb::IngestExternalFileArg file;
+  file.column_family = family;
+  file.external_files = {path};
+  file.options.move_files = true;
+  file.options.snapshot_consistency = false;
+  file.atomic_replace_range = rocksdb::RangeOpt(rocksdb::Slice(first), rocksdb::Slice(last));
+  if (writer.Open(path).ok() && writer.Delete(first).ok() && writer.Finish().ok()) {
+    WithFilesReserved(engine, family, [&] { engine.db()->IngestExternalFiles({file}).PermitUncheckedError(); });
+  }
+  unlink(path.c_str());
 }
 #endif
 
@@ -79,8 +115,15 @@ inline Status DropFiles(Engine& engine, rocksdb::ColumnFamilyHandle* family, con
   rocksdb::DB* db = engine.db();
   const rocksdb::Slice low(first);
   const rocksdb::Slice high(last);
-  if (Status status = rocksdb::DeleteFilesInRange(db, family, &low, &high); !status.ok()) return status;
-#if ROCKSDB_MAJOR < 10
+#if KARST_ROCKS_VERSION >= 1001
+  // The file that this leaves is in the last level, and is deleted next.
+  ReplaceByTombstone(engine, family, first, last);
+#endif
+  {
+    const std::lock_guard<std::mutex> lock(engine.fileDeletionMutex());
+    if (Status status = rocksdb::DeleteFilesInRange(db, family, &low, &high); !status.ok()) return status;
+  }
+#if KARST_ROCKS_VERSION < 1000
   DropOldestOfLevel0(engine, family, first, last);
 #endif
   Status result;
@@ -91,10 +134,7 @@ inline Status DropFiles(Engine& engine, rocksdb::ColumnFamilyHandle* family, con
       rocksdb::WriteBatch batch;
       batch.DeleteRange(family, file.smallestkey, file.largestkey + '\0');
       batch.Put(engine.Family(kFamilyRaft), MarkOf(file), "");
-      rocksdb::WriteOptions options;
-      options.disableWAL = true;
-      options.no_slowdown = true;
-      if (Status status = db->Write(options, &batch); !status.ok()) return status;
+      if (Status status = engine.WriteUncached(&batch, false); !status.ok()) return status;
       engine.StartFlush().PermitUncheckedError();
     }
     result = Status::Incomplete("RocksDB cannot delete the damaged file " + file.name.substr(1) + " (level " + std::to_string(file.level) +
@@ -129,26 +169,6 @@ inline std::vector<std::string> PendingEdits(const Engine& engine) {
   return edits;
 }
 
-/** Appends `record` in RocksDB's log format: blocks of 32 KiB, and fragments with a masked CRC-32C, a length and a type. */
-inline void AppendRecord(std::string* log, const std::string& record) {
-  constexpr size_t kBlockBytes = 32768;
-  constexpr size_t kHeaderBytes = 7;
-  enum : char { kFull = 1, kFirst, kMiddle, kLast };
-  size_t at = 0;
-  for (bool isFirst = true; isFirst || at < record.size(); isFirst = false) {
-    if (const size_t rest = kBlockBytes - log->size() % kBlockBytes; rest < kHeaderBytes) log->append(rest, '\0');
-    const size_t bytes = std::min(record.size() - at, kBlockBytes - log->size() % kBlockBytes - kHeaderBytes);
-    const bool isLast = at + bytes == record.size();
-    const std::string typed = static_cast<char>(isFirst ? (isLast ? kFull : kFirst) : (isLast ? kLast : kMiddle)) + record.substr(at, bytes);
-    const uint32_t crc = Crc32c(typed.data(), typed.size());
-    char header[kHeaderBytes - 1];
-    Store<uint32_t>(header, ((crc >> 15) | (crc << 17)) + 0xa282ead8u);
-    Store<uint16_t>(header + 4, static_cast<uint16_t>(bytes));
-    log->append(header, sizeof header).append(typed);
-    at += bytes;
-  }
-}
-
 /** Atomically replaces the MANIFEST of a cleanly closed database with one that ends in `edits`, as `ldb unsafe_remove_sst_file` would. */
 inline Status ApplyEdits(rocksdb::Env* env, const std::string& folder, const std::vector<std::string>& edits) {
   std::string name;
@@ -156,7 +176,7 @@ inline Status ApplyEdits(rocksdb::Env* env, const std::string& folder, const std
   const std::string path = folder + "/" + name.substr(0, name.find('\n'));
   std::string log;
   if (Status status = rocksdb::ReadFileToString(env, path, &log); !status.ok()) return status;
-  for (const std::string& edit : edits) AppendRecord(&log, edit);
+  for (const std::string& edit : edits) manifest::AppendRecord(&log, edit);
   // A file of this name is encrypted like a MANIFEST, and the engine deletes a leftover.
   const std::string temporary = folder + "/staged-0";
   if (Status status = rocksdb::WriteStringToFile(env, log, temporary, true); !status.ok()) return status;

@@ -124,7 +124,12 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   table.pin_l0_filter_and_index_blocks_in_cache = true;
   if (options.fillsCacheOnFlush) table.prepopulate_block_cache = rocksdb::BlockBasedTableOptions::PrepopulateBlockCache::kFlushOnly;
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
+  // Tables travel to nodes with RocksDB 7.8, and table_check.cc parses them. Later versions have other defaults.
   table.format_version = 5;
+  table.checksum = rocksdb::kXXH3;
+#if KARST_ROCKS_VERSION >= 1101
+  table.uniform_cv_threshold = -1;  // otherwise index blocks get a flag that earlier versions take for damage
+#endif
   // With exact index keys, the approximate size of a single key is that of the block it ends: store/reclaimer.ts finds large values so.
   if (family == kFamilyDefault) table.index_shortening = rocksdb::BlockBasedTableOptions::IndexShorteningMode::kNoShortening;
   if (family == kFamilyWrite) {
@@ -184,10 +189,15 @@ void DeleteInfoLogs(const std::string& path) {
   }
 }
 
+uint64_t Level0FilesOf(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
+  std::string count;
+  return db->GetProperty(family, "rocksdb.num-files-at-level0", &count) ? std::stoull(count) : 0;
+}
+
 rocksdb::Status OpenDb(const rocksdb::DBOptions& options, const std::string& path,
                        const std::vector<rocksdb::ColumnFamilyDescriptor>& families,
                        std::vector<rocksdb::ColumnFamilyHandle*>* handles, std::unique_ptr<rocksdb::DB>* db) {
-#if ROCKSDB_MAJOR < 10
+#if KARST_ROCKS_VERSION < 1000
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::Open(options, path, families, handles, &opened);
   db->reset(opened);
@@ -240,7 +250,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
   rocksdb::Status status = OpenDb(dbOptions, options.path, families, &engine->families_, &engine->db_);
   const bool isDamaged = status.IsCorruption();
-  if (isDamaged) {
+  if (isDamaged && options.opensDamaged) {
     // One table that cannot be opened: without the strict mode only reads of that table fail.
     dbOptions.paranoid_checks = false;
     status = OpenDb(dbOptions, options.path, families, &engine->families_, &engine->db_);
@@ -288,10 +298,7 @@ std::vector<Damage> Engine::TakeDamages() {
 uint64_t Engine::Level0Files() const {
   if (isUnbound_) return 0;
   uint64_t most = 0;
-  for (auto* family : families_) {
-    std::string count;
-    if (db_->GetProperty(family, "rocksdb.num-files-at-level0", &count)) most = std::max<uint64_t>(most, std::stoull(count));
-  }
+  for (auto* family : families_) most = std::max(most, Level0FilesOf(db_.get(), family));
   return most;
 }
 
@@ -310,11 +317,53 @@ rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>
   std::optional<rocksdb::ManagedSnapshot> beforeFirstWrite;
   if (kRocksVersion < 910 && db_->GetLatestSequenceNumber() == 0) beforeFirstWrite.emplace(db_.get());
   ingests_++;
-  const rocksdb::Status status = db_->IngestExternalFiles(files);
+  const rocksdb::Status status = kRocksVersion < 710 ? db_->IngestExternalFiles(files) : IngestInSequenceOrder(files);
   ingests_--;
   locks.reset();
   FillLocks();
   return status;
+}
+
+/**
+ * Keeps level 0 readable for RocksDB 7.8, which orders its files by their sequence numbers. Later versions order them by arrival, and
+ * may merge an ingested file with its neighbours in level 0 while older rows are still in a memtable. 7.8 would take the merged file for
+ * newer than the flush of those rows, and then refuse the MANIFEST or return overwritten values. The same holds for a file that gets
+ * sequence number 0.
+ */
+rocksdb::Status Engine::IngestInSequenceOrder(const std::vector<rocksdb::IngestExternalFileArg>& files) {
+  std::vector<rocksdb::IngestExternalFileArg> toLastLevel = files;
+  for (auto& one : toLastLevel) one.options.fail_if_not_bottommost_level = true;
+  if (rocksdb::Status status = db_->IngestExternalFiles(toLastLevel); !status.IsTryAgain()) return status;
+  // While a snapshot exists, every file gets a new sequence number.
+  const rocksdb::ManagedSnapshot snapshot(db_.get());
+  const std::lock_guard<std::shared_mutex> withoutWriters(writersMutex_);
+  if (std::any_of(files.begin(), files.end(), [this](const auto& one) { return MayOvertakeMemtables(one); })) {
+    rocksdb::FlushOptions options;
+    options.allow_write_stall = true;
+    if (rocksdb::Status status = db_->Flush(options, families_); !status.ok()) return status;
+  }
+  return db_->IngestExternalFiles(files);
+}
+
+/** Whether level 0 can get enough files for a compaction before the family's present memtables are all flushed. */
+bool Engine::MayOvertakeMemtables(const rocksdb::IngestExternalFileArg& files) const {
+  using Properties = rocksdb::DB::Properties;
+  uint64_t activeRows = 0;
+  uint64_t sealedMemtables = 0;
+  // In the order in which rows move, so that a concurrent flush is counted twice rather than missed.
+  db_->GetIntProperty(files.column_family, Properties::kNumEntriesActiveMemTable, &activeRows);
+  db_->GetIntProperty(files.column_family, Properties::kNumImmutableMemTable, &sealedMemtables);
+  if (activeRows == 0 && sealedMemtables == 0) return false;
+  const auto trigger = static_cast<uint64_t>(db_->GetOptions(files.column_family).level0_file_num_compaction_trigger);
+  return sealedMemtables + Level0FilesOf(db_.get(), files.column_family) + files.external_files.size() >= trigger;
+}
+
+rocksdb::Status Engine::WriteUncached(rocksdb::WriteBatch* batch, bool mayStall) {
+  rocksdb::WriteOptions options;
+  options.disableWAL = true;
+  options.no_slowdown = !mayStall;
+  const std::shared_lock<std::shared_mutex> writing(writersMutex_);
+  return db_->Write(options, batch);
 }
 
 rocksdb::Status Engine::Write(const rocksdb::Slice& lead, const uint8_t* data, size_t size, bool mayStall) {
@@ -333,10 +382,7 @@ rocksdb::Status Engine::Write(const rocksdb::Slice& lead, const uint8_t* data, s
   if (!lead.empty()) status = parse(reinterpret_cast<const uint8_t*>(lead.data()), lead.size());
   if (status.ok()) status = parse(data, size);
   if (!status.ok()) return status;
-  rocksdb::WriteOptions options;
-  options.disableWAL = true;
-  options.no_slowdown = !mayStall;
-  status = db_->Write(options, &batch);
+  status = WriteUncached(&batch, mayStall);
   if (!status.ok()) return status;
   const uint64_t sequence = db_->GetLatestSequenceNumber();
   locks.Done(sequence);

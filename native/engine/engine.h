@@ -2,7 +2,6 @@
 #pragma once
 #include <node_api.h>
 #include <rocksdb/db.h>
-#include <rocksdb/version.h>
 
 #include <atomic>
 #include <condition_variable>
@@ -22,6 +21,7 @@
 #include "../common/errors.h"
 #include "../mvcc/live_locks.h"
 #include "knobs.h"
+#include "rocks_version.h"
 #include "row_cache.h"
 #include "table_counters.h"
 #include "write_tracker.h"
@@ -34,8 +34,6 @@ constexpr size_t kFamilyLock = 1;
 constexpr size_t kFamilyWrite = 2;
 constexpr size_t kFamilyRaft = 3;
 constexpr size_t kTimestampBytes = 8;
-/** 708 is RocksDB 7.8. */
-constexpr int kRocksVersion = 100 * ROCKSDB_MAJOR + ROCKSDB_MINOR;
 /** With this many unflushed memtables in one family, RocksDB stops writes. */
 constexpr int kMemtablesMax = 4;
 /** The size of files in the first two levels below level 0. */
@@ -52,6 +50,8 @@ struct EngineOptions {
   int backgroundJobs = 2;
   /** Whether a flush puts the blocks that it writes into the block cache. */
   bool fillsCacheOnFlush = true;
+  /** Whether the engine opens although RocksDB cannot read some of its tables. They are then reported as damaged. */
+  bool opensDamaged = true;
   /** Divides the sizes of files and levels, so that a test reaches the shape of a large store with little data. */
   uint64_t scale = 1;
   EngineKnobs knobs;
@@ -125,6 +125,9 @@ class Engine {
   /** The same for a batch that begins with the records of `lead`. The rest must only put rows of the raft family. */
   rocksdb::Status Write(const rocksdb::Slice& lead, const uint8_t* data, size_t size, bool mayStall);
 
+  /** Every write to the memtables passes through this. It tells no cache. @param mayStall false: Incomplete in a write stall */
+  rocksdb::Status WriteUncached(rocksdb::WriteBatch* batch, bool mayStall);
+
   /** Starts a flush of all families without waiting for it. TryAgain while writes are stopped. */
   rocksdb::Status StartFlush();
 
@@ -136,6 +139,8 @@ class Engine {
   const EngineKnobs& knobs() const { return knobs_; }
   const EngineCaches& caches() const { return caches_; }
   FileTrees& files() const { return *files_; }
+  /** Held around every deletion of table files that karst requests: see discard::WithFilesReserved. */
+  std::mutex& fileDeletionMutex() const { return fileDeletionMutex_; }
   TableCounters& counters() const { return *counters_; }
 
   /** Of CF default. Whoever changes what RocksDB answers for it says so there. */
@@ -181,6 +186,8 @@ class Engine {
   explicit Engine(const EngineOptions& options)
       : knobs_(options.knobs), caches_(options.caches), locks_(options.knobs) {}
   static Failure OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* engine);
+  rocksdb::Status IngestInSequenceOrder(const std::vector<rocksdb::IngestExternalFileArg>& files);
+  bool MayOvertakeMemtables(const rocksdb::IngestExternalFileArg& files) const;
   const EngineKnobs knobs_;
   const EngineCaches caches_;
   std::shared_ptr<EncryptedFiles> encrypted_;
@@ -200,6 +207,9 @@ class Engine {
   bool isUnbound_ = false;
   bool readsFromCache_ = true;
   std::atomic<uint32_t> ingests_{0};
+  /** Shared by writes to the memtables, and exclusive during an ingest that may add files to level 0. */
+  std::shared_mutex writersMutex_;
+  mutable std::mutex fileDeletionMutex_;
   std::atomic<uint64_t> stagedFiles_{0};
   std::unique_ptr<rocksdb::DB> db_;
   std::vector<rocksdb::ColumnFamilyHandle*> families_;

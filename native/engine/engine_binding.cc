@@ -64,10 +64,10 @@ Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
 
 /**
  * engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged, scale, knobs,
- * caches, keyRing, fillsCacheOnFlush): handle. Disk.
+ * caches, keyRing, fillsCacheOnFlush, opensDamaged): handle. Disk.
  */
 napi_value EngineOpen(napi_env env, napi_callback_info info) {
-  Args<12> args(env, info);
+  Args<13> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   EngineOptions options;
@@ -82,6 +82,7 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   }
   options.encrypted = EncryptedFilesOf(env, args.Raw(10));
   options.fillsCacheOnFlush = args.Int(11) != 0;
+  options.opensDamaged = args.Int(12) != 0;
   std::shared_ptr<EngineSession> session;
   if (Failure failure = EngineSession::Open(env, options, args.Raw(4), &session); !failure.ok()) return Throw(env, failure);
   session->compactor = std::make_unique<Compactor>(session->engine());
@@ -91,6 +92,14 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   if (!session->stager->Open(env, args.Raw(6))) return Throw(env, Failure::Of(Code::invalid, "no function for staged rows"));
   state->engines.push_back(std::move(session));
   return Int(env, static_cast<int32_t>(state->engines.size()));
+}
+
+/** rocksdbVersion(): that of the loaded library, such as "11.8.1". */
+napi_value RocksdbVersion(napi_env env, napi_callback_info /*info*/) {
+  const std::string version = rocksdb::GetRocksVersionAsString();
+  napi_value result = nullptr;
+  napi_create_string_utf8(env, version.data(), version.size(), &result);
+  return result;
 }
 
 /** engineClose(handle): joins threads; the last attachment closes the DB. Does not flush. Disk. Idempotent. */
@@ -350,6 +359,7 @@ napi_value Stats(napi_env env, napi_callback_info info) {
 
 void InitEngine(napi_env env, napi_value exports) {
   Export<EngineOpen>(env, exports, "engineOpen");
+  Export<RocksdbVersion>(env, exports, "rocksdbVersion");
   Export<EngineClose>(env, exports, "engineClose");
   Export<EngineWrite>(env, exports, "engineWrite");
   Export<EngineStage>(env, exports, "engineStage");

@@ -1,10 +1,11 @@
 #include "file_tree.h"
 
 #include <rocksdb/metadata.h>
-#include <rocksdb/version.h>
 
 #include <algorithm>
 #include <utility>
+
+#include "rocks_version.h"
 
 namespace karst {
 namespace {
@@ -129,7 +130,7 @@ void FileTrees::DeleteObsoleteFiles() {
   if (std::exchange(versionsSeen_, versions) != versions || isInUse || std::exchange(versionsCleaned_, versions) == versions) return;
   // Enabling deletions runs them. It must not be forced, because RocksDB disables them itself after a MANIFEST error.
   db_->DisableFileDeletions().PermitUncheckedError();
-#if ROCKSDB_MAJOR < 9
+#if KARST_ROCKS_VERSION < 900
   db_->EnableFileDeletions(false).PermitUncheckedError();
 #else
   db_->EnableFileDeletions().PermitUncheckedError();

@@ -89,10 +89,7 @@ rocksdb::Status RangeCompaction::AddGuards(const StepPlanner& planner, const Com
   from_.clear();
   rocksdb::WriteBatch batch;
   for (const std::string& guard : guards_) batch.Delete(engine_->families()[family_], guard).PermitUncheckedError();
-  rocksdb::WriteOptions options;
-  options.disableWAL = true;
-  options.no_slowdown = true;
-  const rocksdb::Status status = engine_->db()->Write(options, &batch);
+  const rocksdb::Status status = engine_->WriteUncached(&batch, false);
   return status.ok() ? engine_->db()->Flush(rocksdb::FlushOptions(), engine_->families()) : status;
 }
 

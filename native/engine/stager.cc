@@ -43,6 +43,7 @@ Status ForEachRow(Slice rest, Visit visit) {
 Status DropRowFiles(const Engine& engine, const Slice& start, const Slice& end) {
   WriteTracker::Writing written(*engine.writes());
   written.Range(start, end);
+  const std::lock_guard<std::mutex> lock(engine.fileDeletionMutex());
   for (const int family : {kFamilyDefault, kFamilyWrite}) {
     Status status = rocksdb::DeleteFilesInRange(engine.db(), engine.Family(family), &start, end.empty() ? nullptr : &end, false);
     if (!status.ok()) return status;

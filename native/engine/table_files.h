@@ -13,6 +13,8 @@
 #include <string>
 
 #include "info_log_file.h"
+#include "manifest_log.h"
+#include "rocks_version.h"
 #include "table_check.h"
 #include "with_descriptor.h"
 
@@ -45,11 +47,14 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* file, rocksdb::IODebugContext* debug) override {
-    if (path.substr(path.rfind('/') + 1) == "LOG") {
+    const std::string name = path.substr(path.rfind('/') + 1);
+    if (name == "LOG") {
       *file = std::make_unique<InfoLogFile>(path);
       return rocksdb::IOStatus::OK();
     }
-    return WithDescriptor([&] { return target()->NewWritableFile(path, options, file, debug); });
+    rocksdb::IOStatus status = WithDescriptor([&] { return target()->NewWritableFile(path, options, file, debug); });
+    if (kRocksVersion >= 801 && status.ok() && name.starts_with("MANIFEST-")) *file = manifest::WithPortableBounds(std::move(*file));
+    return status;
   }
 
   /** The base class creates the logger's file with NewWritableFile above. The wrapper would leave that to the default file system. */
@@ -61,7 +66,7 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
   /** Before 9.5, RocksDB takes the live MANIFEST for obsolete after it has failed to write a new one. */
   rocksdb::IOStatus DeleteFile(const std::string& path, const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
     const size_t nameAt = path.rfind('/') + 1;
-    if (path.compare(nameAt, 9, "MANIFEST-") == 0) {
+    if (kRocksVersion < 905 && path.compare(nameAt, 9, "MANIFEST-") == 0) {
       std::string current;
       rocksdb::IOStatus status = rocksdb::ReadFileToString(target(), path.substr(0, nameAt) + "CURRENT", &current);
       if (!status.ok() && !status.IsPathNotFound()) return status;

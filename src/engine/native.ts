@@ -37,7 +37,9 @@ export interface Addon {
     caches: EngineCaches,
     keyRing: object | undefined,
     fillsCacheOnFlush: 0 | 1,
+    opensDamaged: 0 | 1,
   ): number
+  rocksdbVersion(): string
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void
   engineTryWrite(engine: number, batch: Uint8Array): number

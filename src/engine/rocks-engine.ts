@@ -42,6 +42,8 @@ export interface RocksEngineOptions {
   readonly backgroundJobs?: number
   /** Whether a flush puts the blocks that it writes into the block cache. Default: true. */
   readonly fillsCacheOnFlush?: boolean | undefined
+  /** Whether the engine opens although RocksDB cannot read some tables, and reports them as damaged. Default: true. */
+  readonly opensDamaged?: boolean
   /** For tests: divides the sizes of files and levels, so that little data has the shape of a large store. */
   readonly scale?: number
   /** `env.knobs`, which only tests have. */
@@ -114,6 +116,7 @@ export class RocksEngine implements Engine {
         options.caches ?? allCaches,
         options.keys?.handle,
         options.fillsCacheOnFlush === false ? 0 : 1,
+        options.opensDamaged === false ? 0 : 1,
       )
     } catch (error) {
       throw storageError(error)

@@ -7,6 +7,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { WriteType } from '../../src/mvcc/write.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { ingested } from './helpers.js'
+import { rocksdbIsAtLeast } from './rocksdb-version.js'
 import {
   at,
   commits,
@@ -158,7 +159,7 @@ t.test('a range compaction', async t => {
     atMost(t, shaped.bytes.compactionWritten - written, before / 25, 'written')
   })
 
-  await t.test('of a large deleted range does not read its rows, even if it has to wait for a snapshot', async t => {
+  await t.test('of a large deleted range adds no reads of its rows, even if it has to wait for a snapshot', async t => {
     const shaped = withRawRows(t)
     const before = shaped.diskBytes
     const batch = new BatchWriter()
@@ -171,7 +172,9 @@ t.test('a range compaction', async t => {
     await compacted
     t.equal(shaped.count(Cf.Default), 2_000)
     atMost(t, shaped.diskBytes, before * 0.11, 'on disk')
-    atMost(t, shaped.bytes.compactionRead, 8 * fileBytes, 'read')
+    // Since 7.10, RocksDB itself compacts a large range tombstone at once, and again when the snapshot is released.
+    const readByRocksdb = rocksdbIsAtLeast(7, 10) ? 2 * before : 0
+    atMost(t, shaped.bytes.compactionRead, 8 * fileBytes + readByRocksdb, 'read')
   })
 })
 

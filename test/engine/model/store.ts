@@ -82,6 +82,8 @@ export class Store {
     const engine = openRocksEngine({
       ...this.#options,
       blockCacheBytes: 1 << 20,
+      // Two of the three memtable sizes come with parallel compactions.
+      backgroundJobs: this.#options.memtableBytes > 1 << 20 ? 2 : 4,
       keys: this.#keys,
       onError: this.#onError,
     })
