@@ -260,12 +260,12 @@ const storageFields: readonly Field[] = [
   {
     key: 'rocksdb.max-background-jobs',
     kind: 'integer',
-    default: 2,
-    min: 1,
+    default: 0,
+    min: 0,
     max: 64,
     doc:
-      'Threads for flushes and compactions. RocksDB before 8.7 runs one flush at a time. Before 7.10 it also runs one automatic ' +
-      'compaction at a time, and values above 2 add subcompactions.',
+      'Threads for flushes and compactions. 0: one more than the cores, up to 9. RocksDB before 8.7 runs one flush at a time. ' +
+      'Before 7.10 it also runs one automatic compaction at a time, and values above 2 add subcompactions.',
   },
   {
     key: 'raft-engine.target-file-size',

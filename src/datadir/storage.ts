@@ -12,11 +12,16 @@ import type { Checksum } from '../store/api.js'
 import type { EncryptionSettings } from '../config/encryption-fields.js'
 import type { OnlineFile } from '../config/online.js'
 import type { NodeEncryption } from '../security/encryption/node-encryption.js'
+import { backgroundJobsFor } from '../config/background-jobs.js'
 import { cacheBytesOf } from '../config/cache-size.js'
 import { withinCapacity, withShare } from './capacity.js'
+import { admitRocksdb } from './rocksdb-version.js'
+import type { RocksdbAdmission } from './rocksdb-version.js'
 import { Closers } from '../runtime/process/closers.js'
+import { usableCores } from '../runtime/process/cpu-limit.js'
 import { claimFolder, folderNames } from '../runtime/files/data-folder.js'
 import type { FolderKind } from '../runtime/files/data-folder.js'
+import type { StoreFormat } from '../runtime/files/data-version.js'
 import { deviceOf, diskSpace, ensureFolder, probeSpace } from '../runtime/files/files.js'
 import type { DiskSpace } from '../runtime/files/files.js'
 import { startupErrorOf } from '../runtime/files/folder-errors.js'
@@ -37,6 +42,8 @@ export interface LogStorage {
 export interface StoreStorage extends LogStorage {
   readonly engine: Engine
   readonly checksum?: Checksum
+  /** The format number for STORE.json. Absent: 1. */
+  readonly format?: StoreFormat
   /** Without a folder: where online settings are saved. */
   readonly onlineFile?: OnlineFile
   /** Measures the disk's space; undefined if there is no disk. `stores` is the number of stores that use the disk; default: 1. */
@@ -56,6 +63,7 @@ export interface StoreSizes extends LogSizes {
   /** `storage.block-cache.fill-on-flush`. Absent: true. */
   readonly fillsCacheOnFlush?: boolean
   readonly memtableBytes: number
+  /** 0 derives it from the available cores. */
   readonly backgroundJobs: number
   /** `storage.reserve-space`, which a placeholder file holds. Absent or 0: no placeholder. */
   readonly reserveDiskBytes?: number
@@ -146,9 +154,11 @@ export async function openStoreOnDisk(
     encryption,
     close,
   } = await openLogOnDisk('store', path, sizes, { onClaimed: space, onDiskError })
+  let rocksdb: RocksdbAdmission | undefined
   try {
     const { openRocksEngine } = await import('../engine/rocks-engine.js')
-    const { fastCrc32c } = await import('../engine/native.js')
+    const { addon, fastCrc32c } = await import('../engine/native.js')
+    rocksdb = admitRocksdb(folder, addon.rocksdbVersion())
     const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1, knobs, caches } = sizes
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'),
@@ -158,7 +168,8 @@ export async function openStoreOnDisk(
       caches,
       blockCacheBytes: cacheBytesOf(blockCacheBytes),
       fillsCacheOnFlush: sizes.fillsCacheOnFlush,
-      backgroundJobs,
+      backgroundJobs: backgroundJobs || backgroundJobsFor(usableCores()),
+      opensDamaged: rocksdb.tooNewError === undefined,
       keys: encryption.ring,
       onError: onDiskError,
     })
@@ -168,6 +179,7 @@ export async function openStoreOnDisk(
       folder,
       encryption,
       checksum: fastCrc32c,
+      format: rocksdb.format,
       diskSpace: (stores = 1) => {
         const disk = orStorageError(space)
         const { capacityBytes = 0 } = sizes
@@ -186,7 +198,8 @@ export async function openStoreOnDisk(
     await close().catch((after: unknown) => {
       ignore(after, 'the opening failed before')
     })
-    throw startupErrorOf(error, folder)
+    const isUnreadable = error instanceof StorageError && (error.code === 'corruption' || error.code === 'invalid')
+    throw isUnreadable && rocksdb?.tooNewError ? rocksdb.tooNewError(error) : startupErrorOf(error, folder)
   }
 }
 

@@ -8,9 +8,11 @@ import type { Engine, RaftLog } from '../engine/api.js'
 import { BatchWriter } from '../engine/batch-writer.js'
 import type { KeyView } from '../gateway/keys/key-view.js'
 import type { StoreIncarnation } from '../pd/api.js'
-import { refuseNewerIdentity } from '../runtime/files/data-version.js'
+import { refuseNewerIdentity, storeFormatMax } from '../runtime/files/data-version.js'
+import type { StoreFormat } from '../runtime/files/data-version.js'
 import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
 import { DataDirError, StartupError } from '../runtime/process/startup-error.js'
+import type { StoreStorage } from './storage.js'
 
 /**
  * A store's identity. It is kept in three places: the Raft log, which is authoritative; STORE.json, a readable copy; and the
@@ -28,7 +30,8 @@ export interface BootstrapIntent {
 }
 
 interface IdentityFile {
-  readonly format: 1
+  /** Above 1 only in STORE.json. */
+  readonly format: StoreFormat
   readonly clusterId: string
   readonly storeId: number
   readonly bootstrap?: BootstrapIntent
@@ -60,11 +63,13 @@ export class IdentityKeeper {
   readonly #log: RaftLog
   readonly #engine: Engine
   readonly #path: string | undefined
+  readonly #format: StoreFormat
   #file: IdentityFile | undefined
 
-  /** @param folder  undefined for an in-memory store, which has no file */
-  constructor(parts: { readonly raftLog: RaftLog; readonly engine: Engine; readonly folder: string | undefined }) {
+  /** @param parts  its `folder` is undefined for an in-memory store, which has no file */
+  constructor(parts: Pick<StoreStorage, 'raftLog' | 'engine' | 'folder' | 'format'>) {
     const { folder } = parts
+    this.#format = parts.format ?? 1
     this.#log = parts.raftLog
     this.#engine = parts.engine
     this.#path = folder === undefined ? undefined : join(folder, 'STORE.json')
@@ -212,7 +217,8 @@ export class IdentityKeeper {
 
   #write(file: IdentityFile): void {
     this.#file = file
-    if (this.#path !== undefined) writeFileDurably(this.#path, `${JSON.stringify(file, undefined, 2)}\n`)
+    if (this.#path === undefined) return
+    writeFileDurably(this.#path, `${JSON.stringify({ ...file, format: this.#format }, undefined, 2)}\n`)
   }
 
   #readMark(): IdentityFile | undefined {
@@ -259,10 +265,10 @@ export const howToReplace = (id: number): string =>
   'and the store runs elsewhere, and start this node on an empty --data-dir; it then joins under a new id.'
 
 function parse(text: string, what: string, advice = ''): IdentityFile {
-  refuseNewerIdentity(text, what)
+  refuseNewerIdentity(text, what, storeFormatMax)
   try {
     const file = JSON.parse(text) as IdentityFile
-    if (file.format === 1 && /^\d+$/.test(file.clusterId) && Number.isSafeInteger(file.storeId)) return file
+    if ([1, 2].includes(file.format) && /^\d+$/.test(file.clusterId) && Number.isSafeInteger(file.storeId)) return file
   } catch (error) {
     throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}${advice}`, {
       cause: error,

@@ -1,5 +1,6 @@
 /** How many stores a machine gets, and how they share it. */
 import type { RateLimit } from '../common/flow/shared-rate.js'
+import { backgroundJobsFor } from '../config/background-jobs.js'
 import type { Value } from '../config/fields.js'
 import type { ConfigValues } from '../config/load.js'
 import { shareDefaults, workersMax } from '../config/memory-budgets.js'
@@ -54,7 +55,7 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'rocksdb.write-buffer-size': upTo(1 / 8),
   'raft-engine.cache-size': upTo(1 / 8),
   'coprocessor.workers': (_initial, share) => Math.min(workersMax, Math.ceil(share.cores)),
-  'rocksdb.max-background-jobs': same,
+  'rocksdb.max-background-jobs': (_initial, share) => backgroundJobsFor(share.cores),
   [snapshotRateKey]: equalPart,
   'backup.max-bytes-per-sec': equalPart,
   'import.max-bytes-per-sec': equalPart,

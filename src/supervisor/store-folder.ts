@@ -4,7 +4,7 @@ import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { folderNames, keysFileName, runMarkerName } from '../runtime/files/data-folder.js'
-import { refuseNewerIdentity } from '../runtime/files/data-version.js'
+import { refuseNewerIdentity, storeFormatMax } from '../runtime/files/data-version.js'
 import { readFileIfThere } from '../runtime/files/files.js'
 import { LockFile } from '../runtime/files/lock-file.js'
 import { StartupError } from '../runtime/process/startup-error.js'
@@ -24,7 +24,7 @@ export function identityIn(folder: string): FolderIdentity | undefined {
   const path = join(folder, identityFile)
   const text = readFileIfThere(path)
   if (text === undefined) return undefined
-  refuseNewerIdentity(text, path)
+  refuseNewerIdentity(text, path, storeFormatMax)
   const parsed = parseJson(text)
   const { clusterId, storeId } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   if (typeof clusterId === 'string' && typeof storeId === 'number') return { clusterId, storeId }

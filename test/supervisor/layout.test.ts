@@ -82,6 +82,7 @@ t.test("configured sizes are divided, and defaults follow a store's share", asyn
   t.has(dividedValues(valuesOf({}), machine, 8), {
     'storage.block-cache.capacity': Math.round(0.4 * gib),
     'coprocessor.workers': 2,
+    'rocksdb.max-background-jobs': 3,
     'raftstore.capacity': 0,
     'server.snap-io-max-bytes-per-sec': 12.5 * mib,
     'rocksdb.write-buffer-size': 32 * mib,

@@ -8,6 +8,9 @@ import { StartupError } from '../process/startup-error.js'
 
 /** `format` in STORE.json and PD.json. A release raises it before it stores anything that older releases could misread. */
 const folderFormat = 1
+/** In STORE.json, 2 means that a RocksDB after 11.8 has written the folder (datadir/rocksdb-version.ts). */
+export type StoreFormat = 1 | 2
+export const storeFormatMax: StoreFormat = 2
 /** The file starts with the magic and a u32 version (native/LAYOUT.md). The addon checks it too, but only after it has locked the log. */
 const raftLogHeader = { path: 'raft/SECRET-KEY.seg', magic: 'KARSTLOG', format: 3 } as const
 
@@ -24,9 +27,9 @@ export const tooNewError = (cause: NewerFormatError): StartupError =>
   )
 
 /** @param text  the JSON of an identity file or record @throws StartupError('dataDirTooNew') */
-export function refuseNewerIdentity(text: string, what: string): void {
+export function refuseNewerIdentity(text: string, what: string, newest: number = folderFormat): void {
   const parsed = parseJson(text)
-  if (parsed.ok) refuseAbove(folderFormat, (parsed.value as { format?: unknown } | null)?.format, what)
+  if (parsed.ok) refuseAbove(newest, (parsed.value as { format?: unknown } | null)?.format, what)
 }
 
 function readOrEmpty(path: string): Buffer {
@@ -48,7 +51,8 @@ export function logEncryptionOf(folder: string): 'on' | 'off' | 'unused' {
 /** Checks the folder's format without writing. @throws StartupError('dataDirTooNew') */
 export function refuseNewerFolder(folder: string, identityFile: string): void {
   const [identityPath, logPath] = [join(folder, identityFile), join(folder, raftLogHeader.path)]
-  refuseNewerIdentity(readOrEmpty(identityPath).toString(), identityPath)
+  const newest = identityFile === 'STORE.json' ? storeFormatMax : folderFormat
+  refuseNewerIdentity(readOrEmpty(identityPath).toString(), identityPath, newest)
   const header = readOrEmpty(logPath)
   if (header.length < 12 || header.toString('latin1', 0, 8) !== raftLogHeader.magic) return
   refuseAbove(raftLogHeader.format, header.readUInt32LE(8), `the raft log in ${folder}`)
