@@ -53,6 +53,7 @@ BatchResult BatchReader::ReadThrough(ColumnCache& cache, const Engine& engine, c
   const bool isLimited = found.nextLarge && order_(*found.nextLarge, rangeEnd);
   BatchResult result = isLimited ? ScanUpTo(*found.nextLarge, position, &log) : Scan(ranges_, position, &log);
   if (source_.isOver() || result.hasMetNewer || result.status > RangeScan::kDone) return result;
+  if (request_.Has(ReadRequest::kOnce)) return result;
 
   // A batch may go on into later ranges. Only its part in the first one is cached.
   const bool endsRange = position->rangesDone() > rangesDone;

@@ -115,6 +115,7 @@ napi_value ScanColumns(napi_env env, napi_callback_info info) {
   static_assert(sizeof(std::atomic<bool>) == 1);
   StopCounting();
   RecordSource source(*reader.engine, reader.options, reinterpret_cast<const std::atomic<bool>*>(cancelled.data), reader.snapshot.get());
+  if (request.Has(ReadRequest::kOnce)) source.ScanOnce();
   BatchReader batches(source, request, ranges, decoder, heap, static_cast<size_t>(rowsMax));
   const bool mayCache = ranges.size() <= reader.engine->knobs().cachedRangesMax;
   const std::shared_ptr<ColumnCache> cache = mayCache ? Caches::All().Find(args.Int(10)) : nullptr;

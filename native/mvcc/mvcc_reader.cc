@@ -203,6 +203,7 @@ Failure ReadRecords(const Engine& engine, const rocksdb::ReadOptions& options, c
     return Failure::Of(Code::invalid, "not a request of records");
   }
   RecordSource source(engine, options, cancelled, snapshot);
+  if (request.Has(ReadRequest::kOnce)) source.ScanOnce();
   NewestVersions newest(engine, options);
   if (request.kind == ReadRequest::kGet) GetKeys(source, newest, request, sink, answer);
   else if (request.kind == ReadRequest::kScan) ScanRows(source, request, sink, answer);

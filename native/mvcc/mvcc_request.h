@@ -9,7 +9,7 @@ namespace karst {
 struct ReadRequest {
   enum Kind : uint8_t { kGet = 1, kScan = 2, kPrefetch = 3, kNewer = 4, kChanges = 5 };
   enum Isolation : uint8_t { kSnapshot = 0, kCommitted = 1, kCommittedCheckTs = 2 };
-  enum Flag : uint16_t { kReplicaRead = 1, kCommitTs = 2, kKeysOnly = 4, kReverse = 8 };
+  enum Flag : uint16_t { kReplicaRead = 1, kCommitTs = 2, kKeysOnly = 4, kReverse = 8, kOnce = 16 };
 
   uint8_t kind = 0;
   uint8_t isolation = 0;

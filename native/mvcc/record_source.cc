@@ -71,6 +71,7 @@ Rows::Rows(RecordSource& source, size_t family, const std::string& low, const st
     : source_(source), isBounded_(true), pauseSteps_(pauseSteps), low_(low), high_(high), lowSlice_(low_), highSlice_(high_) {
   rocksdb::ReadOptions options = source.options_;
   options.total_order_seek = true;
+  if (source.isOnce_) options.fill_cache = false;
   options.max_skippable_internal_keys = pauseSteps_ > 0 ? pauseSteps_ : kHiddenStep;
   if (!low_.empty()) options.iterate_lower_bound = &lowSlice_;
   if (!high_.empty()) options.iterate_upper_bound = &highSlice_;

@@ -31,6 +31,9 @@ class RecordSource {
   const EngineSnapshot* snapshot() const { return snapshot_; }
   uint64_t steps() const { return steps_; }
 
+  /** Scans then add no data blocks to the block cache. Lookups of single rows still do, because the next row is often in the same block. */
+  void ScanOnce() { isOnce_ = true; }
+
   /** @returns false: there is no such row, or the read is over */
   bool Get(size_t family, const rocksdb::Slice& key, rocksdb::PinnableSlice* value);
   /** Of CF lock. Most keys have none, and that is known without a look. */
@@ -58,6 +61,7 @@ class RecordSource {
   const std::atomic<bool>* cancelled_;
   const bool isHot_;
   const EngineSnapshot* const snapshot_;
+  bool isOnce_ = false;
   uint64_t steps_ = 0;
   rocksdb::Status status_;
   /** The message of FailRecord, if that ended the read. */

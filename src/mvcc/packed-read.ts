@@ -74,7 +74,7 @@ function packRows(output: GetResult | ScanResult, at: ReadAt): RowsResult {
 
 export const kind = { get: 1, scan: 2, prefetch: 3, newer: 4, values: 5 } as const
 const isolations = { SI: 0, RC: 1, RcCheckTs: 2 } as const
-export const flag = { replicaRead: 1, commitTs: 2, keysOnly: 4, reverse: 8 } as const
+export const flag = { replicaRead: 1, commitTs: 2, keysOnly: 4, reverse: 8, once: 16 } as const
 const headerBytes = 36
 const u32Max = 0xffff_ffff
 const noTs: readonly Ts[] = []
@@ -119,7 +119,8 @@ function encodeRead(read: GetRead | ScanRead): Uint8Array {
   if (read.kind === 'scan') {
     const { start, end, rowsMax, keysMax, bytesMax, sampleStep } = read
     assert(rowsMax >= 1, 'a scan asks for at least one row')
-    const flags = (read.keysOnly ? flag.keysOnly : 0) | (read.isReverse ? flag.reverse : 0)
+    const flags =
+      (read.keysOnly ? flag.keysOnly : 0) | (read.isReverse ? flag.reverse : 0) | (read.isOnce === true ? flag.once : 0)
     const request = newRequest(read, 8 + start.length + end.length)
     const body = writeHeader(request, read, { kind: kind.scan, flags, bytesMax, count: rowsMax, keysMax, sampleStep })
     writeSized(request, writeSized(request, body, start), end)

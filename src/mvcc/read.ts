@@ -28,6 +28,8 @@ export interface ReadAt {
   readonly isReplicaRead: boolean
   /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
   readonly needCommitTs: boolean
+  /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
+  readonly isOnce?: boolean | undefined
 }
 
 export interface GetRead extends ReadAt {

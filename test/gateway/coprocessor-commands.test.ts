@@ -45,6 +45,7 @@ const oddContexts = [
   { peer: { id: 8n, storeId: 2n } },
   { regionEpoch: undefined },
   { maxExecutionDurationMs: 20n },
+  { notFillCache: true },
   { recordTimeStat: true, taskId: 9n, requestSource: bytes, busyThresholdMs: 1_000, sourceStmt: bytes },
 ]
 const oddFields = [

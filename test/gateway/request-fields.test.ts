@@ -37,7 +37,7 @@ const harmless: Readonly<Record<string, string>> = {
     Context.traceContext Context.requestSource Context.resourceControlContext Context.requestOrigin Context.sourceStmt Context.traceId
     Context.traceControlFlags RequestHeader.senderId RequestHeader.callerId RequestHeader.callerComponent
     BatchCommandsRequest.clientSendTimeNs CommitRequest.commitRole CommitRequest.primaryKey CommitRequest.useAsyncCommit`,
-  'hints for caches': 'Context.notFillCache BroadcastTxnStatusRequest.txnStatus',
+  'a hint for a cache': 'BroadcastTxnStatusRequest.txnStatus',
   'every write is synced': 'Context.syncLog',
   'allows a shortcut that karst does not take': `Context.appliedIndex Context.busyThresholdMs
     ResolveLockRequest.isAsync ScatterRegionRequest.skipStoreLimit`,

@@ -41,6 +41,7 @@ const TaskField = {
   share: 17,
   weight: 18,
   urgency: 19,
+  isOnce: 20,
 } as const
 /** The positions of a result's numbers. `resumeBytes` is -1 if there is no resume key. */
 const ResultField = {
@@ -104,6 +105,7 @@ class Slot {
     numbers[TaskField.committedLocks] = committedLocks.length
     numbers[TaskField.isReplicaRead] = +at.isReplicaRead
     numbers[TaskField.needCommitTs] = +at.needCommitTs
+    numbers[TaskField.isOnce] = +(at.isOnce === true)
     numbers[TaskField.layout] = layouts.indexOf(layout.kind)
     numbers[TaskField.prefixBytes] = layout.prefix.length
     numbers[TaskField.isEncoded] = +layout.isEncoded
@@ -146,6 +148,7 @@ class Slot {
         committedLocks: this.#readTimestamps(committedAt, rangesAt / 8),
         isReplicaRead: numbers[TaskField.isReplicaRead] === 1,
         needCommitTs: numbers[TaskField.needCommitTs] === 1,
+        ...(numbers[TaskField.isOnce] === 1 && { isOnce: true }),
       },
       layout: {
         kind: layouts[numbers[TaskField.layout]!]!,

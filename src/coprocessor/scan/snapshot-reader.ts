@@ -38,7 +38,7 @@ export class SnapshotReader implements BatchReader {
   #rangesDone = 0
 
   constructor(read: SnapshotRead) {
-    const { ts, isolation, resolvedLocks, committedLocks, isReplicaRead } = read.at
+    const { ts, isolation, resolvedLocks, committedLocks, isReplicaRead, isOnce } = read.at
     this.#read = read
     this.#request = packedRows({
       ts,
@@ -47,6 +47,7 @@ export class SnapshotReader implements BatchReader {
       committedLocks,
       isReplicaRead,
       needCommitTs: false,
+      isOnce,
       kind: 'scan',
       start: emptyBytes,
       end: emptyBytes,

@@ -27,7 +27,7 @@ import { checkTimestamp, refuse, Refused } from './region-errors.js'
 import { responseBytesMax, rpcOf, withRefusals } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { readTsOf } from '../keys/txn-keys.js'
-import { readAt } from './txn-reading.js'
+import { scanAt } from './txn-reading.js'
 
 type Response = Sent<coprocessor.Response>
 
@@ -172,7 +172,7 @@ function requestIn(calls: StoreCalls, request: coprocessor.Request, caller: Call
   return {
     client: caller.call,
     context,
-    at: readAt(request.context, readTsOf(startTs)),
+    at: scanAt(request.context, readTsOf(startTs)),
     codec,
     ranges: ranges.map(({ start, end }) => codec.engineRange(start, end)),
     program: { format: 'tipb', type: Number(tp), bytes: data },

@@ -65,6 +65,7 @@ export class FastCoprocessorRequest implements ParsedContext, ScanContext {
   resourceGroupTagAt = 0
   readonly resolvedLocks: Ts[] = []
   hasKeyspaceId = false
+  isOnce = false
   readonly ranges: KeyRange[] = []
   #type = 0
   #plan: Uint8Array = emptyBytes
@@ -109,6 +110,7 @@ export class FastCoprocessorRequest implements ParsedContext, ScanContext {
         committedLocks: noLocks,
         isReplicaRead: false,
         needCommitTs: false,
+        ...(this.isOnce && { isOnce: true }),
       },
       codec,
       ranges,

@@ -37,6 +37,8 @@ export interface ScanContext {
   readonly resolvedLocks: Ts[]
   /** `keyspace_id` is not that of DEFAULT. */
   hasKeyspaceId: boolean
+  /** `not_fill_cache` */
+  isOnce: boolean
 }
 
 export interface PointRequest extends ParsedContext {
@@ -61,6 +63,7 @@ const tags = {
   priority: varint(Context.priority),
   resolvedLocks: delimited(Context.resolvedLocks),
   keyspaceId: varint(Context.keyspaceId),
+  notFillCache: varint(Context.notFillCache),
   confVer: varint(RegionEpoch.confVer),
   epochVersion: varint(RegionEpoch.version),
   peerId: varint(Peer.id),
@@ -194,6 +197,7 @@ export function readContext(reader: FastReader, request: ParsedContext, scan?: S
       request.resourceGroupTagAt = reader.pos
       reader.skip(tag)
     } else if (scan !== undefined && tag === tags.resolvedLocks) readTimestamps(reader, scan.resolvedLocks)
+    else if (scan !== undefined && tag === tags.notFillCache) scan.isOnce = reader.small() !== 0
     else if (scan !== undefined && tag === tags.keyspaceId) {
       scan.hasKeyspaceId = reader.buf[reader.pos] !== 0
       reader.skip(tag)

@@ -36,6 +36,11 @@ export const readAt = (context: kvrpcpb.Context | undefined, version: bigint, ne
   needCommitTs,
 })
 
+export function scanAt(context: kvrpcpb.Context | undefined, version: bigint): ReadAt {
+  const at = readAt(context, version)
+  return context?.notFillCache === true ? { ...at, isOnce: true } : at
+}
+
 const keyOf = (error: KeyError): Uint8Array =>
   error.kind === 'Locked' ? error.lock.key : 'key' in error ? error.key : emptyBytes
 
@@ -175,7 +180,7 @@ async function scan(
   // Sampling happens here, because the store would restart its count with each page.
   const step = Math.max(1, request.sampleStep)
   const context = calls.contextOf(request.context)
-  const at = readAt(request.context, request.version)
+  const at = scanAt(request.context, request.version)
   let [start, end] = [boundOf(request.startKey), boundOf(request.endKey)]
   if (isReverse) [start, end] = [laterOf(end, (await calls.region(context, caller)).startKey), start]
   const pairs: Pair[] = []

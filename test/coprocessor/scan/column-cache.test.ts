@@ -202,6 +202,15 @@ void t.test('a short read neither fills the cache nor displaces an invalid batch
   t.same([await table.misses(short), table.metric('bytes')], [1, bytes])
 })
 
+void t.test('a scan with not_fill_cache uses the column cache, but does not fill it', async t => {
+  const table = new Table(t)
+  const once = { at: { ...latest, isOnce: true } }
+  t.ok((await table.misses(once)) >= batches)
+  t.equal(table.metric('bytes'), 0)
+  await table.misses()
+  t.equal(await table.misses(once), await table.misses())
+})
+
 void t.test('a lock or a newer version keeps only its batch out of the cache', async t => {
   const table = new Table(t)
   await table.misses()
