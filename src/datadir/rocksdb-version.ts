@@ -32,13 +32,19 @@ function writerOf(folder: string): string | undefined {
   return /^\s*rocksdb_version=(\d+\.\d+\.\d+)$/m.exec(options ?? '')?.[1]
 }
 
-function raiseFormat(folder: string, format: StoreFormat): void {
-  const path = join(folder, 'STORE.json')
+/** Undefined if the file is missing or damaged. IdentityKeeper writes a missing one, and reports a damaged one. */
+function readIdentity(path: string): Readonly<Record<string, unknown>> | undefined {
   const parsed = parseJson(readFileIfThere(path) ?? '')
-  // IdentityKeeper writes a missing file, and reports a damaged one.
-  if (!parsed.ok || !isObject(parsed.value) || parsed.value['format'] !== 1) return
-  writeFileDurably(path, `${JSON.stringify({ ...parsed.value, format }, undefined, 2)}\n`)
+  return parsed.ok && isObject(parsed.value) ? parsed.value : undefined
 }
+
+const refusal = (folder: string, writer: string, own: string, cause?: Error): StartupError =>
+  new StartupError(
+    'dataDirTooNew',
+    `${folder} was written by RocksDB ${writer}, and this build of karst has RocksDB ${own}, which cannot read it. ` +
+      'Keep the folder, and start this node with the build that last ran on it, or with a later one.',
+    { cause },
+  )
 
 export interface RocksdbAdmission {
   /** For STORE.json. */
@@ -54,15 +60,13 @@ export interface RocksdbAdmission {
  */
 export function admitRocksdb(folder: string, own: string): RocksdbAdmission {
   const writer = writerOf(folder) ?? own
-  const tooNewError = (cause?: Error): StartupError =>
-    new StartupError(
-      'dataDirTooNew',
-      `${folder} was written by RocksDB ${writer}, and this build of karst has RocksDB ${own}, which cannot read it. ` +
-        `Keep the folder, and start this node with a build that has RocksDB ${writer} or later.`,
-      { cause },
-    )
-  if (isNewer(writer, own) && isNewer(writer, newestPortable)) throw tooNewError()
+  if (isNewer(writer, own) && isNewer(writer, newestPortable)) throw refusal(folder, writer, own)
   const format = isNewer(own, newestPortable) ? 2 : 1
-  if (format > 1) raiseFormat(folder, format)
-  return { format, tooNewError: isNewer(writer, own) ? tooNewError : undefined }
+  const path = join(folder, 'STORE.json')
+  const identity = readIdentity(path)
+  // RocksDB writes its MANIFEST before its OPTIONS file, so after a crash only the format number may show the newer version.
+  if (identity?.['format'] === 2 && format === 1) throw refusal(folder, `later than ${newestPortable}`, own)
+  if (identity?.['format'] === 1 && format === 2)
+    writeFileDurably(path, `${JSON.stringify({ ...identity, format }, undefined, 2)}\n`)
+  return { format, tooNewError: isNewer(writer, own) ? cause => refusal(folder, writer, own, cause) : undefined }
 }

@@ -67,12 +67,21 @@ t.test('a RocksDB after 11.8 raises the format number before it writes, and this
   t.strictSame([admitRocksdb(folder, '11.8.9').format, formatOf(folder)], [1, 1])
   t.strictSame([admitRocksdb(folder, '11.10.0').format, formatOf(folder)], [2, 2])
   t.strictSame(identityIn(folder), { clusterId: '7', storeId: 3 })
+  t.intercept(addon, 'rocksdbVersion', { value: () => '11.10.0' })
   const storage = await open(folder)
-  const keeper = new IdentityKeeper({ ...storage, format: 2 })
+  const keeper = new IdentityKeeper(storage)
   t.strictSame(keeper.load(), identity)
   await keeper.save(identity, undefined)
   await storage.close()
   t.equal(formatOf(folder), 2, 'a later write of the file keeps it')
+})
+
+t.test('an older RocksDB also refuses a folder if a later one crashed before it wrote its OPTIONS file', async t => {
+  const folder = await storeFolder(t)
+  admitRocksdb(folder, '12.0.0')
+  const before = contentsOf(folder)
+  await t.rejects(open(folder), { code: 'dataDirTooNew', message: 'written by RocksDB later than 11.8' })
+  t.strictSame([formatOf(folder), contentsOf(folder)], [2, before])
 })
 
 t.test('the last RocksDB that opened a folder counts', async t => {
