@@ -151,8 +151,8 @@ export class BodyReader {
   u64sOrNone(t: number, vt: number, slot: number): number[] | undefined {
     const at = this.target(t, vt, slot)
     if (at === 0) return undefined
-    const values: number[] = []
-    for (let i = 0, count = this.u32(at); i < count; i++) values.push(this.u64(at + 4 + i * 8))
+    const values = new Array<number>(this.u32(at))
+    for (let i = 0; i < values.length; i++) values[i] = this.u64(at + 4 + i * 8)
     return values
   }
 

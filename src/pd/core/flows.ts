@@ -108,10 +108,11 @@ function reportOf({ rows, ms }: Traffic): Report {
       sum[measure] += Math.ceil((1_000 * counts[from + at]!) / Math.max(1, ms))
     return sum
   }
-  const bar = Float64Array.from(shares).sort().at(-busiestMax) ?? 0
-  const chosen = [...shares.keys()]
-    .filter(row => shares[row]! >= bar)
-    .sort((left, right) => shares[right]! - shares[left]!)
+  const bar = shares.slice().sort().at(-busiestMax) ?? 0
+  const chosen: number[] = []
+  for (let row = 0; row < shares.length; row++)
+    if (shares[row]! > bar || (shares[row] === bar && chosen.length < busiestMax)) chosen.push(row)
+  chosen.sort((left, right) => shares[right]! - shares[left]!)
   const busiest = new Map<RegionId, Rates>()
   for (const row of chosen.slice(0, busiestMax)) {
     // A sampled report has a row for each measure of a region.
