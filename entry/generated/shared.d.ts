@@ -1225,6 +1225,8 @@ interface ReadAt$1 {
     readonly isReplicaRead: boolean;
     /** Return commit timestamps. Locks have none, so those of committed transactions then block the read. */
     readonly needCommitTs: boolean;
+    /** A scan adds nothing to the caches: TiKV's `not_fill_cache`. It stays in the store's process. */
+    readonly isOnce?: boolean | undefined;
 }
 /** TiKV's ScanDetailV2. */
 interface ReadStatistics {
@@ -2348,6 +2350,7 @@ interface SyncLogBackupResponse {
     readonly wantedTs: bigint;
     readonly writesCheckpoint: boolean;
     readonly isBackingUp: boolean;
+    readonly defersSpans?: boolean | undefined;
 }
 interface ControlLogBackupRequest {
     readonly action: string;
@@ -3748,6 +3751,8 @@ interface LogBackupResponses {
         readonly writesCheckpoint: boolean;
         /** `karst backup` is reading a snapshot. */
         readonly isBackingUp: boolean;
+        /** PD computes the next checkpoint only in several seconds, so the store should not report its flushes yet. */
+        readonly defersSpans?: boolean | undefined;
     };
     ControlLogBackup: {
         readonly task: LogTask | undefined;
@@ -4898,7 +4903,7 @@ declare class Route {
  */
 declare class RegionCache {
     #private;
-    /** @param routesMax  above this size the cache is cleared, which only costs lookups */
+    /** @param routesMax  above this size the oldest routes are evicted, which only costs lookups */
     constructor(routesMax?: number);
     get size(): number;
     get(regionId: RegionId): Route | undefined;
