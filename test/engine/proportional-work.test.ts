@@ -158,24 +158,37 @@ t.test('a range compaction', async t => {
     atMost(t, shaped.engine.approximateBytes(Cf.Default, rawKey(19_000), rawKey(19_500)), 4_096, 'left in the range')
     atMost(t, shaped.bytes.compactionWritten - written, before / 25, 'written')
   })
+})
 
-  await t.test('of a large deleted range adds no reads of its rows, even if it has to wait for a snapshot', async t => {
-    const shaped = withRawRows(t)
-    const before = shaped.diskBytes
-    const batch = new BatchWriter()
-    for (let from = 1_000; from < 19_000; from += 100) deleteRaw(batch, from, from + 100)
-    const snapshot = shaped.engine.snapshot()
-    await shaped.store(batch)
-    const compacted = shaped.compact(Cf.Default, rawKey(1_000), rawKey(19_000))
-    await waitFor('the first step', 60_000, () => shaped.bytes.compactionWritten > 0 || undefined)
-    snapshot.release()
-    await compacted
-    t.equal(shaped.count(Cf.Default), 2_000)
-    atMost(t, shaped.diskBytes, before * 0.11, 'on disk')
-    // Since 7.10, RocksDB itself compacts a large range tombstone at once, and again when the snapshot is released.
-    const readByRocksdb = rocksdbIsAtLeast(7, 10) ? 2 * before : 0
-    atMost(t, shaped.bytes.compactionRead, 8 * fileBytes + readByRocksdb, 'read')
-  })
+t.test('the space of a large deleted range', async t => {
+  for (const [rows, hasSnapshot] of [
+    [18_000, true],
+    [4_000, true],
+    [4_000, false],
+  ] as const) {
+    await t.test(`of ${rows} rows is freed ${hasSnapshot ? 'after' : 'without'} a snapshot`, async t => {
+      const shaped = withRawRows(t)
+      const before = shaped.diskBytes
+      const deleted = Math.round((before * rows) / rowCount)
+      const batch = new BatchWriter()
+      for (const from of rowsIn(1_000, 1_000 + rows, 100)) deleteRaw(batch, from, from + 100)
+      const snapshot = hasSnapshot ? shaped.engine.snapshot() : undefined
+      await shaped.store(batch)
+      const compacted = shaped.compact(Cf.Default, rawKey(1_000), rawKey(1_000 + rows))
+      await waitFor('the first step', 60_000, () => shaped.bytes.compactionWritten > 0 || undefined)
+      snapshot?.release()
+      await compacted
+      t.equal(shaped.count(Cf.Default), rowCount - rows)
+      atMost(t, shaped.diskBytes, before - deleted + before / 100, 'on disk')
+      // The engine reads no deleted row. From 7.10 on RocksDB is first, and reads them once. Under a snapshot it has to write them
+      // back, and reads them again to drop them. Neither touches the rest of the store.
+      const passes = rocksdbIsAtLeast(7, 10)
+        ? { read: hasSnapshot ? 2 : 1, written: hasSnapshot ? 1 : 0 }
+        : { read: 0, written: 0 }
+      atMost(t, shaped.bytes.compactionRead, passes.read * deleted + 8 * fileBytes, 'read')
+      atMost(t, shaped.bytes.compactionWritten, passes.written * deleted + 8 * fileBytes, 'written')
+    })
+  }
 })
 
 t.test("RocksDB's own compactions spare the rows between dense tombstones and a distant deleted range", async t => {
