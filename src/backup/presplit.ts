@@ -73,15 +73,16 @@ export async function presplit(
   pieces: readonly Piece[],
   { signal, onSplitProgress }: PresplitOptions,
 ): Promise<string | undefined> {
-  const [stores, sizes] = [await link.upStores(), await link.splitSizes()]
+  const stores = await link.upStores()
   const created = new Set<RegionId>()
-  const expected = Math.ceil(totalOf(pieces, 'storedBytes') / sizes.bytes)
   let [made, fruitless] = [0, 0]
   const scatterCreated = async (leftMax: number): Promise<void> => {
     if (stores > 1 && created.size > 0) fruitless = (await scatter(link, [...created], leftMax)) ? 0 : fruitless + 1
     created.clear()
   }
   try {
+    const sizes = await link.splitSizes()
+    const expected = Math.ceil(totalOf(pieces, 'storedBytes') / sizes.bytes)
     for await (const keys of splitKeys(pieces, stores, sizes)) {
       signal?.throwIfAborted()
       // Further regions would all stay on the same stores.

@@ -4,6 +4,7 @@ import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { fileBytes } from '../../src/backup/format.js'
 import type { Piece } from '../../src/backup/pieces.js'
 import { presplit } from '../../src/backup/presplit.js'
+import { TimeoutError } from '../../src/client/errors.js'
 
 const batches = 5
 
@@ -45,6 +46,11 @@ t.test('a few regions that cannot move cost no wait, and progress is reported', 
     warning: undefined,
     reported: [1_024, 2_048, 3_072, 4_096, 5_120],
   })
+})
+
+t.test('a failed lookup of the split sizes is only a warning', async t => {
+  const link = { upStores: async () => 4, splitSizes: () => Promise.reject(new TimeoutError(1, 'no response')) }
+  t.match(await presplit(link as unknown as ClusterLink, [], {}), /^regions were not split and scattered in advance/)
 })
 
 t.test('splitting goes on while PD scatters slowly, and ends with a warning if it scatters nothing', async t => {

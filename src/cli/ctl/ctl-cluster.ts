@@ -64,7 +64,12 @@ export async function countRegions(
     throw error
   })
   if (scheduling?.unknown !== '' || health?.withoutLeader !== 0 || health.holes > 0) return await countRoutes(pd)
-  return new Map(scheduling.stores.map(({ storeId, leaders, regions }) => [storeId, { leaders, regions }]))
+  const counts = new Map(scheduling.stores.map(({ storeId, leaders, regions }) => [storeId, { leaders, regions }]))
+  // In a large cluster, `withoutLeader` lags behind the death of a store.
+  const hasSilentLeader = health.stores.some(
+    one => one.liveness !== 'up' && (counts.get(one.storeId)?.leaders ?? 0) > 0,
+  )
+  return hasSilentLeader ? await countRoutes(pd) : counts
 }
 
 async function countRoutes(pd: Pick<Connection['pd'], 'scanRegions'>): Promise<RegionCounts> {

@@ -68,11 +68,15 @@ t.test('ctl region prints each page before it fetches the next', async t => {
 
 t.test("ctl store takes PD's totals, and counts the routes in one pass only if they may differ", async t => {
   const counts = [1_250, 1_250, 0].map((leaders, at) => [at + 1, { leaders, regions: 2_500 }] as const)
-  const stores = counts.map(([storeId, count]) => ({ storeId, ...count }))
+  const stores = counts.map(([storeId, count]) => ({ storeId, ...count, liveness: 'up' }))
+  const without = (dead: number) =>
+    stores.map(one => (one.storeId === dead ? { ...one, liveness: 'disconnected' } : one))
   for (const [state, served] of [
     [{}, 0],
     [{ withoutLeader: 1 }, 2_500],
     [{ holes: 1 }, 2_500],
+    [{ stores: without(1) }, 2_500],
+    [{ stores: without(3) }, 0],
     [{ unknown: 'store 1 has not confirmed its regions' }, 2_500],
   ] as const) {
     const status = async () => ({ withoutLeader: 0, holes: 0, unknown: '', stores, ...state })
