@@ -22,7 +22,7 @@ const files = filesBelow('native').filter(path => /\.(cc|h)$/.test(path) && !exe
 const includes = [
   dirname(createRequire(import.meta.url).resolve('node-addon-api')), join(process.execPath, '../../include/node'), '/usr/include/node',
 ]
-const flags = ['-x', 'c++', '-std=c++20', '-Wno-pragma-once-outside-header', '-DNAPI_VERSION=8', '-DNAPI_DISABLE_CPP_EXCEPTIONS',
+const flags = ['-x', 'c++', '-std=c++20', '-DNAPI_VERSION=8', '-DNAPI_DISABLE_CPP_EXCEPTIONS',
   ...includes.flatMap(folder => ['-isystem', folder]),
   // The analyzer's budget for one function. With the default of 225,000 it takes minutes.
   '-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=50000']
