@@ -25,6 +25,7 @@ import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdow
 import {
   createQuietRegions,
   describeStoreLeases,
+  movingTimeOf,
   switchStoreLeases,
   withoutStoreLeases,
   withStoreLeases,
@@ -265,11 +266,12 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
       .map(({ region }) => `${region.regionId}/${region.epoch.version}`)
       .sort()
       .join()
+  const movingMs = movingTimeOf(world)
   for (const untilMs = scheduler.now + convergeMsMax; ; ) {
     const before = borders()
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
     if (borders() === before && !isMergeDue(world) && !isMoving(world)) return
-    if (scheduler.now > untilMs)
+    if (scheduler.now > untilMs + movingMs())
       throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
   }
 }

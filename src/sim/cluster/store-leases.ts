@@ -8,7 +8,7 @@ import type { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/store-leases.ts'
 /** A seed with this many regions costs as much as several others, so few seeds have them. */
-const many = { regions: 200, share: 0.06, safetyMs: 12_000 }
+const many = { regions: 200, share: 0.06, safetyMs: 12_000, moveMs: 1_000 }
 const splitMsMax = 60_000
 /** The share of seeds that start with the setting off. Regions still hibernate during a rolling upgrade. */
 const hibernatingShare = 0.1
@@ -59,6 +59,18 @@ export async function createQuietRegions(world: ClusterWorld, pass: () => Promis
     }
     await pass()
   }
+}
+
+/**
+ * A store that registers late in a new zone gets a replica of each of the many regions, which no limit of the plan prevents.
+ * @returns the time that the moves since this call may take. A region counts once, so moves back and forth gain none
+ */
+export function movingTimeOf(world: ClusterWorld): () => number {
+  if (world.plan.storeLeases?.quietRegions !== many.regions) return () => 0
+  const before = new Map(world.leaders().map(({ region }) => [region.regionId, region.epoch.confVer]))
+  return () =>
+    many.moveMs *
+    world.leaders().filter(({ region }) => region.epoch.confVer > (before.get(region.regionId) ?? Infinity)).length
 }
 
 /** Until the faults end, single stores switch the setting. They keep their last value, so some clusters heal with both. */
