@@ -68,7 +68,8 @@ export class TrafficMeter {
   }
 }
 
-const goldenRatio = 0.618_033_988_75
+/** The fractional parts of its multiples are spread evenly between 0 and 1. */
+export const goldenRatio = 0.618_033_988_75
 
 /**
  * Reduces a report to at most `rowsMax` rows (8 or more) with the same totals, by systematic sampling proportional to size, for each

@@ -1,4 +1,5 @@
 import { ignore } from '../../common/assert.js'
+import { goldenRatio } from '../../common/cluster/traffic.js'
 import type { Env } from '../../common/env.js'
 import { physicalOf } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
@@ -59,7 +60,6 @@ const spansPerMs = 50
 const collectMs = 3_000
 /** The stores are asked at different times within this share of the period, so that timestamps do not wait for all their reports. */
 const spreadShare = 0.25
-const goldenRatio = 0.618_033_988_75
 /** The first checkpoint waits this long for a store that has not taken up the task. By then its earlier requests have timed out. */
 const startWaitMs = 10_000
 /** A log is stalled if it is this far behind, on top of one and a half flush intervals. That leaves time for an election or a restart. */

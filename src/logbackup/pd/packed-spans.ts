@@ -3,7 +3,7 @@ import type { CheckpointSpan } from '../../wire/log-backup-messages.js'
 
 /**
  * A report's spans in three buffers. PD keeps a span for every region and replaces them all every few seconds. As objects, half a
- * million of them would cause full garbage collections that outlast an election timeout.
+ * million of them would keep the garbage collector busy.
  */
 export class PackedSpans {
   readonly length: number
