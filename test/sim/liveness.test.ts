@@ -1,4 +1,4 @@
-// The parts of the liveness phase: the choice of the healthy machines, and the slow event loop.
+// The parts of the liveness phase: the choice of the healthy machines, the deadlines, and the slow event loop.
 import t from 'tap'
 import type { PeerRole } from '../../src/common/cluster/region.js'
 import type { Machine } from '../../src/sim/cluster/faults/degradations.js'
@@ -6,6 +6,7 @@ import { holdsQuorums } from '../../src/sim/cluster/healthy-part.js'
 import { drawPlan } from '../../src/sim/cluster/run.js'
 import { degradations } from '../../src/sim/cluster/plan.js'
 import { Calls } from '../../src/sim/cluster/steady-client.js'
+import { restDeadlineOf } from '../../src/sim/cluster/store-leases.js'
 import type { ClusterWorld } from '../../src/sim/cluster/world.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Scheduler } from '../../src/sim/scheduler.js'
@@ -42,6 +43,33 @@ t.test('a call that failed while the cluster settled, or that hangs, leaves prog
   t.same([calls.hanging(71_000), calls.hanging(73_000)], [undefined, 'a put, begun at 12000, never ended'])
   calls.end('a put', true)
   t.same([calls.areInDoubt(99_000), calls.hanging(99_000)], [false, undefined])
+})
+
+/** The second at which a cluster that never rests misses its deadline of 90 s. @param movedAt  the regions that change in a second */
+function failsAt(quietRegions: number, movedAt: (second: number) => readonly number[]): number {
+  const regions = Array.from({ length: 200 }, (_, regionId) => ({ regionId, epoch: { confVer: 1 } }))
+  const scheduler = { now: 0 }
+  const world = {
+    scheduler,
+    plan: { storeLeases: { quietRegions } },
+    leaders: () => regions.map(region => ({ region })),
+  }
+  const deadlineMs = restDeadlineOf(world as unknown as ClusterWorld, 90_000)
+  while (scheduler.now <= deadlineMs()) {
+    scheduler.now += 1_000
+    for (const regionId of movedAt(scheduler.now / 1_000)) regions[regionId]!.epoch.confVer++
+  }
+  return scheduler.now / 1_000
+}
+
+t.test('moves of many regions extend the deadline for coming to rest, but hide no stall', async t => {
+  const steady = (second: number): number[] => [second % 200]
+  const burst = (second: number): number[] => (second === 10 ? Array.from({ length: 150 }, (_, id) => id) : [])
+  t.equal(failsAt(8, steady), 91, 'few regions')
+  t.equal(failsAt(200, steady), 291, 'each region counts once')
+  t.equal(failsAt(200, burst), 101, 'a stall')
+  const repeated = (second: number): number[] => (second === 50 ? [0] : burst(second))
+  t.equal(failsAt(200, repeated), 141, 'a stall after the second step of a move')
 })
 
 t.test('seeds draw every degradation, mixed timings, and shared hosts in distant zones', async t => {

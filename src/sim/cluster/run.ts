@@ -25,7 +25,7 @@ import { demandPatience, describeSlowdown, withSlowdown } from './faults/slowdow
 import {
   createQuietRegions,
   describeStoreLeases,
-  movingTimeOf,
+  restDeadlineOf,
   switchStoreLeases,
   withoutStoreLeases,
   withStoreLeases,
@@ -266,12 +266,11 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
       .map(({ region }) => `${region.regionId}/${region.epoch.version}`)
       .sort()
       .join()
-  const movingMs = movingTimeOf(world)
-  for (const untilMs = scheduler.now + convergeMsMax; ; ) {
+  for (const deadlineMs = restDeadlineOf(world, convergeMsMax); ; ) {
     const before = borders()
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
     if (borders() === before && !isMergeDue(world) && !isMoving(world)) return
-    if (scheduler.now > untilMs + movingMs())
+    if (scheduler.now > deadlineMs())
       throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
   }
 }

@@ -62,15 +62,27 @@ export async function createQuietRegions(world: ClusterWorld, pass: () => Promis
 }
 
 /**
- * A store that registers late in a new zone gets a replica of each of the many regions, which no limit of the plan prevents.
- * @returns the time that the moves since this call may take. A region counts once, so moves back and forth gain none
+ * The deadline for coming to rest, which is usually `waitMs` from now. Poll it while time passes.
+ *
+ * A store that registers late in a new zone gets a replica of each of the many regions, which no limit of the plan prevents. So each
+ * region that moves extends the deadline, but only once, and never beyond `waitMs` after the last membership change.
  */
-export function movingTimeOf(world: ClusterWorld): () => number {
-  if (world.plan.storeLeases?.quietRegions !== many.regions) return () => 0
-  const before = new Map(world.leaders().map(({ region }) => [region.regionId, region.epoch.confVer]))
-  return () =>
-    many.moveMs *
-    world.leaders().filter(({ region }) => region.epoch.confVer > (before.get(region.regionId) ?? Infinity)).length
+export function restDeadlineOf(world: ClusterWorld, waitMs: number): () => number {
+  const startedMs = world.scheduler.now
+  if (world.plan.storeLeases?.quietRegions !== many.regions) return () => startedMs + waitMs
+  const confVers = new Map(world.leaders().map(({ region }) => [region.regionId, region.epoch.confVer]))
+  const moved = new Set<number>()
+  let changedMs = startedMs
+  return () => {
+    for (const { region } of world.leaders()) {
+      const known = confVers.get(region.regionId) ?? region.epoch.confVer
+      confVers.set(region.regionId, Math.max(known, region.epoch.confVer))
+      if (region.epoch.confVer <= known) continue
+      moved.add(region.regionId)
+      changedMs = world.scheduler.now
+    }
+    return Math.min(startedMs + many.moveMs * moved.size, changedMs) + waitMs
+  }
 }
 
 /** Until the faults end, single stores switch the setting. They keep their last value, so some clusters heal with both. */
