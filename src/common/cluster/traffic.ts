@@ -1,4 +1,7 @@
+import { goldenRatio } from '../golden-ratio.js'
 import type { RegionId } from '../ids.js'
+
+export { goldenRatio }
 
 /** The traffic counters of a region, in the order that all packed forms use. */
 export const measures = ['reads', 'readBytes', 'writes', 'writtenBytes'] as const
@@ -67,9 +70,6 @@ export class TrafficMeter {
     return { ...traffic, rows: sampleRows(traffic, trafficRowsMax) }
   }
 }
-
-/** The fractional parts of its multiples are spread evenly between 0 and 1. */
-export const goldenRatio = 0.618_033_988_75
 
 /**
  * Reduces a report to at most `rowsMax` rows (8 or more) with the same totals, by systematic sampling proportional to size, for each

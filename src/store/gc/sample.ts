@@ -1,5 +1,4 @@
-/** The fractional parts of its multiples spread evenly over [0, 1), without a period that a workload could share. */
-const goldenRatio = (Math.sqrt(5) - 1) / 2
+import { goldenRatio } from '../../common/golden-ratio.js'
 
 /** A deterministic, evenly spread sample of a stream of unknown length. It holds every item until `sizeMax` is exceeded. */
 export class Sample<T> {

@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
+import { goldenRatio } from '../../common/golden-ratio.js'
 import { peerId, regionId } from '../../common/ids.js'
 import type { PeerId, RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
@@ -38,7 +39,7 @@ interface Difference {
 const epochSumOf = ({ epoch }: Region): number => epoch.confVer + epoch.version
 
 /** A region's turn in each period, as a fraction of it. The golden ratio spreads consecutive ids evenly. */
-const phaseOf = (id: RegionId): number => (id * 0.618_033_988_749_895) % 1
+const phaseOf = (id: RegionId): number => (id * goldenRatio) % 1
 
 /**
  * Remembers which regions need a consistency check, and which have replicas that differ. Every replica keeps this, in
