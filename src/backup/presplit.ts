@@ -6,7 +6,7 @@ import type { RegionId } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
 import { isInSharedSpace } from '../common/keys/row-kinds.js'
-import { PdRefusedError } from '../pd/api.js'
+import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { ClusterLink, SplitSizes } from './cluster-link.js'
 import { byFirstKey, fileBytes, spaceOfFile } from './format.js'
 import { groupsIn, totalOf } from './pieces.js'
@@ -73,14 +73,14 @@ export async function presplit(
   pieces: readonly Piece[],
   { signal, onSplitProgress }: PresplitOptions,
 ): Promise<string | undefined> {
-  const stores = await link.upStores()
-  const created = new Set<RegionId>()
-  let [made, fruitless] = [0, 0]
-  const scatterCreated = async (leftMax: number): Promise<void> => {
-    if (stores > 1 && created.size > 0) fruitless = (await scatter(link, [...created], leftMax)) ? 0 : fruitless + 1
-    created.clear()
-  }
   try {
+    const stores = await link.upStores()
+    const created = new Set<RegionId>()
+    let [made, fruitless] = [0, 0]
+    const scatterCreated = async (leftMax: number): Promise<void> => {
+      if (stores > 1 && created.size > 0) fruitless = (await scatter(link, [...created], leftMax)) ? 0 : fruitless + 1
+      created.clear()
+    }
     const sizes = await link.splitSizes()
     const expected = Math.ceil(totalOf(pieces, 'storedBytes') / sizes.bytes)
     for await (const keys of splitKeys(pieces, stores, sizes)) {
@@ -96,7 +96,8 @@ export async function presplit(
     await scatterCreated(0)
     return undefined
   } catch (error) {
-    if (!(error instanceof KarstError || error instanceof PdRefusedError)) throw error
+    if (!(error instanceof KarstError || error instanceof PdRefusedError || error instanceof PdUnavailableError))
+      throw error
     return `regions were not split and scattered in advance: ${error.message}`
   }
 }

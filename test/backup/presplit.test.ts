@@ -5,11 +5,12 @@ import { fileBytes } from '../../src/backup/format.js'
 import type { Piece } from '../../src/backup/pieces.js'
 import { presplit } from '../../src/backup/presplit.js'
 import { TimeoutError } from '../../src/client/errors.js'
+import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'
 
 const batches = 5
 
 /** Each file makes a region. Each poll of a request after its first takes a minute. */
-async function run(statusOf: (regionId: number) => string) {
+async function run(statusOf: (regionId: number) => string, failing: object = {}) {
   const files = Array.from({ length: 1_024 * batches + 1 }, (_, at) => {
     const firstKey = `78000000${at.toString(16).padStart(4, '0')}`
     return { kind: 'put', firstKey, rows: 1, bytes: fileBytes, storedBytes: fileBytes }
@@ -31,8 +32,10 @@ async function run(statusOf: (regionId: number) => string) {
       polled = ids[0]!
       return ids.map(id => ({ status: statusOf(id) }))
     },
+    ...failing,
   }
-  const link = { pd, router, upStores: async () => 4, splitSizes: async () => ({ bytes: fileBytes, keys: 1e9 }) }
+  const splitSizes = async () => ({ bytes: fileBytes, keys: 1e9 })
+  const link = { pd, router, upStores: async () => 4, splitSizes, ...failing }
   const reported: number[] = []
   const onSplitProgress = ({ done }: { readonly done: number }): void => void reported.push(done)
   const warning = await presplit(link as unknown as ClusterLink, [piece], { onSplitProgress })
@@ -48,10 +51,14 @@ t.test('a few regions that cannot move cost no wait, and progress is reported', 
   })
 })
 
-t.test('a failed lookup of the split sizes is only a warning', async t => {
-  const link = { upStores: async () => 4, splitSizes: () => Promise.reject(new TimeoutError(1, 'no response')) }
-  t.match(await presplit(link as unknown as ClusterLink, [], {}), /^regions were not split and scattered in advance/)
-})
+for (const step of ['upStores', 'splitSizes', 'scatterRegions', 'getOperators'])
+  t.test(`a failure of ${step} is only a warning`, async t => {
+    const refused = new PdRefusedError(step, { kind: 'InvalidArgument', reason: 'refused' })
+    for (const error of [new TimeoutError(1, 'no response'), new PdUnavailableError('no leader'), refused]) {
+      const { warning } = await run(() => 'done', { [step]: () => Promise.reject(error) })
+      t.equal(warning, `regions were not split and scattered in advance: ${error.message}`)
+    }
+  })
 
 t.test('splitting goes on while PD scatters slowly, and ends with a warning if it scatters nothing', async t => {
   t.has(await run(id => (id % 2 === 0 ? 'waiting' : 'done')), { regions: 1_024 * batches, warning: undefined })
