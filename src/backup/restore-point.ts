@@ -193,7 +193,7 @@ async function chooseAmong(
   )
 }
 
-/** A store checks its features before the pause, so only a cluster that cannot replay responds with Unsupported. */
+/** A store checks its features before the pause, so it responds with Unsupported only if it is old, or PD has not enabled replays. */
 async function checkSupport(link: ClusterLink): Promise<void> {
   const request = { rows: PackedRows.of([]), isRangeUnused: true, isResumable: false }
   await link
@@ -202,7 +202,8 @@ async function checkSupport(link: ClusterLink): Promise<void> {
       if (cause instanceof KarstError && cause.code === 'Unsupported')
         throw new BackupError(
           'TargetMismatch',
-          'the target cannot replay a log: upgrade every node. Nothing was written',
+          'the target cannot replay a log until every PD member and store has reported to PD with release 0.5.0 or later. ' +
+            'Check with `karst ctl status` that all are up, and run this command again. Nothing was written',
           { cause },
         )
       if (!(cause instanceof InvalidArgumentError)) throw cause

@@ -17,6 +17,7 @@ import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { openStorage } from '../../src/backup/storage/open.js'
 import { verifyLocation } from '../../src/backup/verify.js'
+import { UnsupportedError } from '../../src/client/errors.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { gcPauseOwners } from '../../src/meta/files/gc-pause.js'
@@ -161,6 +162,20 @@ await t.test('a point outside the interval is refused before anything is written
   for (const ts of [before, (late.ts + 1n) as Ts])
     await t.rejects(restore(at(ts)), { code: 'PointUnavailable', message: /interval is .* to / })
   await t.rejects(restore(at(early.ts), { name: secondBase }), { code: 'PointUnavailable' })
+  t.same([await checksumOf(target), await problems()], [empty, []])
+})
+
+await t.test('a target that has not enabled replays yet is not said to need an upgrade', async t => {
+  const refused = onCluster(target, link => {
+    const call = link.call.bind(link)
+    link.call = (name, ...rest) =>
+      name === 'KvReplay' ? Promise.reject(new UnsupportedError('point-in-time restore')) : call(name, ...rest)
+    return restorePoint(link, storage, { ...work, withMetadata: true, to: at(early.ts) })
+  })
+  await t.rejects(refused, {
+    code: 'TargetMismatch',
+    message: /has reported to PD.*all are up, and run this command again/,
+  })
   t.same([await checksumOf(target), await problems()], [empty, []])
 })
 

@@ -186,7 +186,7 @@ t.test('a replay is refused without the pause, and with a malformed row', t =>
 t.test('a replay is refused beside an older release', t =>
   play(t, { ...shape, storeFeatures: ownFeatures & ~features.logReplay }, async c => {
     await c.whole()
-    t.match(await send(c, [row(ReplayKind.put, 'a', 20, 'v')]), /until every node is upgraded/)
+    t.match(await send(c, [row(ReplayKind.put, 'a', 20, 'v')]), /until every node is upgraded and has reported to PD/)
   }),
 )
 

@@ -45,7 +45,12 @@ export function replayHandler(ports: ReplayPorts): RpcHandler<'KvReplay'> {
   let heldBytes = 0
   return ({ context, rows, isRangeUnused, isResumable }, respond) => {
     if (!ports.store.supports('logReplay'))
-      return respond(err({ kind: 'Unimplemented', what: 'point-in-time restore, until every node is upgraded' }))
+      return respond(
+        err({
+          kind: 'Unimplemented',
+          what: 'point-in-time restore, until every node is upgraded and has reported to PD',
+        }),
+      )
     const done: Done = result => {
       // A replay may be repeated, so an unknown outcome only calls for a retry.
       respond(result.ok ? ok({}) : result.error.kind === 'Undetermined' ? busy(result.error.reason) : result)

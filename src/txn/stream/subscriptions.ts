@@ -60,7 +60,8 @@ const evictedToShare = 0.75
 const overshootBytesMax = 32 << 20
 
 /** Until then nothing records an ingest, so a consumer that was away could miss one without an error. */
-const notUpgraded = 'the change stream starts when every node runs 0.5.0 or later: finish the upgrade'
+const notUpgraded =
+  'the change stream starts when every node has reported to PD with 0.5.0 or later: check that all are up, or finish the upgrade'
 
 type Followed = SubscribedRegion<RegionSubscription>
 

@@ -576,7 +576,7 @@ scenario('subscriptions are refused until every node records its ingests', (t, w
   t.match(world.ingest('row1', tsPrevious(from)), /"ok":true/)
   const early = world.subscribe(from)
   world.reach(early)
-  t.match(early.error, { kind: 'busy', reason: /upgrade/ })
+  t.match(early.error, { kind: 'busy', reason: /check that all are up, or finish the upgrade/ })
   store.supports = supports
   const late = world.subscribe(world.now())
   world.reach(late)
