@@ -5,7 +5,8 @@ import { ByteWriter } from '../../src/common/encoding/byte-codec.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
-import { encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { encodeCheckpoint, parseMetaName } from '../../src/logbackup/format/continuous.js'
+import type { LogCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { decodeMetadata } from '../../src/logbackup/format/metadata.js'
 import { Batch, brLayout, ContinuousLayout } from '../../src/logbackup/store/log-layouts.js'
 import type { LogFile, LogLayout, LogReader } from '../../src/logbackup/store/log-layouts.js'
@@ -24,6 +25,7 @@ const isCheckpoint = (path: string): boolean => /checkpoints?\//.test(path)
 const isFlushed = (path: string): boolean => /\.(log|meta)$/.test(path)
 const truncatedPath = 'v1_stream_trancate_safepoint.txt'
 const migrationPath = 'v1/migrations/BASE'
+const layoutPorts = { storeId: 1, clusterId: 1n, codec: plainCodec, random: new SimRandom(1, 'layout') }
 
 /** `brpb.Migration` with an edit, `truncated_to` and a prefix to delete. */
 function migration(untilTs: bigint): Uint8Array {
@@ -240,7 +242,91 @@ t.test("a store does not put its checkpoint back into a clone's copy, which lack
   }),
 )
 
-const layoutPorts = { storeId: 1, clusterId: 1n, codec: plainCodec, random: new SimRandom(1, 'layout') }
+/** Lets the checkpoint move on twice. @returns a writer's file as a clone would write it, with the checkpoint before that */
+async function fallBehind(scene: Scene, writerId: number, fields: Partial<LogCheckpoint> = {}): Promise<LogFile> {
+  const { c, mounts, kind } = scene
+  const checkpointTs = ts((await c.pd.controlLogBackup({})).task!.storedTs + 1n)
+  await scene.catchUp()
+  await scene.catchUp()
+  // The other writer may have been first.
+  await c.sleep(1_000)
+  if (kind === 'karst backup') {
+    const bytes = encodeCheckpoint({ ...mounts.log.checkpoint!, ...fields, checkpointTs }, plainCodec)
+    return { path: `${folder}/checkpoints/${writerId}.json`, bytes }
+  }
+  const bytes = Buffer.alloc(8)
+  bytes.writeBigUInt64LE(checkpointTs)
+  return { path: `v1/global_checkpoint/${writerId}.ts`, bytes }
+}
+
+async function strayPathsAtEnd({ c, mounts }: Scene): Promise<string[]> {
+  await c.until('the end', async () => (await c.pd.controlLogBackup({})).task!.endReason !== undefined)
+  await c.sleep(1_000)
+  return mounts.strayPaths
+}
+
+for (const kind of ['karst backup', 'br log'] as const) {
+  for (const isExchanged of [false, true])
+    t.test(`${kind}: a replaced checkpoint is put back ${isExchanged ? 'into no older copy' : 'in the location'}`, t =>
+      withScene(t, kind, async scene => {
+        const { mounts, files } = scene
+        const writerId = await scene.lead('a writer')
+        const copy = new Map(files)
+        await scene.put()
+        const { path, bytes } = await fallBehind(scene, writerId)
+        const own = files.get(path)
+        files.set(path, bytes)
+        mounts.beforeWrite = written => {
+          if (isExchanged && written === path) mounts.mount(copy)
+        }
+        t.strictSame(await strayPathsAtEnd(scene), [])
+        t.same(files.get(path), isExchanged ? bytes : own)
+      }),
+    )
+
+  t.test(`${kind}: a clone's checkpoint that has passed a file does not stand in for it`, t =>
+    withScene(t, kind, async scene => {
+      const writerId = await scene.lead('a writer')
+      const copy = new Map(scene.files)
+      await scene.put()
+      await scene.catchUp()
+      const heads = (scene.mounts.log.checkpoint?.heads ?? []).map(async head => {
+        const chain = new ContinuousLayout({ ...layoutPorts, storeId: parseMetaName(head)!.storeId }, folder, head)
+        await flush(chain, 10n)
+        return chain.head
+      })
+      const { path, bytes } = await fallBehind(scene, writerId, { heads: await Promise.all(heads) })
+      scene.mounts.mount(copy.set(path, bytes))
+      t.strictSame(await strayPathsAtEnd(scene), [])
+    }),
+  )
+}
+
+t.test("a checkpoint is not put back into a clone's copy that lacks a change of the registry", t =>
+  withScene(t, 'karst backup', async scene => {
+    const { c, mounts } = scene
+    const writerId = await scene.lead('a writer')
+    await scene.catchUp()
+    const [copy, copied] = [new Map(scene.files), mounts.log.checkpoint!]
+    await c.pd.changeKeyspace({ action: 'create', name: 'shop' })
+    const { path, bytes } = await fallBehind(scene, writerId, { registryTs: copied.registryTs })
+    t.strictSame(mounts.log.checkpoint!.heads, copied.heads)
+    mounts.mount(copy.set(path, bytes))
+    t.strictSame(await strayPathsAtEnd(scene), [])
+  }),
+)
+
+t.test('a mount that is lost just as a new log gets its marker leaves the mount point without files', t =>
+  withMounts(t, {}, async (c, mounts) => {
+    mounts.beforeWrite = () => {
+      mounts.beforeWrite = undefined
+      mounts.mount(new Map())
+      c.scheduler.after(5_000, () => mounts.restore())
+    }
+    await mounts.log.start(c, directory)
+    t.strictSame(mounts.strayPaths, [])
+  }),
+)
 
 function flush(layout: LogLayout, commitTs: bigint): Promise<LogFile[]> {
   const batch = new Batch(1 << 20)

@@ -55,6 +55,12 @@ interface Expected {
   readonly paths: readonly string[]
 }
 
+/** A checkpoint file that this run has tried to write. */
+interface Attempt extends LogFile, StoredCheckpoint {
+  /** The files that lead up to its `registryTs`. Empty unless this run has written them. */
+  readonly stepPaths: readonly string[]
+}
+
 /** The number of its own checkpoint files that a run recognizes. It takes all before them for its own. */
 const attemptsMax = 16
 /** After a failure, this many checkpoints also go to a spare file. Each failure moves on to the next of these files. */
@@ -69,6 +75,14 @@ const sparePath = (path: string, spare: number): string => path.replace(/(?=\.\w
 
 const newestTsOf = (found: readonly Found[]): Ts => found.reduce((ts, one) => laterTs(ts, one.checkpointTs), tsZero)
 
+const otherWriter = ({ path, checkpointTs }: Found): OtherWriterError =>
+  new OtherWriterError(
+    `the location is ahead of this cluster, or has another writer: ${path} has the ` +
+      `checkpoint ${checkpointTs}, which this cluster did not write. One of two clusters was started from a copy of ` +
+      "the other's data folders. The log stays restorable. Run `karst backup stop` here, and start a new log: in another " +
+      'location, unless the other cluster is gone for good',
+  )
+
 export class LocationGuard {
   readonly #ports: GuardPorts
   readonly #storeIds = new Set<number>()
@@ -76,7 +90,7 @@ export class LocationGuard {
   #newestId: number | undefined
   /** This cluster may have written this store's checkpoint file with any timestamp up to here. */
   #ownUpToTs: Ts
-  readonly #attempts: (LogFile & { readonly ts: Ts; readonly heads: readonly string[] })[] = []
+  readonly #attempts: Attempt[] = []
   #head: string
   #hasSeenMarker = false
   #spare = 0
@@ -117,16 +131,19 @@ export class LocationGuard {
   /** Copies PD's checkpoint to the location. @throws OtherWriterError, or an error that may pass */
   async writeCheckpoint(task: LogTask): Promise<void> {
     const { layout } = this.#ports
-    const { checkpointTs, heads } = task
+    const { checkpointTs, heads, registryTs } = task
     const file = layout.checkpointFile(task)
     const steps = layout.registryFiles?.(task) ?? []
     await this.#check({})
     await this.#writeSteps(steps)
-    if (this.#attempts.push({ ...file, ts: checkpointTs, heads }) > attemptsMax)
-      this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.ts)
-    await this.#writeWithSpare(file, { heads, paths: steps.map(({ path }) => path) })
+    const paths = steps.map(({ path }) => path)
+    const previous = this.#attempts.at(-1)
+    const stepPaths = paths.length === 0 && previous?.registryTs === registryTs ? (previous?.stepPaths ?? []) : paths
+    if (this.#attempts.push({ ...file, checkpointTs, heads, registryTs, stepPaths }) > attemptsMax)
+      this.#ownUpToTs = laterTs(this.#ownUpToTs, this.#attempts.shift()!.checkpointTs)
+    await this.#writeWithSpare(file, { heads, paths })
     this.storedTs = checkpointTs
-    this.storedRegistryTs = task.registryTs
+    this.storedRegistryTs = registryTs
     this.#writtenSteps.clear()
   }
 
@@ -175,10 +192,7 @@ export class LocationGuard {
       if (lack !== undefined) {
         // They may have gone to another directory.
         this.#writtenSteps.clear()
-        throw new Error(
-          `${this.#ports.directory ?? 'the storage'} is not the location of the task: ${lack}. Mount the location or put ` +
-            'its files back. If it is lost, stop the task and start a new one',
-        )
+        throw this.#notLocation(lack)
       }
     }
     this.#neededTs = undefined
@@ -186,7 +200,7 @@ export class LocationGuard {
 
   /** @returns what shows that the storage is not the location; undefined if it is */
   async #lackOf(storeIds: readonly number[], expected: Expected, reader: LogReader): Promise<string | undefined> {
-    const { storeId, layout, write } = this.#ports
+    const { storeId, layout } = this.#ports
     const { marker } = layout
     const [markerStart, found] = await Promise.all([reader.peek(marker.path), this.#readCheckpoints(storeIds, reader)])
     if (markerStart !== undefined && !marker.isOwn(markerStart)) return `its ${marker.path} is that of another cluster`
@@ -195,10 +209,10 @@ export class LocationGuard {
     const spareFiles = Array.from({ length: this.hasPassed ? 0 : spares.files }, (_, spare) =>
       this.#readCheckpoints(storeIds, reader, spare),
     )
-    await this.#checkWriters([...found, ...(await Promise.all(spareFiles)).flat()], reader)
+    await this.#checkWriters([...found, ...(await Promise.all(spareFiles)).flat()])
     const lack = await this.#missingOf(found, expected, reader)
     if (lack !== undefined) return lack
-    if (markerStart === undefined && marker.bytes !== undefined) await write({ path: marker.path, bytes: marker.bytes })
+    if (markerStart === undefined && marker.bytes !== undefined) await this.#writeMarker(marker.bytes)
     this.#hasSeenMarker ||= markerStart !== undefined
     const newestTs = newestTsOf(found)
     if (!this.hasPassed && newestTs <= this.#ports.task().checkpointTs) this.storedTs = newestTs
@@ -227,29 +241,54 @@ export class LocationGuard {
     return directory === undefined || (await peek(identityPath)) !== undefined
   }
 
+  /** A marker in the folder below a missing mount would make that folder pass for the location of a new log. */
+  #writeMarker(bytes: Uint8Array): Promise<void> {
+    const { layout, directory, write } = this.#ports
+    const file = { path: layout.marker.path, bytes }
+    if (directory === undefined) return write(file)
+    return write(file, async ({ peek }) => {
+      if ((await peek(identityPath)) === undefined) throw this.#notLocation(`it has no ${identityPath}`)
+    })
+  }
+
+  #notLocation(lack: string): Error {
+    return new Error(
+      `${this.#ports.directory ?? 'the storage'} is not the location of the task: ${lack}. Mount the location or put ` +
+        'its files back. If it is lost, stop the task and start a new one',
+    )
+  }
+
   /** @throws OtherWriterError */
-  async #checkWriters(found: readonly Found[], reader: LogReader): Promise<void> {
-    const { storeId, checkpointTs, sync, write } = this.#ports
+  async #checkWriters(found: readonly Found[]): Promise<void> {
+    const { storeId, checkpointTs, sync } = this.#ports
     const own = found.find(one => one.storeId === storeId && one.checkpointTs > this.#ownUpToTs)
     let foreign = own && !this.#attempts.some(({ bytes }) => equalBytes(bytes, own.bytes)) ? own : undefined
     const last = this.#attempts.at(-1)
     // The other cluster has replaced a later checkpoint, whose points must stay restorable.
-    if (foreign !== undefined && last !== undefined && foreign.checkpointTs < last.ts) {
-      const lack = await this.#missingOf(found, { storedTs: tsZero, heads: last.heads, paths: [] }, reader)
-      if (lack === undefined) await write(last)
-    }
+    if (foreign !== undefined && last !== undefined && foreign.checkpointTs < last.checkpointTs)
+      await this.#putBack(last, otherWriter(foreign))
     if (foreign === undefined && newestTsOf(found) > checkpointTs()) {
       if (!(await sync()))
         throw new Error("PD did not respond, so the location's checkpoint cannot be compared with it")
       foreign = found.find(one => one.checkpointTs > checkpointTs())
     }
-    if (foreign === undefined) return
-    throw new OtherWriterError(
-      `the location is ahead of this cluster, or has another writer: ${foreign.path} has the ` +
-        `checkpoint ${foreign.checkpointTs}, which this cluster did not write. One of two clusters was started from a copy of ` +
-        "the other's data folders. The log stays restorable. Run `karst backup stop` here, and start a new log: in another " +
-        'location, unless the other cluster is gone for good',
-    )
+    if (foreign !== undefined) throw otherWriter(foreign)
+  }
+
+  /** Writes a checkpoint again. Rejects with `refusal` if the directory lacks its files, as the other cluster's own copy does. */
+  async #putBack(last: Attempt, refusal: OtherWriterError): Promise<void> {
+    const { storeId, directory, write } = this.#ports
+    if (directory === undefined) return await write(last)
+    await write(last, async here => {
+      const found = await this.#readCheckpoints([storeId, ...this.#storeIds], here)
+      if (!found.some(one => one.storeId === storeId && one.checkpointTs < last.checkpointTs)) throw refusal
+      // The other cluster's checkpoints pass this cluster's files without having them. So a checkpoint covers only what it names.
+      const heads = last.heads.filter(head => !found.some(one => one.heads.includes(head)))
+      const hasRegistry = found.some(({ registryTs = tsZero }) => registryTs === (last.registryTs ?? tsZero))
+      if (!hasRegistry && last.stepPaths.length === 0) throw refusal
+      const paths = hasRegistry ? [] : last.stepPaths
+      if ((await this.#missingOf([], { storedTs: tsZero, heads, paths }, here)) !== undefined) throw refusal
+    })
   }
 
   async #missingOf(
