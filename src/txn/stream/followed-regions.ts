@@ -62,6 +62,8 @@ export class FollowedRegions implements RegionObserver {
   readonly #ports: FollowPorts
   readonly #onLate: LateCommits
   readonly #readers = new Map<RegionId, readonly RegionReader[]>()
+  /** The readers that may be waiting. A round visits only these. */
+  readonly #waiting = new Set<RegionReader>()
   #isDue = false
   /** A reader began to wait after the timestamp in flight was requested, so another round is needed. */
   #isStirred = false
@@ -82,6 +84,7 @@ export class FollowedRegions implements RegionObserver {
 
   unfollow(reader: RegionReader): void {
     const { regionId } = reader.led.region
+    this.#waiting.delete(reader)
     const others = this.#readers.get(regionId)?.filter(one => one !== reader) ?? []
     if (others.length > 0) this.#readers.set(regionId, others)
     else this.#readers.delete(regionId)
@@ -125,9 +128,11 @@ export class FollowedRegions implements RegionObserver {
     this.#onLate(led, late)
   }
 
-  /** Schedules a round if the reader is waiting. */
+  /** Schedules a round if the reader is waiting. Call it whenever a reader may have begun to wait. */
   advanceSoon(reader: RegionReader): void {
-    if (reader.isWaiting) this.#soon()
+    if (!reader.isWaiting) return
+    this.#waiting.add(reader)
+    this.#soon()
   }
 
   /** Counts messages to consumers, which set the pace of the rounds. */
@@ -157,8 +162,10 @@ export class FollowedRegions implements RegionObserver {
   readonly #round = (): void => {
     const { store, timestamps, resolved } = this.#ports
     const waiting = new Map<RegionReader, unknown>()
-    for (const readers of this.#readers.values())
-      for (const reader of readers) if (reader.isWaiting) waiting.set(reader, reader.generation)
+    for (const reader of this.#waiting) {
+      if (reader.isWaiting) waiting.set(reader, reader.generation)
+      else this.#waiting.delete(reader)
+    }
     this.#isStirred = false
     this.#isDue = waiting.size > 0
     if (!this.#isDue) return

@@ -164,7 +164,7 @@ export class WatchHub implements RegionObserver {
       return this.#searchIngests(request, search, { cursor, seenTs: ingestedTs }, respond)
     }
     const region = this.#regionOf(led)
-    if (ingestedTs > region.ingestedTs) restartLog(region)
+    if (ingestedTs > region.ingestedTs) this.#restartLog(region)
     region.ingestedTs = laterTs(region.ingestedTs, ingestedTs)
     const poll: Poll = {
       led,
@@ -263,7 +263,7 @@ export class WatchHub implements RegionObserver {
       },
       onCommits: changes => {
         region.log.add(changes)
-        if (region.log.isOverfull) restartLog(region)
+        if (region.log.isOverfull) this.#restartLog(region)
       },
       onRound: (now, resolvedTs) => {
         region.log.begin(now)
@@ -301,12 +301,19 @@ export class WatchHub implements RegionObserver {
     this.#responses.send(poll, part, poll.respond)
   }
 
+  /** Drops the region's changes. Its watchers continue from the stored versions, after a round has begun the new log. */
+  #restartLog(region: WatchedRegion): void {
+    region.polls.activateAll(region.log.mark)
+    region.log = new ChangeLog(region.log.bytesMax)
+    this.#ports.followed.advanceSoon(region)
+  }
+
   // ---- region events
 
   /** Restarts the region's change log, so that watchers get the ingested versions from the engine. */
   onIngested(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
-    if (region !== undefined) restartLog(region)
+    if (region !== undefined) this.#restartLog(region)
   }
 
   onFollowing(regionId: RegionId): void {
@@ -378,7 +385,7 @@ export class WatchHub implements RegionObserver {
         region.polls.all.filter(({ untilMs }) => untilMs <= nowMs),
       )
       bytes += region.log.bytes
-      if (bytes > bytesMax) restartLog(region)
+      if (bytes > bytesMax) this.#restartLog(region)
     }
   }
 
@@ -438,12 +445,6 @@ export class WatchHub implements RegionObserver {
 }
 
 const noProgress = (position: Position): WatchResponse => watchResponse({ changes: [], next: wireCursorOf(position) })
-
-/** Drops the region's changes. Its watchers continue from the stored versions. */
-function restartLog(region: WatchedRegion): void {
-  region.polls.activateAll(region.log.mark)
-  region.log = new ChangeLog(region.log.bytesMax)
-}
 
 /** Records the lower bounds of commit timestamps that a watcher found at the primary keys of open transactions. */
 function push({ locks }: LedRegion, bounds: readonly Ts[]): void {
