@@ -6,6 +6,7 @@ import type { StoreId, Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
 import { MessageType } from '../../src/raft/types.js'
+import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 import type { RegionStore, StoreConfig } from '../../src/store/api.js'
 import type { CallOptions, CallResult, RpcChannel, RpcHandler, RpcHandlers } from '../../src/transport/api.js'
 import { defaultLeaderLockLimits } from '../../src/txn/leader-locks.js'
@@ -62,8 +63,9 @@ export class TxnStores {
     config: Partial<StoreConfig> = {},
     readonly between: (store: RegionStore) => RegionStore = store => store,
     readonly leaderLocks = defaultLeaderLockLimits,
+    knobs?: DrawnKnobs,
   ) {
-    this.cluster = new StoreCluster(count, 1, config)
+    this.cluster = new StoreCluster(count, 1, config, knobs)
     this.cluster.bootstrap(count)
     this.cluster.elect()
     for (const machine of this.cluster.machines) this.#handlersOf(machine)

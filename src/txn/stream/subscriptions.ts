@@ -4,11 +4,11 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
-import { peerId, tsLogicalBits } from '../../common/ids.js'
+import { composeTs, peerId, physicalOf, tsLogicalBits } from '../../common/ids.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { afterKey, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { knobValues } from '../../common/knobs.js'
+import { knob, knobValue, knobValues } from '../../common/knobs.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { RegionObserver } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -49,6 +49,12 @@ const intervalMsPerSubscription = 0.05
 const intervalMsMax = 1_000
 /** A log backup flushes every few seconds, so without a feed the regions advance at most this often. */
 const backupIntervalMs = 300
+/**
+ * A log backup flushes when its regions have passed a multiple of its interval, which is usually a whole second of PD's
+ * time. So on a store with many regions and no feed, a region that has reached one such step rests until the next.
+ */
+const backupStepMs = 1_000
+const steppedRegionsMin = knob('txn.stream.stepped-regions', { usual: 1_024, least: 1 })
 /**
  * A region that is this far behind PD's time has its transactions checked and its leadership confirmed, at the interval
  * `checkMs`.
@@ -98,6 +104,10 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   readonly #pace = new CommitPace()
   readonly #sessions = new Set<Session>()
   readonly #regions = new Map<RegionId, Followed>()
+  readonly #steppedRegionsMin: number
+  /** The timestamp that all regions are to reach, and those that were below it at the last round. */
+  #stepTs = tsZero
+  #behind = new Set<Followed>()
   /** The subscriptions that have not caught up yet, by session. */
   readonly #starting = new Map<Owner, Set<RegionSubscription>>()
   #startingCount = 0
@@ -115,6 +125,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   constructor(ports: SubscriptionPorts) {
     const { env, store } = ports
     this.#ports = ports
+    this.#steppedRegionsMin = knobValue(steppedRegionsMin, env.knobs)
     const scans = new ScanQueue(env, () => this.#settings, ports.isSaturated)
     const counters = { changes: 0, scannedRows: 0, overflows: 0 }
     this.#parts = { env, store, scans, counters, limits: knobValues(subscriptionKnobs, env.knobs) }
@@ -225,6 +236,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     if (region !== undefined) return region
     region = new SubscribedRegion(led, env.clock.monotonicMs(), this.#pace, () => followed.countResponses(1))
     this.#regions.set(regionId, region)
+    this.#behind.add(region)
     followed.follow(region)
     this.#followSafeTs(region)
     return region
@@ -237,6 +249,7 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     region.subscribers.delete(subscription)
     if (region.subscribers.size > 0) return
     this.#regions.delete(regionId)
+    this.#behind.delete(region)
     this.#ports.followed.unfollow(region)
   }
 
@@ -309,10 +322,13 @@ export class Subscriptions implements ChangeStream, RegionObserver {
 
   // --- regions without commits -----------------------------------------------------------------------------------------
 
+  get #hasFeed(): boolean {
+    return [...this.#sessions].some(({ kind }) => kind === 'feed')
+  }
+
   get #intervalMs(): number {
     const leastMs = Math.min(intervalMsMax, this.#count * intervalMsPerSubscription)
-    const hasFeed = [...this.#sessions].some(({ kind }) => kind === 'feed')
-    return Math.max(this.#settings.resolvedIntervalMs, leastMs, hasFeed ? 0 : backupIntervalMs)
+    return Math.max(this.#settings.resolvedIntervalMs, leastMs, this.#hasFeed ? 0 : backupIntervalMs)
   }
 
   #tickSoon(): void {
@@ -355,9 +371,15 @@ export class Subscriptions implements ChangeStream, RegionObserver {
   readonly #onRound = (now: Ts): void => {
     const nowMs = this.#ports.env.clock.monotonicMs()
     const laggingTs = msBefore(now, lagMsMax)
-    for (const region of this.#regions.values()) {
+    const isStepped = this.#regions.size >= this.#steppedRegionsMin && !this.#hasFeed
+    const stepTs = composeTs(physicalOf(now) - (physicalOf(now) % backupStepMs), 0)
+    const regions = isStepped && stepTs === this.#stepTs ? this.#behind : this.#regions.values()
+    this.#stepTs = stepTs
+    this.#behind = new Set()
+    for (const region of regions) {
       region.led.locks.noteIssued(now)
       this.#followSafeTs(region)
+      if (region.resolvedTs < stepTs) this.#behind.add(region)
       if (region.onInterval()) this.#prompt(region.led)
       if (region.resolvedTs >= laggingTs || nowMs - region.checkedAtMs < checkMs) continue
       region.checkedAtMs = nowMs
