@@ -53,8 +53,8 @@ export async function* regionPages(
 type RegionCounts = ReadonlyMap<number, { readonly leaders: number; readonly regions: number }>
 
 /**
- * The replicas and the leaders on each store. PD's totals include a leader that has gone silent, and lack the regions that a new PD leader
- * has yet to confirm. Only then are the routes counted.
+ * The replicas and the leaders on each store, from PD's totals. A silent store leads nothing. The routes are counted only if PD lacks
+ * regions, as a new leader does, or if a store that responds has stopped leading some without a successor.
  */
 export async function countRegions(
   pd: Pick<Connection['pd'], 'scanRegions' | 'getHealth' | 'getScheduling'>,
@@ -63,13 +63,15 @@ export async function countRegions(
     if (error instanceof PdRefusedError) return []
     throw error
   })
-  if (scheduling?.unknown !== '' || health?.withoutLeader !== 0 || health.holes > 0) return await countRoutes(pd)
-  const counts = new Map(scheduling.stores.map(({ storeId, leaders, regions }) => [storeId, { leaders, regions }]))
-  // In a large cluster, `withoutLeader` lags behind the death of a store.
-  const hasSilentLeader = health.stores.some(
-    one => one.liveness !== 'up' && (counts.get(one.storeId)?.leaders ?? 0) > 0,
-  )
-  return hasSilentLeader ? await countRoutes(pd) : counts
+  if (scheduling?.unknown !== '' || health?.holes !== 0) return await countRoutes(pd)
+  const counts = new Map<number, { leaders: number; regions: number }>()
+  let unexplained = health.withoutLeader
+  for (const { storeId, liveness, state, leaders, regions } of scheduling.stores) {
+    const isSilent = liveness === 'disconnected' || liveness === 'down' || state === 'removed'
+    if (isSilent) unexplained -= leaders
+    counts.set(storeId, { leaders: isSilent ? 0 : leaders, regions })
+  }
+  return unexplained > 0 ? await countRoutes(pd) : counts
 }
 
 async function countRoutes(pd: Pick<Connection['pd'], 'scanRegions'>): Promise<RegionCounts> {

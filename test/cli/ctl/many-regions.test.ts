@@ -75,13 +75,18 @@ t.test("ctl store takes PD's totals, and counts the routes in one pass only if t
     [{}, 0],
     [{ withoutLeader: 1 }, 2_500],
     [{ holes: 1 }, 2_500],
-    [{ stores: without(1) }, 2_500],
+    [{ stores: without(1), withoutLeader: 1_251 }, 2_500],
     [{ stores: without(3) }, 0],
     [{ unknown: 'store 1 has not confirmed its regions' }, 2_500],
   ] as const) {
     const status = async () => ({ withoutLeader: 0, holes: 0, unknown: '', stores, ...state })
     const pd = Object.assign(pdOf(2_500), { getHealth: status, getScheduling: status })
     t.same([[...(await countRegions(pd))], pd.served], [counts, served])
+  }
+  for (const withoutLeader of [0, 1_250]) {
+    const status = async () => ({ withoutLeader, holes: 0, unknown: '', stores: without(1) }) as never
+    const pd = Object.assign(pdOf(2_500), { getHealth: status, getScheduling: status })
+    t.same([(await countRegions(pd)).get(1), pd.served], [{ leaders: 0, regions: 2_500 }, 0], 'a silent store')
   }
 })
 
